@@ -184,7 +184,8 @@ class AsyncClient(OpenHome):
     ) -> BackupSummary:
         """Store a folder as it is, under `key` or its name, and make one snapshot; `BackupArguments` has the options.
 
-        A file that fails does not stop the rest, and makes the snapshot partial.
+        A file that fails does not stop the rest, and makes the snapshot partial. If the keep rules of a new schedule
+        forget existing snapshots, a warning is logged first, and is repeated in the summary's `warnings`.
         """
         return await backup(await self._unlocked(), folder, key, options, progress=progress)
 

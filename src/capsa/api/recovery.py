@@ -7,6 +7,7 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
+from capsa.advice import Advice
 from capsa.api.home.create import RecoverySource, is_home_of, recovering, run_in_thread
 from capsa.api.home.folder import Home, home_folder
 from capsa.api.home.recovery_phrase import read_phrase
@@ -48,17 +49,19 @@ def recover(
     async def come_back() -> RecoveredHome:
         store, known = (None, contact) if source is None else await find_source(source, service or {}, entropy, contact)
         assert known is not None
-        warnings = await _recover_keystore(home_folder(home), entropy, known, passphrase)
+        changes = await _recover_keystore(home_folder(home), entropy, known, passphrase)
         recovery = recovering(home_folder(home), entropy, known, name=name, passphrase=passphrase, source=store)
         async with recovery as (connection, found):
             done = await replace_computer(connection, replaces) if replaces else None
-            recovered = replace(found, warnings=(*found.warnings, *warnings), backups=await list_backups(connection))
+            advice = (*found.advice, *changes)
+            warnings = tuple(one.text for one in advice)
+            recovered = replace(found, warnings=warnings, advice=advice, backups=await list_backups(connection))
             return replace(recovered, replaced=done.node, notes=done.notes) if done else recovered
 
     return run_in_thread(come_back())
 
 
-async def _recover_keystore(root: Path, entropy: bytes, card: ContactCard, passphrase: str | None) -> list[str]:
+async def _recover_keystore(root: Path, entropy: bytes, card: ContactCard, passphrase: str | None) -> list[Advice]:
     """Make the keys of the owner's existing data directory usable with a passphrase; return warnings."""
     if not is_home_of(root, OwnerKeys.from_entropy(entropy), card):
         return []
@@ -66,8 +69,10 @@ async def _recover_keystore(root: Path, entropy: bytes, card: ContactCard, passp
     before = home.intact_keystore()
     if before is not None and (passphrase is None or await does_unlock(home, passphrase)):
         return []
-    warning = await set_passphrase(home, before, entropy, passphrase)
-    return [warning.text] if warning else []
+    change = "The given passphrase replaces the old one."
+    if passphrase is None:
+        change = "The keystore was damaged or missing. The new one has no passphrase."
+    return [change + await set_passphrase(home, before, entropy, passphrase)]
 
 
 async def find_source(

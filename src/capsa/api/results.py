@@ -289,6 +289,8 @@ class Backup(Struct, frozen=True):
     """The reason for the `refusal`, without the command."""
     restored: bool = False
     """Whether the folder was restored to `target` completely before its computer was replaced."""
+    web_warning: str = ""
+    """The `warning` as the web UI words it, without commands."""
 
 
 class OtherTarget(Struct, frozen=True):

@@ -102,3 +102,11 @@ def test_a_disk_does_not_lack_a_snapshot_whose_pin_alone_is_new(ann):
     ann.back_up_unplugged()
     ann.call(pin_all)
     assert f"lacks snapshot {ann.last('snapshots')[1]['id']};" in ann.text("status")
+
+
+def test_the_status_has_the_remedy_of_each_problem_once(ann):
+    ann.back_up("--daily", "03:00")
+    for record in ("drill.json", "changes.json"):
+        (ann.home / record).write_text("damaged")
+    shown = " ".join(ann.text("status").split())
+    assert (shown.count("capsa service install"), shown.count("capsa acknowledge --unreadable-records")) == (1, 1)

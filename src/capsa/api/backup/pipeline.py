@@ -25,10 +25,11 @@ from capsa.api.files.run_snapshot import RunSnapshot
 from capsa.api.files.sources import PutSources
 from capsa.api.home.adjustments import ask_pause
 from capsa.api.home.connection import HomeConnection
-from capsa.api.snapshots.forget import preview_retention
+from capsa.api.snapshots.forget import predict_forgotten
 from capsa.api.targets.listing import ask_coverage
 from capsa.core.health.mass_changes import FolderChange
 from capsa.core.snapshots.runs import Tally
+from capsa.core.snapshots.selector import ID_SHOWN
 from capsa.errors import CapsaError
 from capsa.platform.accounts import HAS_OWNERS
 from capsa.runtime import loop_time
@@ -79,8 +80,8 @@ async def run_pipeline(connection: HomeConnection, order: BackupOrder, sources: 
             await ending.fetch_local_copy()
             await ending.clean_up()
         elif rule.forget:
-            run = snapshot.record(owns=True)
-            summary.would_forget = tuple(await preview_retention(connection, rule.key, rule.forget, run))
+            going = await predict_forgotten(connection, rule.key, rule.forget, snapshot.record(owns=True))
+            summary.would_forget = tuple(one.id[:ID_SHOWN] for one in going)
     except CapsaError as error:
         if not policy.defers_errors:
             raise

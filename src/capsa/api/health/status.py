@@ -37,6 +37,7 @@ from capsa.api.web.endpoint import saved_address
 from capsa.client.catalog.current import ask_heads
 from capsa.core.control.status import BucketLine, CareReply
 from capsa.core.health.files import Safety
+from capsa.core.health.verdict import Notice
 from capsa.core.ids import format_id
 from capsa.core.members.named_nodes import AwayLine
 from capsa.core.pause import PauseReason
@@ -168,6 +169,8 @@ class StatusReport(Struct, frozen=True):
     care: CareReply
     away: tuple[AwayLine, ...]
     """The nodes of `Status.offline`, with their blocks and the absence that they announced."""
+    notices: tuple[Notice, ...]
+    """The messages of the health status, worst first, each with its own advice."""
     is_standalone: bool = False
     """Whether this computer is used without a network, so that peers and addresses do not matter."""
 
@@ -182,7 +185,9 @@ async def read_report(connection: HomeConnection) -> StatusReport:
     found = await assess(connection)
     status = await _ask_status(connection, found)
     care = await ask_care(connection.link)
-    return StatusReport(status, found.keys, care, found.facts.status.away, await is_standalone(connection))
+    return StatusReport(
+        status, found.keys, care, found.facts.status.away, found.verdict.notices, await is_standalone(connection)
+    )
 
 
 async def _ask_status(connection: HomeConnection, found: Assessment) -> Status:

@@ -170,7 +170,17 @@ async def choose_passphrase_file(home: Home, file: str | os.PathLike[str] | None
         await _FileUnlocker(path).reveal(home)
     if file is not None or passphrase_file(home):
         write_settings(home.root, replace(HomeSettings(), passphrase_file="" if file is None else str(absolute(file))))
-    if passphrase_file(home) != home.root / SAVED_FILE:
+    _delete_saved_if_unused(home)
+
+
+def _uses_saved_file(home: Home) -> bool:
+    """Whether the node's passphrase file is the one that capsa saves, by whichever path the home was opened."""
+    file = passphrase_file(home)
+    return file is not None and os.path.realpath(file) == os.path.realpath(home.root / SAVED_FILE)
+
+
+def _delete_saved_if_unused(home: Home) -> None:
+    if not _uses_saved_file(home):
         (home.root / SAVED_FILE).unlink(missing_ok=True)
 
 
@@ -180,11 +190,14 @@ async def save_passphrase(home: Home, passphrase: str) -> None:
         await asyncio.to_thread(write_file, home.root / SAVED_FILE, passphrase.encode())
     except OSError as error:
         raise from_os_error(error, "The passphrase cannot be saved for backups") from None
-    await choose_passphrase_file(home, home.root / SAVED_FILE)
+    try:
+        await choose_passphrase_file(home, home.root / SAVED_FILE)
+    except CapsaError as error:  # for example, the file system lets other users read every file
+        _delete_saved_if_unused(home)
+        raise RefusedError(f"The passphrase cannot be saved for backups. {error.message}", WAYS) from None
 
 
-async def renew_saved(home: Home, passphrase: str | None) -> bool:
-    """Have a saved passphrase follow its change or removal; return whether the home had one."""
-    if is_saved := passphrase_file(home) == home.root / SAVED_FILE:
+async def renew_saved(home: Home, passphrase: str | None) -> None:
+    """Update the saved passphrase, if there is one; delete it if the keys have no passphrase any more."""
+    if _uses_saved_file(home):
         await (choose_passphrase_file(home, None) if passphrase is None else save_passphrase(home, passphrase))
-    return is_saved

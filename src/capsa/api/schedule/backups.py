@@ -255,6 +255,7 @@ class _Computers(Struct, frozen=True):
             warning=warning.text,
             doubt=doubt and f"{doubt}.",
             restored=bool(restored),
+            web_warning=warning.web,
         )
         return FoundBackup(shown, folder, record, made, bool(run), pinned, warning)
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 import os
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import suppress
@@ -67,6 +68,7 @@ _CONFLICTS: Final = {
     "time": ("daily", "every", "watch", "retain", "local_copy", "before", "after", "adopt", "dry_run"),
 }
 """The options that cannot be given beside another one."""
+_log = logging.getLogger(__name__)
 
 
 class BackupArguments(TypedDict, total=False):
@@ -124,6 +126,13 @@ class BackupArguments(TypedDict, total=False):
     """These three are for a target in a bucket, as in `BucketArguments`."""
 
 
+async def _log_forgetting(preview: RetentionPreview) -> bool:
+    """Log which snapshots a new schedule is about to forget, and allow that. This is for callers who cannot ask."""
+    if preview.warning:
+        _log.warning("%s", preview.warning)
+    return True
+
+
 async def backup(
     connection: HomeConnection,
     folder: str | os.PathLike[str],
@@ -137,7 +146,7 @@ async def backup(
     on_target: Callable[[AddedTarget], None] = lambda added: None,
     on_copying: Progress = ignore_progress,
     exclude_files: ExcludeFiles | None = None,
-    before_scheduling: Callable[[RetentionPreview], Awaitable[bool]] | None = None,
+    before_scheduling: Callable[[RetentionPreview], Awaitable[bool]] = _log_forgetting,
 ) -> BackupSummary:
     """Back up a folder now, under a key, by default its name; and have the node do so from now on, if asked.
 
@@ -147,7 +156,8 @@ async def backup(
     of one command share their `exclude_files`.
 
     `before_scheduling` is called when a schedule has passed its checks, and nothing has been changed yet. It learns
-    what new keep rules would forget; if it returns False, the schedule keeps all snapshots instead.
+    what new keep rules would forget; if it returns False, the schedule keeps all snapshots instead. Otherwise the
+    summary's `warnings` name those snapshots, too.
     """
     check_keywords(options, BackupArguments.__annotations__)
     _check_conflicts(options)
@@ -172,12 +182,14 @@ async def backup(
         await check_first_run(connection, kept)
     if (kept is None or is_moved) and not options.get("adopt"):
         await _check_key_is_free(connection, rule, kept)
-    overlaps = await check_backup_folder(connection, key)
-    if is_scheduled and not dry_run and before_scheduling:
+    warnings = await check_backup_folder(connection, key)
+    if is_scheduled and not dry_run:
         has_new_rules = kept is None or kept.forget != rule.forget
         preview = await preview_retention(connection, rule) if has_new_rules else RetentionPreview()
         if not await before_scheduling(preview):
             rule = replace(rule, forget=KEEP_EVERYTHING)
+        elif preview.warning:
+            warnings.append(preview.warning)
     order = await _with_target(connection, order, options, on_target)
     if is_scheduled and not dry_run:
         await save_schedule(connection, rule, is_new=kept is None)
@@ -193,7 +205,7 @@ async def backup(
     if options.get("local_copy") == "auto" and not dry_run:
         note_choice(root, key, "auto")
     done = await back_up(connection, replace(order, rule=rule))
-    done.warnings += (*overlaps, *_warn_if_named(path, options))
+    done.warnings += (*warnings, *_warn_if_named(path, options))
     if dropped := [one for name in _EXCLUSIONS for one in getattr(kept, name, ()) if one not in getattr(rule, name)]:
         done.warnings += (f"The new exclusions of {key} replace these, which no longer apply: {', '.join(dropped)}",)
     if "local_copy" in options and not dry_run:  # only now, since a full disk could not have recorded it before

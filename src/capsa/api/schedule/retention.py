@@ -7,9 +7,11 @@ from typing import Final
 from msgspec import Struct
 
 from capsa.api.home.connection import HomeConnection
+from capsa.api.snapshots.forget import predict_forgotten
 from capsa.api.snapshots.listing import find_snapshots
 from capsa.core.schedule import FolderRule
-from capsa.core.snapshots.rules import describe_rules, forgotten_by_next_backup
+from capsa.core.snapshots.rules import describe_rules
+from capsa.core.snapshots.runs import RunRecord
 from capsa.core.snapshots.selector import ID_SHOWN
 from capsa.core.text.quantities import count_of, join
 from capsa.core.text.times import show_moment
@@ -21,7 +23,7 @@ class RetentionPreview(Struct, frozen=True):
     """What the first backup of a schedule does to the snapshots that the folder already has."""
 
     snapshots: tuple[str, ...] = ()
-    """The ids of the snapshots that it may forget. It spares those that have more copies than the newer ones."""
+    """The ids of the snapshots that the backup may forget. It spares those with more copies than the newer ones."""
     warning: str = ""
     """Sentences that name the keep rules and these snapshots; empty if no snapshot would be forgotten."""
 
@@ -30,16 +32,15 @@ async def preview_retention(connection: HomeConnection, rule: FolderRule) -> Ret
     """Return what a backup with these settings would forget if it ran now."""
     if not rule.forget:
         return RetentionPreview()
-    roster, node = await connection.roster(), connection.home.node
-    found = await find_snapshots(connection)
-    own = [one for one in found if one.prefix == rule.key and roster.successor_of(one.maker) == node]
-    if not (going := forgotten_by_next_backup(rule.forget, own, connection.clock.now())):
+    next_run = RunRecord(b"", (await connection.contents()).lamport + 1, owns=True)
+    if not (going := await predict_forgotten(connection, rule.key, rule.forget, next_run)):
         return RetentionPreview()
+    existing = sum(one.prefix == rule.key for one in await find_snapshots(connection))
     names = [f"{one.id[:ID_SHOWN]} ({show_moment(one.created)})" for one in going[:_NAMED_MAX]]
     if len(going) > _NAMED_MAX:
         names.append(f"{len(going) - _NAMED_MAX:,} more")
     return RetentionPreview(
         tuple(one.id for one in going),
         f"The schedule keeps {describe_rules(rule.forget)}. So it will forget {len(going):,} of the "
-        f"{count_of(len(own), 'snapshot')} that {rule.key} has now: {join(names)}.",
+        f"{count_of(existing, 'snapshot')} that {rule.key} has now: {join(names)}.",
     )

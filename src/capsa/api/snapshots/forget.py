@@ -109,8 +109,10 @@ async def forget_snapshots(
     return ForgetResult([(Snapshot.of(one.snapshot), one.reasons) for one in judged], freed)
 
 
-async def preview_retention(connection: HomeConnection, key: str, keep: KeepRules, run: RunRecord) -> list[str]:
-    """Return the short ids of a folder's snapshots that the rules would forget once a `run` has made its snapshot.
+async def predict_forgotten(
+    connection: HomeConnection, key: str, keep: KeepRules, run: RunRecord
+) -> list[StoredSnapshot]:
+    """Return the snapshots of a folder that the keep rules would forget once a `run` has added its snapshot.
 
     The backup itself forgets fewer if its snapshot lacks copies, if it pins the previous one, or during a restore.
     """
@@ -124,7 +126,7 @@ async def preview_retention(connection: HomeConnection, key: str, keep: KeepRule
     record = SnapshotRecord(VERSION, last.record.state, here, last.number + 1, int(now), "", key, bytes(BATCH_SIZE))
     coming = StoredSnapshot(last.entry, record.made_by(here, run))  # the rules do not look at the entry
     *judged, _ = _bind_rules(keep, [*counted, coming], now, lambda one: here)()
-    return [one.snapshot.id[:ID_SHOWN] for one in judged if not one.reasons]
+    return [one.snapshot for one in judged if not one.reasons]
 
 
 def _bind_rules(

@@ -13,7 +13,7 @@ from msgspec import Struct
 
 from capsa.api.home.connection import HomeConnection
 from capsa.api.snapshots.late import find_all_late_backups
-from capsa.api.snapshots.restores import read_unfinished
+from capsa.api.snapshots.restores import read_all_unfinished
 from capsa.api.space.exclusions import SourceFolder
 from capsa.client.batches import abatched
 from capsa.client.listings.pages import ListingPages
@@ -136,7 +136,10 @@ class SpaceSurvey:
         home = self._connection.home
         readable = [one for one in self.needed.snapshots if not isinstance(one, UnreadableSnapshot)]
         spared = {one.id for one in await find_all_late_backups(self._connection, readable)}
-        spared |= {one.snapshot for one in read_unfinished(home.root)}
+        if (restores := read_all_unfinished(home.root)) is None:  # the unreadable record may name any snapshot
+            spared |= {one.id for one in readable}
+        else:
+            spared |= {one.snapshot for one in restores}
         series = defaultdict[str, list[StoredSnapshot]](list)
         for one in newest_first(one for one in readable if one.prefix and {one.maker, one.device} <= {*self._own}):
             series[one.prefix].append(one)

@@ -173,27 +173,6 @@ def apply_rules(
     return tuple(KeptSnapshot(snapshot, tuple(reasons[index])) for index, snapshot in enumerate(snapshots))
 
 
-class _NextBackup(Struct, frozen=True):
-    """A `Dated` that stands for the snapshot that a backup is about to make."""
-
-    created: float
-    prefix: str
-    number: int
-    id: str = ""
-    name: str = ""
-    device: bytes = b""
-    displaces: bool = True
-
-
-def forgotten_by_next_backup(rules: KeepRules, series: Sequence[S], now: float, zone: tzinfo | None = None) -> list[S]:
-    """Return the snapshots of one computer and folder that no rule keeps once a backup has added another one `now`."""
-    if not series:
-        return []
-    after: list[Dated] = [*series, _NextBackup(now, series[0].prefix, max(one.number for one in series) + 1)]
-    judged = apply_rules(rules, after, now, zone, computer=lambda _: b"")
-    return [snapshot for snapshot, one in zip(series, judged[:-1], strict=True) if not one.reasons]
-
-
 def pair_with_successors(
     judged: Sequence[KeptSnapshot[S]], computer: Callable[[S], bytes] = lambda snapshot: snapshot.device
 ) -> Iterator[tuple[list[S], list[S]]]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import errno
 import io
+import sys
 from contextlib import redirect_stdout
 from unittest import mock
 
@@ -16,6 +17,7 @@ from capsa.core.health.records import DISCARD_ADVICE
 from capsa.faces.cli import main
 from capsa.faces.cli.commands import acknowledge
 from capsa.faces.cli.exits import Exit
+from capsa.faces.cli.keys import prompts
 from capsa.stores import health_records
 from capsa.stores.health_records import name_for
 from tests.faces.cli.commands.backing import read, write
@@ -127,8 +129,8 @@ def test_the_damaged_record_of_a_restore_still_protects_its_snapshot_and_its_fil
 @pytest.fixture
 def person(monkeypatch):
     """Stands for somebody at the terminal, who answers no unless a test says otherwise."""
-    monkeypatch.setattr(acknowledge, "is_terminal", lambda stream: True)
-    monkeypatch.setattr(acknowledge, "somebody_is_there", lambda: True)
+    monkeypatch.setattr(prompts, "is_terminal", lambda stream: True)
+    monkeypatch.setattr(prompts, "somebody_is_there", lambda: True)
     monkeypatch.setattr(acknowledge, "ask_whether", answer := mock.AsyncMock(return_value=False))
     return answer
 
@@ -163,8 +165,10 @@ def test_a_yes_does_not_cover_a_warning_that_appeared_during_the_question(ann, s
     assert ann(*DISCARD).last == {"unreadable_records": ["drill.json", "kept.json"]}
 
 
-@pytest.mark.parametrize("words", [["--json"], ["--yes"], []])
-def test_a_script_is_not_asked(ann, garbled, person, monkeypatch, words):
-    monkeypatch.setattr(acknowledge, "is_terminal", lambda stream: bool(words))
+@pytest.mark.parametrize(
+    ("words", "redirected"), [(["--json"], ""), (["--yes"], ""), (["--quiet"], ""), ([], "stdin"), ([], "stdout")]
+)
+def test_a_script_is_not_asked(ann, garbled, person, monkeypatch, words, redirected):
+    monkeypatch.setattr(prompts, "is_terminal", lambda stream: stream is not getattr(sys, redirected, None))
     assert (typed(ann, *words), person.call_count) == (0, 0)
     assert "removed or changed" not in files_of(ann)["sentence"]

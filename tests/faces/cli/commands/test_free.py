@@ -305,6 +305,11 @@ def exclude_while_retained(ann):
     exclude(ann)
 
 
+def delete_and_damage_the_record_of_a_restore(ann):
+    delete(ann)
+    (ann.home / "snapshots" / "restore-0123").write_bytes(b"\x93")
+
+
 def recover_without_restoring(ann):
     ann.recover(ann.usb, "--replaces", "Ann")
     (ann.docs / "large").unlink()
@@ -319,6 +324,7 @@ def recover_without_restoring(ann):
         rename,
         delete_after_naming_a_snapshot,
         exclude_while_retained,
+        delete_and_damage_the_record_of_a_restore,
         recover_without_restoring,
         lambda ann: shutil.rmtree(ann.docs),
     ],

@@ -8,8 +8,10 @@ import msgspec
 import pytest
 
 from capsa.api.snapshots.late import check_late_backups
+from capsa.faces.http.routes.remedies import ChosenRemedy, follow_remedy, get_banner
 from tests.faces.cli.commands.backing import read, write
 from tests.faces.cli.commands.target_owner import ann, days
+from tests.faces.http.handlers import call_from_page
 
 __all__ = ["ann", "days"]
 pytestmark = pytest.mark.full
@@ -171,3 +173,15 @@ def test_restore_names_a_newer_backup_of_a_computer_that_replaces_none(ann, days
     ann("recover", "--from", office, "--phrase-file", ann.folder / "words", "--no-passphrase")
     done = ann("restore", "docs", "-o", ann.folder / "back").last["restore"]
     assert (done["snapshot"]["id"], [one["id"] for one in done["diverged"]]) == (late[-1], [own])
+
+
+def test_the_button_of_the_web_ui_acknowledges_a_late_backup_after_asking(ann):
+    office, late = lose_with_late_backups(ann)
+    replace(ann, "Ann", "second")
+    ann("target", "add", office)
+    [message] = [one for one in call_from_page(ann.home, get_banner).messages if late[0][:8] in one.text]
+    [remedy] = [button.remedy for button in message.buttons if button.remedy]
+    lines = call_from_page(ann.home, follow_remedy, ChosenRemedy(remedy)).to_confirm
+    assert late[0][:8] in str(lines) and named(ann, late) == late
+    call_from_page(ann.home, follow_remedy, ChosenRemedy(remedy, lines))
+    assert not named(ann, late)

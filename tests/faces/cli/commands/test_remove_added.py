@@ -39,7 +39,7 @@ def test_added_files_are_counted_and_removed_only_after_confirmation(lake, monke
     monkeypatch.setattr("capsa.faces.cli.keys.prompts.somebody_is_there", lambda: False)
     assert run(home, *words).code == 7
 
-    async def answer(prompt, workers, instead):
+    async def answer(prompt, workers, instead, default):
         questions.append(prompt)
         return answers.pop(0)
 

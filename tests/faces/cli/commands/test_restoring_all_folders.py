@@ -9,9 +9,12 @@ import pytest
 from capsa.api.home.settings import read_settings
 from capsa.faces.cli import main
 from capsa.faces.cli.commands import recover, resume, target
+from capsa.faces.http.routes.recovery import get_backups
 from tests.faces.cli.commands.backing import read, write
 from tests.faces.cli.commands.removable_disks import ann
 from tests.faces.cli.commands.target_owner import files_of, objects_of
+from tests.faces.cli.terminals import AtTerminal
+from tests.faces.http.handlers import call_from_page
 
 __all__ = ["ann"]
 pytestmark = pytest.mark.full
@@ -47,9 +50,9 @@ def typed(ann, monkeypatch, capsys):
     """Runs a command as a person who gives one answer to all questions; returns stdout, then stderr."""
 
     def typed(*words, answer="", code=0):
-        async def ask(prompt, workers, *, instead):
+        async def ask(prompt, workers, *, instead, default=""):
             print(prompt)  # noqa: T201 - it stands for the terminal
-            return answer
+            return answer or default
 
         with monkeypatch.context() as patch:
             patch.setattr("capsa.faces.cli.keys.prompts.ask_shown", ask)
@@ -58,7 +61,7 @@ def typed(ann, monkeypatch, capsys):
             patch.setattr(target, "is_interactive", lambda screen: True)
             for module in (recover, resume):
                 patch.setattr(module, "is_interactive", lambda screen: True)
-                patch.setattr(module, "ask_shown", ask)
+            patch.setattr(recover, "ask_shown", ask)
             assert main(["--home", str(ann.home), *map(str, words)]) == code
         return "".join(capsys.readouterr())
 
@@ -186,7 +189,19 @@ def test_the_pinned_snapshot_is_not_to_be_restored_over_damaged_files(ann, old):
         write(old / "Documents", {f"letter{number}": content for number in range(25)})
         ann("backup", old / "Documents")
     warning = ann.recover(ann.usb, "--replaces", "Ann").last["backups"]["folders"][0]["warning"]
+    in_web_ui = call_from_page(ann.home, get_backups).folders[0].warning
+    assert "ransomware" in in_web_ui and "capsa " not in in_web_ui
     _, *words, placeholder = warning.split("'")[1].split()
     assert placeholder == "DIR"
     ann(*words, old / "out")
     assert read(old / "out" / "Documents")["letter0"] == "intact"
+
+
+def test_enter_accepts_the_locations_but_the_end_of_the_input_does_not(ann, old, log_in):
+    new = log_in("new")
+    ann.recover(ann.usb)
+    for key, code in ((b"\x04", 7), (b"\n", 0)):
+        with AtTerminal(ann.home, "resume", "--restore", environment={"HOME": str(new)}) as terminal:
+            terminal.expect("[Y/n] ")
+            terminal.press(key)
+            assert (terminal.end(), (new / "Documents").exists()) == (code, code == 0)

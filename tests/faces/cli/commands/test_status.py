@@ -65,7 +65,7 @@ def lines_of(reply: StatusReply, care: CareReply, keys: KeysState, width: int, w
     facts = FileFacts(reply, GradeSummary(worst, entries=1000), NODE)
     assessment = Assessment(judge(HealthFacts(facts), moment(NOW)), facts)
     status = status_of(assessment, Home(Path("home"), NODE, NODE, NODE, "Ann"), NOW)
-    return status_lines(StatusReport(status, keys, care, reply.away), width)
+    return status_lines(StatusReport(status, keys, care, reply.away, assessment.verdict.notices), width)
 
 
 def lines_of_peers(lines: list[PeerLine], here: bytes, width: int) -> list[str]:

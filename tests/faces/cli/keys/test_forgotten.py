@@ -137,8 +137,10 @@ def test_recover_in_place_sets_a_given_passphrase_and_never_removes_one(ann, dis
     ann.home.keystore_file.unlink()
     assert ann(*recover, passphrase=OLD).code == 0
     assert ann.accepted() == [OLD]
-    capsa.recover(ann.words, home=ann.home.root, source=disk, passphrase=NEW)
-    assert ann.accepted() == [NEW]
+    recovered = capsa.recover(ann.words, home=ann.home.root, source=disk, passphrase=NEW)
+    assert ann.accepted() == [NEW] and "replaces the old one" in recovered.warnings[-1]
+    ann.home.keystore_file.unlink()
+    assert "no passphrase" in capsa.recover(ann.words, home=ann.home.root, source=disk).warnings[-1]
 
 
 def test_recover_in_place_offers_a_new_passphrase_at_a_terminal(ann, disk):

@@ -7,6 +7,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from capsa import Client
 from capsa.api.home.connection import connect_home
 from capsa.api.keystore import keychain
 from capsa.api.keystore.unattended import SAVED_FILE, note_given, open_unattended
@@ -159,7 +160,9 @@ def test_no_snapshot_is_forgotten_unannounced(ann, agrees):
         ann.script("backup", fill(ann.docs, name))
     before, command = ann.snapshots(), (*ann.schedule, "--keep-last", "2")
     if agrees is None:
-        said = ann.script(*command).stderr
+        ran = ann.script(*command)
+        said, [warning] = ran.stderr, ran.documents[0]["backup"]["warnings"]
+        assert said.count(warning) == 1
         assert {one for one in before if one[:8] in said} == before - ann.snapshots()
         assert not installed_service(ann.root)
     else:
@@ -178,3 +181,30 @@ def test_frequent_schedules_keep_hourly_snapshots_unless_the_rules_were_chosen(a
     assert hourly("--daily", "03:00") == 0
     assert hourly("--every", "1h") == 24
     assert hourly("--every", "1h", "--keep-last", "9") == hourly("--every", "2h") == 0
+
+
+def test_a_python_program_learns_which_snapshots_its_schedule_forgets(ann, caplog):
+    ann.script("passphrase", "--remove")
+    for name in "bcd":
+        ann.script("backup", fill(ann.docs, name))
+    before = ann.snapshots()
+    with Client(ann.root) as client:
+        predicted = client.backup(ann.docs, daily="03:00", dry_run=True).would_forget
+        [warning] = client.backup(ann.docs, daily="03:00").warnings
+    forgotten = {one[:8] for one in before - ann.snapshots()}
+    assert forgotten and forgotten == set(predicted) == {one[:8] for one in before if one[:8] in warning}
+    assert warning in caplog.messages
+
+
+def test_the_passphrase_is_not_left_on_a_disk_that_cannot_keep_it_private(ann, monkeypatch):
+    monkeypatch.setattr("capsa.api.keystore.unattended.is_readable_by_others", lambda path: True)
+    assert ann.answer({FILE: True})[0] == 7
+    assert not (ann.root / SAVED_FILE).exists()
+
+
+def test_the_saved_passphrase_follows_a_change_under_another_path_of_the_data_directory(ann, tmp_path):
+    ann.answer({FILE: True, SERVICE: False})
+    (link := tmp_path / "link").symlink_to(ann.root)
+    ann.root = link
+    assert ann.script("passphrase", "--new-passphrase-file", ann.docs / "a").code == 0
+    assert ann.can_node_unlock()

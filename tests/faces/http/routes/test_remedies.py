@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from capsa.advice import advise, at_terminal
+from capsa.core.health.diagnosis.network import RESCUE
 from capsa.errors import RefusedError
 from capsa.faces.cli.commands import SUMMARIES
 from capsa.faces.cli.demo.processes import run_well
@@ -47,3 +48,7 @@ def test_a_button_updates_the_disks_and_runs_no_other_command(site, tmp_path):
     assert site.local("POST", "/local/remedies", sync).json["link"] == "#/backups/"
     assert [job["action"] for job in site.local("GET", "/local/targets/jobs").json["jobs"]] == ["sync"]
     assert site.local("POST", "/local/remedies", {"remedy": {"action": "rm", "arguments": ["-r", "a"]}}).status == 400
+
+
+def test_the_web_ui_tells_a_revoked_computer_to_rescue_its_files():
+    assert "some files may be only on this disk" in RESCUE.web

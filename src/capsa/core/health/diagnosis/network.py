@@ -27,9 +27,7 @@ RESCUE: Final = advise(
     "`capsa get -r . -o rescued` here: some files may be only on this disk. To use this computer again, run "
     "`capsa recover` in a new data directory; if you were revoked yourself, ask for a new invite. If nobody "
     "meant to revoke you, keep this data directory, which may hold a member's only backup, and give that invite "
-    "to `capsa join --again`.",
-    web="To use this computer again, run 'capsa recover' in a new data directory; if you were revoked yourself, "
-    "ask for a new invite.",
+    "to `capsa join --again`."
 )
 
 

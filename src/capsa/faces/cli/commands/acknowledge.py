@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import sys
 from argparse import ArgumentParser, Namespace
 from collections.abc import Sequence
 from typing import Final
@@ -20,9 +19,9 @@ from capsa.core.ids import format_id
 from capsa.core.snapshots.selector import ID_SHOWN
 from capsa.core.text.quantities import count_of, join
 from capsa.errors import RefusedError, UsageError
-from capsa.faces.cli.keys.prompts import ask_whether, somebody_is_there
+from capsa.faces.cli.keys.prompts import ask_whether, is_interactive
 from capsa.faces.cli.options import add_keys
-from capsa.faces.cli.output import Screen, is_terminal, one_line
+from capsa.faces.cli.output import Screen, one_line
 from capsa.faces.cli.start import at_home
 
 EXPLANATION: Final = (
@@ -82,7 +81,7 @@ async def _acknowledge(connection: HomeConnection, options: Namespace, screen: S
         if not await ask_whether(question, connection.workers, instead="Give --yes."):
             raise RefusedError("Nothing was acknowledged.")
 
-    asks = not (options.yes or screen.json) and is_terminal(sys.stdin) and somebody_is_there()
+    asks = not options.yes and is_interactive(screen)
     return await acknowledge(connection, options.prefix, topics=topics, confirm=ask if asks else None)
 
 

@@ -262,7 +262,7 @@ async def _back_up(
 ) -> Exit:
     connection = dialogue.connection
     began, dry_run, copied = time.monotonic(), how.get("dry_run", False), 0
-    has_new_target = False
+    has_new_target, shown_warning = False, ""
     warn_if_lowered(how.get("copies"), connection.facts.copy_rule, screen)
     with Progress(screen, "backup") as progress:
         files = PutReport(screen, await ask_outlook(connection), many=True, dry_run=dry_run)
@@ -291,7 +291,8 @@ async def _back_up(
             screen.note(safe_line(f"Waiting for the running backup or restore of {name}."))
 
         async def prepare(preview: RetentionPreview) -> bool:
-            nonlocal began
+            nonlocal began, shown_warning
+            shown_warning = preview.warning
             with progress.hidden():
                 may_forget = await dialogue.prepare(preview)
             began = time.monotonic()  # the time that the user took to answer is not the backup's
@@ -319,7 +320,8 @@ async def _back_up(
         screen.warn(f"{name} changed while it was read. It is stored as it was read, which may be inconsistent.")
     _show_not_backed_up(done, screen, verbose=how.get("verbose", False))
     for warning in done.warnings:
-        screen.warn(warning)
+        if warning != shown_warning:
+            screen.warn(warning)
     for note in _notes(connection, done, how.get("exclude", ())):
         screen.note(safe_line(note))
     for line in _summary(connection, done, await ask_outlook(connection), time.monotonic() - began, dry_run=dry_run):

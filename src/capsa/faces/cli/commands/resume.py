@@ -30,7 +30,7 @@ from capsa.errors import CapsaError, LostConnectionError, RefusedError, UsageErr
 from capsa.faces.cli.commands.restore import VisitReport
 from capsa.faces.cli.drawing.progress import Progress
 from capsa.faces.cli.exits import Exit, exit_of
-from capsa.faces.cli.keys.prompts import ask_shown, is_interactive
+from capsa.faces.cli.keys.prompts import ask_whether, is_interactive
 from capsa.faces.cli.options import add_keys, expanded
 from capsa.faces.cli.output import Json, Screen, about, describe, safe_line
 from capsa.faces.cli.schedule.dialogue import ScheduleDialogue, scheduling
@@ -159,7 +159,7 @@ async def _confirm_places(
     question = f"Restore to {places}? No file is overwritten." if restores else f"Back up from {places}?"
     screen.flush()
     prompt = "\n".join((*map(safe_line, lines), f"{question} [Y/n] "))
-    if (await ask_shown(prompt, connection.workers, instead="Give --yes.")).lower() not in ("", "y", "yes"):
+    if not await ask_whether(prompt, connection.workers, instead="Give --yes.", default=True):
         hint = advise_restore(backups[0].shown.key, "PATH") if options.restore else "add --folder PATH."
         raise RefusedError("Nothing was changed.", Advice.of("To choose another location:") + hint)
 

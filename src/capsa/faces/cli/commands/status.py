@@ -87,7 +87,7 @@ def status_lines(report: StatusReport, width: int, *, with_network: bool = True)
     status, peers, now = report.status, report.status.peers, report.status.as_of
     joined = int(status.copied.joined.timestamp()) if status.copied.joined else 0
     facts = (
-        ("to do", safe_line(status.advice)),
+        *(("to do", safe_line(step)) for step in _steps(report)),
         ("node", status.node),
         ("stored", f"{count_of(status.blocks, 'block')}, {show_size(status.bytes)}"),
         *(_bucket(status.bucket) if status.bucket else ()),
@@ -123,7 +123,9 @@ def status_lines(report: StatusReport, width: int, *, with_network: bool = True)
     lines = textwrap.wrap(safe_line(level + status.sentence), width, subsequent_indent="  ")
     for name, fact in facts:  # an empty one gives no line
         if with_network or name not in _NETWORK_ROWS:
-            lines += textwrap.wrap(fact, width, initial_indent=f"  {name:10} ", subsequent_indent=" " * 13)
+            lines += textwrap.wrap(
+                fact, width, initial_indent=f"  {name:10} ", subsequent_indent=" " * 13, break_on_hyphens=False
+            )
     return lines
 
 
@@ -143,6 +145,12 @@ def _reachable(status: Status) -> str:
     if status.reachable != "yes":
         return status.reachable
     return "yes, but it listens on this computer only" if all(map(is_loopback, status.listening)) else "yes"
+
+
+def _steps(report: StatusReport) -> list[str]:
+    """Return the advice on each problem, the worst first, without repetitions."""
+    steps = dict.fromkeys(notice.advice.text for notice in report.notices if notice.advice)
+    return list(steps) or [report.status.advice]
 
 
 def _router(router: Router | None) -> str:

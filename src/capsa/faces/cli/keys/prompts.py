@@ -93,17 +93,20 @@ def read_or_paste(source: str, what: str) -> str:
     return run(_ask_alone(_Question(prompt, hidden=True, instead="Give it in a file.", missing=_missing, edited=False)))
 
 
-async def ask_shown(prompt: str, workers: Workers, *, instead: str) -> str:
-    """Ask as `ask_hidden` does, but show the answer; without a terminal, the `UsageError` has the hint `instead`."""
-    return (await _ask(_Question(prompt, hidden=False, instead=instead), workers)).strip()
+async def ask_shown(prompt: str, workers: Workers, *, instead: str, default: str = "") -> str:
+    """Ask as `ask_hidden` does, but show the answer; without a terminal, the `UsageError` has the hint `instead`.
+
+    Enter alone gives the `default`. The end of the input, as by Ctrl-D, always gives an empty answer.
+    """
+    return (await _ask(_Question(prompt, hidden=False, instead=instead, default=default), workers)).strip()
 
 
-async def ask_whether(prompt: str, workers: Workers, *, instead: str) -> bool:
-    """Whether what is typed at the terminal, shown, is a yes; the end of the input is none.
+async def ask_whether(prompt: str, workers: Workers, *, instead: str, default: bool = False) -> bool:
+    """Ask a yes-or-no question at the terminal. Enter alone gives the `default`, and the end of the input means no.
 
     Cancellation is as in `ask_hidden`. Raises `UsageError`, with the hint `instead`, if there is no terminal.
     """
-    return (await ask_shown(prompt, workers, instead=instead)).lower() in _YES
+    return (await ask_shown(prompt, workers, instead=instead, default="y" if default else "n")).lower() in _YES
 
 
 async def confirm(question: str, workers: Workers, *, unasked: CapsaError, declined: CapsaError) -> None:
@@ -141,6 +144,7 @@ class _Question:
         instead: str,
         missing: Callable[[str], str] | None = None,
         edited: bool = True,
+        default: str = "",
     ) -> None:
         try:
             self._terminal = open_dialogue()
@@ -151,6 +155,7 @@ class _Question:
         self._instead = instead
         self._missing = missing
         self._edited = edited
+        self._default = default
 
     def ask(self) -> str:
         try:
@@ -165,6 +170,8 @@ class _Question:
         line = self._terminal.read(ANSWER_SIZE_MAX)
         if self._hidden or not line.endswith(b"\n"):
             self._terminal.write(b"\n")
+        if line == b"\n":
+            return self._default
         try:
             return line.removesuffix(b"\n").decode()
         except UnicodeDecodeError:

@@ -76,7 +76,8 @@ async def get_backups(call: Call) -> Backups:
     found = await call.client.backups()
     if not is_from_page(call.request):
         return found
-    return replace(found, folders=tuple(replace(one, refusal=one.doubt) for one in found.folders))
+    folders = (replace(one, refusal=one.doubt, warning=one.web_warning) for one in found.folders)
+    return replace(found, folders=tuple(folders))
 
 
 @routes.add("POST", _RESTORATIONS, status=202)

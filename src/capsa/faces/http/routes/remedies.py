@@ -12,6 +12,8 @@ from msgspec import Struct
 from capsa.advice import Remedy
 from capsa.api.health.acknowledgement import acknowledge
 from capsa.api.health.warnings import Topic
+from capsa.api.snapshots.late import find_late_backups
+from capsa.api.snapshots.listing import find_snapshots
 from capsa.api.targets.listing import ask_targets
 from capsa.core.health.files import Safety
 from capsa.errors import BusyError, RefusedError, UsageError
@@ -76,7 +78,9 @@ async def get_banner(call: Call) -> Banner:
 @routes.add("POST", "/api/v1/local/remedies", local=True)
 async def follow_remedy(call: Call, body: ChosenRemedy) -> RemedyOutcome:
     """Carry out the remedy of a button."""
-    match [word for word in body.remedy.words if word not in body.remedy.placeholders]:
+    match body.remedy.words:
+        case ["acknowledge", folder] if folder in body.remedy.placeholders:
+            return await _acknowledge_late_backups(call, body.confirmed)
         case ["target", "sync"]:
             return await _sync_targets(call)
         case ["acknowledge"]:
@@ -97,6 +101,17 @@ async def _sync_targets(call: Call) -> RemedyOutcome:
         with suppress(BusyError):  # it is being updated already
             begin_sync(call, target.id, check=False)
     return RemedyOutcome(link="#/backups/")
+
+
+async def _acknowledge_late_backups(call: Call, confirmed: Collection[str]) -> RemedyOutcome:
+    """End the warnings of the first folder that has a late backup.
+
+    The health status is made without the keys, so its remedy has a placeholder instead of that folder's name.
+    """
+    connection = await call.connection()
+    if not (late := await find_late_backups(connection, await find_snapshots(connection))):
+        return RemedyOutcome()
+    return await _acknowledge(call, Topic.CHANGES, late[0].prefix, confirmed)
 
 
 async def _acknowledge(call: Call, topic: Topic, folder: str, confirmed: Collection[str]) -> RemedyOutcome:
