@@ -115,7 +115,7 @@ class PastRun(Struct, frozen=True, omit_defaults=True):
     """One run in the history of a scheduled backup."""
 
     began: float
-    """In Unix seconds."""
+    """When the run began, in Unix seconds."""
     outcome: Literal["stored", "uncopied", "incomplete", "failed"]
     """An `uncopied` run stored all files, but reached too few targets. An `incomplete` one left out files or steps."""
     new_bytes: int = 0
@@ -232,9 +232,9 @@ class Run(Struct, frozen=True):
     waited_s: float = 0.0
     """How long it waited for copies. That is no work, so it does not lengthen the pause before the next run."""
     size: int | None = None
-    """As in `FolderHistory`."""
+    """The bytes of the folder's files; None if the run did not count them."""
     new_bytes: int = 0
-    """As in `PastRun`."""
+    """The bytes that the run added, after deduplication."""
     lacks_targets: bool = False
     """Whether targets take the place of members, and too few of them got this backup."""
     advice: Advice = Advice()

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from threading import Event
-from threading import enumerate as all_threads
+from queue import Queue
+from threading import Event, current_thread
 
 import pytest
 
 from capsa.api.desktop import disks
-from capsa.api.desktop.disks import OfferedDisk, offered_disks
+from capsa.api.desktop.disks import DiskMeter, OfferedDisk, offered_disks
 from capsa.platform.space import DiskSpace
 
 GB = 10**9
@@ -26,22 +26,28 @@ PATIENCE_SECONDS = 60
     ],
     ids=["usual", "full", "read-only", "without a size", "tiny"],
 )
-def test_disks_are_measured(tmp_path, monkeypatch, space, expected):
-    monkeypatch.setattr(disks, "disk_space", lambda path: space)
-    offered = offered_disks([str(tmp_path)], PATIENCE_SECONDS)
+async def test_disks_are_measured(tmp_path, monkeypatch, space, expected):
+    monkeypatch.setattr(disks, "available_space", lambda path: space)
+    offered = await offered_disks(DiskMeter(PATIENCE_SECONDS), [str(tmp_path)])
     assert [(disk.size, disk.free, disk.read_only) for disk in offered] == expected
 
 
-def test_a_mounted_file_and_an_unplugged_disk_are_left_out(tmp_path):
+async def test_a_mounted_file_and_an_unplugged_disk_are_left_out(tmp_path):
     (tmp_path / "file").touch()
-    assert offered_disks([str(tmp_path / "file"), str(tmp_path / "gone")], PATIENCE_SECONDS) == ()
+    assert await offered_disks(DiskMeter(PATIENCE_SECONDS), [str(tmp_path / "file"), str(tmp_path / "gone")]) == ()
 
 
-def test_a_share_that_hangs_is_offered_without_sizes_and_keeps_one_thread(tmp_path, monkeypatch):
-    released = Event()
-    monkeypatch.setattr(disks, "disk_space", lambda path: released.wait() and DiskSpace(GB, GB, read_only=False))
-    offered = [offered_disks([str(tmp_path)], wait_seconds=0) for _ in range(3)]
-    waiting = [thread for thread in all_threads() if str(tmp_path) in thread.name]
+async def test_a_share_that_hangs_is_offered_without_sizes_and_keeps_one_thread(tmp_path, monkeypatch):
+    released, threads = Event(), Queue()
+
+    def hang(path):
+        threads.put(current_thread())
+        released.wait()
+        raise OSError
+
+    monkeypatch.setattr(disks, "available_space", hang)
+    meter = DiskMeter(wait_seconds=0)
+    offered = {await offered_disks(meter, [str(tmp_path)]) for _ in range(3)}
     released.set()
-    assert (set(offered), len(waiting)) == ({(OfferedDisk(str(tmp_path)),)}, 1)
-    waiting[0].join()
+    threads.get().join()
+    assert offered == {(OfferedDisk(str(tmp_path)),)} and threads.empty()

@@ -1,20 +1,23 @@
-"""The mounted disks that are offered as places for a backup, and their sizes."""
+"""Measure disks without waiting for a share that hangs, and choose the mounted disks to offer for a backup."""
 
 from __future__ import annotations
 
-import threading
-import time
+import asyncio
 from collections.abc import Sequence
+from contextlib import suppress
+from functools import partial
 from pathlib import Path
 from typing import Final
 
 from msgspec import Struct
 
-from capsa.platform.space import disk_space
+from capsa.platform.space import DiskSpace, available_space
+from capsa.runtime import concurrently
+from capsa.stores.targets.directory import in_own_thread
 
 _SIZE_MIN: Final = 16_000_000
 """A file system of fewer bytes belongs to the system or to a device, such as a modem, and is not a backup disk."""
-_WAIT_SECONDS: Final = 2.0
+_WAIT_SECONDS: Final = 1.0
 
 
 class OfferedDisk(Struct, frozen=True):
@@ -30,38 +33,41 @@ class OfferedDisk(Struct, frozen=True):
     """Whether the disk is mounted read-only, so that it can serve only for a recovery or an import."""
 
 
-def offered_disks(paths: Sequence[str], wait_seconds: float = _WAIT_SECONDS) -> tuple[OfferedDisk, ...]:
-    """Measure the disks at these mount points, and leave out the tiny and the inaccessible ones.
+class DiskMeter:
+    """Measures file systems for a caller who asks often. A share that hangs occupies one thread for each folder."""
 
-    This blocks for at most `wait_seconds`. A share that hangs is offered without sizes, and keeps a single thread.
-    """
-    found: dict[str, OfferedDisk | None] = {path: OfferedDisk(path) for path in paths}
+    def __init__(self, wait_seconds: float = _WAIT_SECONDS) -> None:
+        self._wait_seconds = wait_seconds
+        self._measuring = set[Path]()
+        self._latest: dict[Path, DiskSpace | None] = {}
 
-    def measure(path: str) -> None:
-        found[path] = _measure(path)
+    async def measure(self, folder: Path) -> DiskSpace | None:
+        """Return the space of a folder's file system; None if the path is no accessible folder.
 
-    running = {thread.name for thread in threading.enumerate()}
-    threads = [
-        threading.Thread(target=measure, args=(path,), name=name, daemon=True)
-        for path in paths
-        if (name := f"capsa-measure {path}") not in running
-    ]
-    for thread in threads:
-        thread.start()
-    deadline = time.monotonic() + wait_seconds
-    for thread in threads:
-        thread.join(max(0, deadline - time.monotonic()))
-    return tuple(disk for disk in found.values() if disk is not None)
+        If the file system does not answer in time, the result is its last known space. A size of 0 means unknown:
+        either it has never answered, or it reports no size, as many FUSE and network file systems do.
+        """
+        if folder not in self._measuring:
+            self._measuring.add(folder)
+            with suppress(TimeoutError):
+                async with asyncio.timeout(self._wait_seconds):
+                    await in_own_thread(partial(self._read, folder))
+        return self._latest.get(folder, DiskSpace(0, 0, read_only=False))
+
+    def _read(self, folder: Path) -> None:
+        try:
+            self._latest[folder] = available_space(folder) if folder.is_dir() else None  # containers mount single files
+        except OSError:
+            self._latest[folder] = None
+        finally:
+            self._measuring.discard(folder)
 
 
-def _measure(path: str) -> OfferedDisk | None:
-    """Return the disk at a mount point, or None if it cannot hold a backup."""
-    try:
-        if not Path(path).is_dir():  # containers mount single files
-            return None
-        space = disk_space(path)
-    except OSError:
-        return None
-    if not space.size:  # many FUSE file systems report no size
-        return OfferedDisk(path, read_only=space.read_only)
-    return OfferedDisk(path, space.size, space.free, space.read_only) if space.size >= _SIZE_MIN else None
+async def offered_disks(meter: DiskMeter, paths: Sequence[str]) -> tuple[OfferedDisk, ...]:
+    """Measure the disks at these mount points, and leave out the tiny and the inaccessible ones."""
+    spaces = await concurrently(meter.measure(Path(path)) for path in paths)
+    return tuple(
+        OfferedDisk(path, space.size or None, space.free if space.size else None, space.read_only)
+        for path, space in zip(paths, spaces, strict=True)
+        if space is not None and not 0 < space.size < _SIZE_MIN
+    )

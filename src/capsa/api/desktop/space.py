@@ -5,14 +5,12 @@ from __future__ import annotations
 import asyncio
 import os
 from collections.abc import Sequence
-from contextlib import suppress
-from functools import partial
 from pathlib import Path
-from typing import Final
 
 from msgspec import Struct
 
 from capsa.api.copies.local_copy import find_other_places
+from capsa.api.desktop.disks import DiskMeter
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.settings import read_settings
 from capsa.api.members.network import ask_balance
@@ -22,9 +20,6 @@ from capsa.core.targets.layout import FOLDER
 from capsa.errors import NotFoundError, RefusedError
 from capsa.platform.space import available_space
 from capsa.runtime import concurrently
-from capsa.stores.targets.directory import in_own_thread
-
-_PATIENCE_SECONDS: Final = 1.0
 
 
 class LocalCopy(Struct, frozen=True):
@@ -72,34 +67,14 @@ async def switch_local_copy(connection: HomeConnection, key: str, *, keep: bool)
     await schedule_local_copy(connection, key, "yes" if keep else "no")
 
 
-class TargetMeter:
-    """Measures the free space of targets for a caller who asks often. A share that hangs occupies only one thread."""
-
-    def __init__(self) -> None:
-        self._measuring = set[str]()
-        self._latest: dict[str, TargetSpace] = {}
-
-    async def measure(self, lines: Sequence[TargetLine]) -> tuple[TargetSpace, ...]:
-        """Return the space of the disks and shares that are present; of a slow one, its last known space, if any."""
-        disks = [line for line in lines if line.is_present and not line.address.is_bucket]
-        await concurrently(map(self._refresh, disks))
-        return tuple(space for line in disks if (space := self._latest.get(line.id)))
-
-    async def _refresh(self, line: TargetLine) -> None:
-        if line.id in self._measuring:
-            return
-        self._measuring.add(line.id)
-        with suppress(TimeoutError):
-            async with asyncio.timeout(_PATIENCE_SECONDS):
-                await in_own_thread(partial(self._read, line))
-
-    def _read(self, line: TargetLine) -> None:
-        try:
-            # The target's own folder is measured, because an empty mount point would give this computer's space.
-            space = available_space(Path(os.fsdecode(line.address.location), FOLDER, line.id))
-            if space.size:  # some network file systems report no sizes
-                self._latest[line.id] = TargetSpace(line.id, space.free, space.size)
-        except OSError:
-            self._latest.pop(line.id, None)
-        finally:
-            self._measuring.discard(line.id)
+async def measure_targets(meter: DiskMeter, lines: Sequence[TargetLine]) -> tuple[TargetSpace, ...]:
+    """Return the space of the targets whose disk or share is present and reports its size."""
+    disks = [line for line in lines if line.is_present and not line.address.is_bucket]
+    # The target's own folder is measured, because an empty mount point would give this computer's space.
+    folders = (Path(os.fsdecode(line.address.location), FOLDER, line.id) for line in disks)
+    spaces = await concurrently(map(meter.measure, folders))
+    return tuple(
+        TargetSpace(line.id, space.free, space.size)
+        for line, space in zip(disks, spaces, strict=True)
+        if space is not None and space.size
+    )

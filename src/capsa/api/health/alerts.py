@@ -32,7 +32,7 @@ ALERT_FAILURES: Final = {
     service: RecordKind(f"messages to {service.noun}", f"{service}-failure.txt", Codec(str.encode, _parse_failure))
     for service in Service
 }
-"""By service, the last delivery if it failed: a line with the digest of the URL, and then a sentence on the failure."""
+"""The record of each service's last delivery, if that failed. Its lines are the URL's digest and the reason."""
 
 
 class Destinations(Struct, frozen=True):

@@ -128,7 +128,10 @@ class _FolderWarnings(WarningKind, Generic[R]):
 
 
 class _LateBackups(WarningKind):
-    """A late backup is acknowledged only by the name of its own folder, because its files may be nowhere else."""
+    """Warnings that a replaced computer made a later backup than the one that was restored.
+
+    Such a backup is acknowledged only by the name of its own folder, because its files may be nowhere else.
+    """
 
     topic = Topic.CHANGES
 
@@ -179,7 +182,7 @@ class _OtherBackups(WarningKind):
 
 
 class _Conflicts(WarningKind):
-    """Conflicts and their acknowledgements are in the catalog, since they concern all of the owner's computers."""
+    """Warnings of conflicting versions. They are in the catalog, since they concern all of the owner's computers."""
 
     topic = Topic.CONFLICTS
 
@@ -193,8 +196,9 @@ class _Conflicts(WarningKind):
 
 
 class _LostCatalogs(WarningKind):
-    """The node stores lost catalogs with its count of the files, because it needs them to update targets.
+    """Warnings that the last catalog of a revoked computer is lost.
 
+    The node stores them with its count of the files, because it needs them to update targets.
     If that count is damaged, the files are reported as not counted, and the next count finds the loss again.
     """
 

@@ -45,9 +45,7 @@ from capsa.core.signatures import encode_signed
 from capsa.core.snapshots.selector import ID_SHOWN
 from capsa.core.text.quantities import count_of
 from capsa.core.text.quantities import join as join_words
-from capsa.core.text.times import (
-    show_moment,
-)
+from capsa.core.text.times import show_moment
 from capsa.errors import CapsaError, RefusedError, UnreachableError, UsageError
 
 T = TypeVar("T")

@@ -89,7 +89,7 @@ class Unlocker:
     async def _open_with_any(
         self, home: Home, keystore: SealedKeystore, passphrases: Sequence[str], workers: Workers
     ) -> bytes:
-        """Open the keystore with the first of these that does; `LockedError` if none does."""
+        """Try the passphrases in turn, and return the owner's entropy; `LockedError` if all of them are wrong."""
         for passphrase in passphrases[:-1]:
             with suppress(LockedError):
                 return await self.open_with(home, keystore, passphrase, workers)

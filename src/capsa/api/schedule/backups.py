@@ -80,7 +80,7 @@ class FoundBackup(Struct, frozen=True):
     pinned: Sequence[tuple[str, str]] = ()
     """The id and the date of each snapshot that a mass change has pinned, the newest first."""
     warning: Advice = Advice()
-    """The advice behind `shown.warning`."""
+    """The warning about the pinned snapshots, with its remedies. `shown.warning` is its text."""
 
     @property
     def time(self) -> float:
@@ -189,9 +189,10 @@ class _Computers(Struct, frozen=True):
     def _unrecorded_folders(
         self, record: SettingsRecord, series: Mapping[str, Sequence[StoredSnapshot]]
     ) -> list[FolderRecord]:
-        """Return the folders of a computer that only its snapshots name, given these by their folders.
+        """Return the folders of a computer that have snapshots, but are missing from its settings `record`.
 
-        They had no schedule, unless the record was never `written`: it may be lost, and capsa 0.2.0 stores none.
+        `series` has the snapshots of each folder. Such a folder had no schedule. But if the record was never `written`,
+        its schedule is unknown: the record may be lost, and capsa 0.2.0 stores none.
         """
         device = record.device
         if record.written:

@@ -18,12 +18,12 @@ from capsa.errors import RefusedError
 
 
 class FolderPlan(Struct, frozen=True):
-    """What is to become of the backed-up folders of the owner's other computers."""
+    """The backed-up folders of the owner's other computers, grouped by whether they are restored."""
 
     chosen: list[FoundBackup]
     """The folders to restore to their recorded paths, in this order."""
     refused: dict[str, RefusedError] = {}
-    """By their keys, why further folders are restored only to a path that the user names."""
+    """The folders that are restored only to a path that the user names: the reason, by each folder's key."""
     others: list[FoundBackup] = []
     """The folders of computers that do not seem to be lost. They are restored only if the user names them."""
 

@@ -71,7 +71,7 @@ def read_all_unfinished(root: Path) -> list[UnfinishedRestore] | None:
 
 
 def _is_unfinished(restore: UnfinishedRestore) -> bool:
-    """Whether a recorded restore counts. One into another place than the original ends when its files are deleted."""
+    """Whether a recorded restore is still unfinished. Deleting the files abandons a restore that is not in place."""
     return restore.in_place or not os.path.ismount(restore.mount_point) or _has_begun(restore.path)
 
 

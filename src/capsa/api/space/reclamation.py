@@ -31,7 +31,7 @@ class Reclamation(Struct, frozen=True):
     """What freeing one kind of data in a folder would remove."""
 
     use: Use
-    """`EXCLUDED`, `DELETED` or `OLDER`."""
+    """The kind of data that is freed: `EXCLUDED`, `DELETED` or `OLDER`."""
     key: str
     """The stored folder."""
     versions: tuple[VersionEntry, ...]
@@ -43,7 +43,7 @@ class Reclamation(Struct, frozen=True):
     snapshots: tuple[str, ...]
     """The ids of the snapshots that show the versions."""
     forgets: bool
-    """Whether those snapshots are forgotten, and not rewritten. Then `versions` has all else that only they show."""
+    """Whether the `snapshots` are forgotten instead of rewritten. If so, `versions` includes all that only they had."""
 
 
 async def find_folder(connection: HomeConnection, typed: str) -> SurveyedFolder:
@@ -132,7 +132,7 @@ async def _remove_from_snapshots(connection: HomeConnection, plan: Reclamation) 
 
 
 async def _remove_from_catalog(connection: HomeConnection, use: Use, versions: Sequence[VersionEntry]) -> None:
-    """Remove those of some versions that no snapshot shows any more. A file that has changed meanwhile stays."""
+    """Remove versions from the catalog, unless a snapshot still shows them or their file has changed meanwhile."""
     async with snapshot_service(connection):
         needed, ranges = await NeededData.open(connection.link, await connection.contents()), _ranges_of(versions)
         going = {(one.key, one.digest) for one in versions}

@@ -40,7 +40,7 @@ class VersionGroup(Struct):
     """The versions of one folder that are kept for the same reason."""
 
     size: int = 0
-    """Their bytes. Content that another version has, too, counts only for the one that is harder to give up."""
+    """The bytes of the versions. Content that several groups share counts only in the one that is hardest to free."""
     largest: tuple[int, str] = (0, "")
     """The size and the stored path of the largest version."""
     versions: list[VersionEntry] = []
@@ -55,9 +55,9 @@ class SurveyedFolder(Struct):
     key: str
     groups: dict[Use, VersionGroup] = {}
     newest: StoredSnapshot | None = None
-    """Its newest snapshot by this computer, or by one that this computer replaces."""
+    """The folder's newest snapshot by this computer, or by one that this computer replaces."""
     changeable: int = 0
-    """Its snapshots that may be rewritten or forgotten, as in `Need.snapshots`."""
+    """The folder's snapshots that may be rewritten or forgotten, as in `Need.snapshots`."""
     source: SourceFolder | None = None
     """The folder on the disk, if this computer has made the `newest` snapshot from one."""
     excluded_size: int = 0
@@ -81,7 +81,7 @@ class SurveyedFolder(Struct):
 
 
 class _History(Struct):
-    """All that is stored under a path which has more than a current, backed-up version."""
+    """The stored versions of one path that has several, or that the newest backup does not contain."""
 
     view: KeyView
     versions: dict[bytes, VersionEntry] = {}
@@ -98,7 +98,7 @@ class SpaceSurvey:
     """The stored folders, with their versions in groups. Begin with `take`."""
 
     def __init__(self, connection: HomeConnection, needed: NeededData, own: Collection[NodeId]) -> None:
-        """`own` are this computer and those that it replaces."""
+        """Create an empty survey. `own` has the ids of this computer and of the computers that it replaces."""
         self._connection = connection
         self._own = own
         self._now = connection.clock.now()

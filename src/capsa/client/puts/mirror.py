@@ -34,9 +34,7 @@ from capsa.core.files.filenames import plain
 from capsa.core.files.names import SEPARATOR, folders_of
 from capsa.core.ids import NodeId
 from capsa.core.messages import LIST_MAX
-from capsa.core.text.times import (
-    show_deadline,
-)
+from capsa.core.text.times import show_deadline
 from capsa.errors import CapsaError, RefusedError
 from capsa.platform.status import read_status
 from capsa.runtime import Lane

@@ -15,9 +15,7 @@ from capsa.core.catalog.markers import Marker
 from capsa.core.catalog.view import KeyView
 from capsa.core.files.pages import Kind
 from capsa.core.ids import ClaimId
-from capsa.core.text.times import (
-    show_deadline,
-)
+from capsa.core.text.times import show_deadline
 from capsa.errors import RefusedError
 
 Layer: TypeAlias = VersionEntry | Marker

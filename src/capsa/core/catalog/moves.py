@@ -17,9 +17,7 @@ from capsa.core.catalog.view import KeyView
 from capsa.core.files.names import SEPARATOR, last_part
 from capsa.core.files.pages import Kind
 from capsa.core.ids import BlockId, NodeId
-from capsa.core.text.times import (
-    show_deadline,
-)
+from capsa.core.text.times import show_deadline
 from capsa.errors import RefusedError, UsageError
 
 RENAMES_MAX: Final = REMOVES_MAX

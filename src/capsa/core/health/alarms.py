@@ -117,7 +117,7 @@ def judge(
 
 
 def with_unknown(before: Troubles, seen: Mapping[Problem, str]) -> dict[Problem, str]:
-    """Return the problems to assume while a record is unreadable: an earlier one that it may hide is not over."""
+    """Return the `seen` problems, plus the earlier problems that an unreadable health record may be hiding."""
     recorded = (Problem.BACKUP, Problem.DRILL, Problem.CHANGES)
     lasting = {problem: one.message for problem, one in before.items() if problem in recorded and not one.gone_s}
     return {**lasting, **seen}

@@ -16,9 +16,7 @@ from msgspec import Struct
 from capsa.advice import advise
 from capsa.core.health.alarms import Alarm, AlarmEvent, Problem, Troubles
 from capsa.core.health.verdict import Verdict
-from capsa.core.text.times import (
-    show_day,
-)
+from capsa.core.text.times import show_day
 
 _SENTENCES: Final = {
     Problem.DISK: "The disk has failed.",

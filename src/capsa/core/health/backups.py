@@ -12,9 +12,7 @@ from capsa.core.drill import DrillHistory
 from capsa.core.health.diagnosis.findings import Finding, Level
 from capsa.core.pause import PauseReason
 from capsa.core.schedule import FolderHistory, FolderRule, describe_failures, describe_gap, is_overdue, next_run_by
-from capsa.core.text.times import (
-    show_day,
-)
+from capsa.core.text.times import show_day
 
 UNLOCK_FOR_BACKUPS: Final = advise(
     "Run `capsa unlock --for 30d`, or see `capsa help unlock` for permanent options.",

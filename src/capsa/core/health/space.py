@@ -87,7 +87,7 @@ class SpaceItem(Struct, frozen=True):
 
     use: Use
     name: str
-    """As in `SpaceUse`."""
+    """The stored folder, the target or the member that the data belongs to."""
     size: int
     """The most bytes that it takes in the ranking's place."""
     description: str
@@ -100,7 +100,7 @@ class Ranking(Struct, frozen=True):
 
     place: Place
     items: tuple[SpaceItem, ...]
-    """The largest comes first."""
+    """The things that take the space, the largest first."""
     advice: Advice
     """What else helps in this place."""
 
@@ -137,7 +137,7 @@ def rank(uses: Iterable[SpaceUse], place: Place, bin_days: int) -> Ranking:
 
 
 def _choose(uses: Sequence[SpaceUse]) -> list[SpaceUse]:
-    """Return the first few uses. A local copy stands for the current files of its folder."""
+    """Shorten a sorted list of uses. A folder's current files are left out if its local copy is listed."""
     copied = {one.name for one in uses if one.use is Use.LOCAL_COPY}
     current = [one for one in uses if one.use is Use.CURRENT and one.name not in copied][:_CURRENT_MAX]
     freeable = [one for one in uses if one.use is not Use.CURRENT][:_FREEABLE_MAX]

@@ -13,10 +13,7 @@ from capsa.advice import advise
 from capsa.api.results import Copies, FailedFile, RemovedFile, SkippedFile, StoredFile, remote_copies
 from capsa.core.members.choices import CopyRule
 from capsa.core.text.quantities import count_of, show_size
-from capsa.core.text.times import (
-    rfc3339,
-    show_deadline,
-)
+from capsa.core.text.times import rfc3339, show_deadline
 from capsa.errors import CapsaError, RefusedError
 from capsa.faces.cli.exits import Exit, exit_of
 from capsa.faces.cli.output import Screen, about, and_more, describe, one_line

@@ -17,12 +17,7 @@ from capsa.core.files.names import SEPARATOR
 from capsa.core.files.pages import Kind
 from capsa.core.ids import format_id
 from capsa.core.text.quantities import count_of, show_age, show_size
-from capsa.core.text.times import (
-    rfc3339,
-    show_deadline,
-    show_moment,
-    show_return_day,
-)
+from capsa.core.text.times import rfc3339, show_deadline, show_moment, show_return_day
 from capsa.errors import CapsaError
 from capsa.faces.cli.output import Json, one_line, safe_line
 

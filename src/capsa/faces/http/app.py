@@ -15,6 +15,7 @@ from starlette.responses import Response
 from starlette.routing import Route
 
 from capsa.api import AsyncClient
+from capsa.api.desktop.disks import DiskMeter
 from capsa.api.home.folder import Home
 from capsa.api.home.settings import read_settings
 from capsa.api.runtime import SystemClock, SystemEntropy
@@ -128,6 +129,7 @@ def make_site(
     app.router.redirect_slashes = False
     app.state.logins, app.state.cookie, app.state.hosts = logins, cookie, hosts
     app.state.clock = SystemClock()
+    app.state.disk_meter = DiskMeter()
     app.state.backed_up = None  # the first steps have no data directory yet
     return Access(app, logins, cookie, app.state.clock, hosts)
 

@@ -9,7 +9,6 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from capsa.api import AsyncClient
-from capsa.api.desktop.space import TargetMeter
 from capsa.api.home.running_node import NODE_BESIDE
 from capsa.api.keystore.unlock import only_unlocked
 from capsa.api.open_home import connection_of
@@ -47,7 +46,6 @@ async def serve(
         site.app.state.restorations = restorations = Restorations(client)
         restoring = tasks.create_task(restorations.run())
         site.app.state.target_jobs = target_jobs = TargetJobs(tasks)
-        site.app.state.target_meter = TargetMeter()
         door_for_programs.thumbnails_due = client.thumbnails_due
         thumbnails = tasks.create_task(keep_thumbnails(root, client.thumbnails_due))
         try:

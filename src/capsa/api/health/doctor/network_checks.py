@@ -36,9 +36,7 @@ from capsa.core.health.verdict import Verdict
 from capsa.core.ids import format_id
 from capsa.core.members.named_nodes import NamedNode
 from capsa.core.members.secrets import ChangeSecret, SecretChanged
-from capsa.core.text.times import (
-    show_return_day,
-)
+from capsa.core.text.times import show_return_day
 from capsa.errors import CapsaError, HomeError, HomeInUseError, UnknownKindError
 
 ANSWER_SECONDS: Final = 3.0

@@ -15,9 +15,7 @@ from capsa.api.runtime import SystemClock, SystemEntropy
 from capsa.api.view.access_keys import AccessKeys, add_access_key, new_access_key
 from capsa.core.access import AccessKey, KeyFacts, Right, parse_rights
 from capsa.core.text.quantities import show_seconds
-from capsa.core.text.times import (
-    show_deadline,
-)
+from capsa.core.text.times import show_deadline
 from capsa.faces.cli.homes import home_root
 from capsa.faces.cli.options import add_common
 from capsa.faces.cli.output import Json, Screen

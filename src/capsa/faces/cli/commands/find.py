@@ -7,11 +7,7 @@ from typing import Final
 
 from capsa.api.search.find import FindArguments, FoundFile, find_files
 from capsa.core.text.quantities import show_size
-from capsa.core.text.times import (
-    MOMENT_WIDTH,
-    show_day,
-    show_moment,
-)
+from capsa.core.text.times import MOMENT_WIDTH, show_day, show_moment
 from capsa.faces.cli.line_buffer import gathering
 from capsa.faces.cli.options import add_keys
 from capsa.faces.cli.output import Json, Screen

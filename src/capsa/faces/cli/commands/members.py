@@ -11,10 +11,7 @@ from msgspec.structs import asdict
 
 from capsa.api.members.roster import ID_SHOWN, Member, MemberDevice, ask_members
 from capsa.core.ids import format_id
-from capsa.core.text.times import (
-    rfc3339,
-    show_day,
-)
+from capsa.core.text.times import rfc3339, show_day
 from capsa.faces.cli.commands.peers import show_seen
 from capsa.faces.cli.drawing.cells import cells, left
 from capsa.faces.cli.drawing.terminal import columns_of

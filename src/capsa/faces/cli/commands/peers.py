@@ -12,10 +12,7 @@ from capsa.api.members.network import ask_peers
 from capsa.api.results import Peer
 from capsa.core.ids import format_id
 from capsa.core.text.quantities import show_age, show_size
-from capsa.core.text.times import (
-    rfc3339,
-    show_return_day,
-)
+from capsa.core.text.times import rfc3339, show_return_day
 from capsa.faces.cli.drawing.cells import cells, cut, left
 from capsa.faces.cli.drawing.terminal import columns_of
 from capsa.faces.cli.output import Screen, and_more, safe_line

@@ -14,9 +14,7 @@ from capsa.api.members.revoke import Revocation, revoke
 from capsa.api.members.roster import ID_SHOWN
 from capsa.api.members.rotation import Rotation
 from capsa.core.text.quantities import count_of, show_size
-from capsa.core.text.times import (
-    show_moment,
-)
+from capsa.core.text.times import show_moment
 from capsa.errors import RefusedError, UsageError
 from capsa.faces.cli.commands.members import member_as_json
 from capsa.faces.cli.commands.rotate import show_nodes

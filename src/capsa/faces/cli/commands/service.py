@@ -9,10 +9,7 @@ from typing import Final
 from capsa.api.home.folder import Home
 from capsa.api.home.running_node import stop_node
 from capsa.api.node_runner import completed
-from capsa.core.text.times import (
-    rfc3339,
-    show_moment,
-)
+from capsa.core.text.times import rfc3339, show_moment
 from capsa.errors import RefusedError, UsageError
 from capsa.faces.cli.commands import up
 from capsa.faces.cli.homes import home_root

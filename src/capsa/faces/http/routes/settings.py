@@ -50,7 +50,7 @@ class NewPassphrase(Confidential, frozen=True):
 
 
 class PassphraseReset(Confidential, frozen=True):
-    """What replaces a forgotten passphrase."""
+    """A request to replace a forgotten passphrase."""
 
     words: str
     """A text with the owner's 24 recovery words."""

@@ -12,7 +12,7 @@ from msgspec import Struct
 from capsa.api import AddedTarget, BucketArguments, Target
 from capsa.api.desktop.disks import OfferedDisk, offered_disks
 from capsa.api.desktop.local_folders import mounted_disks, typed_folder
-from capsa.api.desktop.space import TargetMeter, TargetSpace
+from capsa.api.desktop.space import TargetSpace, measure_targets
 from capsa.api.schedule.targets import find_removable
 from capsa.api.targets.listing import ask_targets, named_target
 from capsa.core.text.quantities import count_of, show_size
@@ -92,7 +92,7 @@ class MountedDisks(Struct, frozen=True):
 async def get_disks(call: Call) -> MountedDisks:
     """List the external disks that are mounted."""
     paths = await asyncio.to_thread(mounted_disks)
-    return MountedDisks(paths, await asyncio.to_thread(offered_disks, paths))
+    return MountedDisks(paths, await offered_disks(call.request.app.state.disk_meter, paths))
 
 
 @routes.add("GET", _TARGETS, local=True)
@@ -158,8 +158,8 @@ async def get_target_jobs(call: Call) -> TargetJobList:
 @routes.add("GET", f"{_TARGETS}/space", local=True)
 async def get_target_space(call: Call) -> TargetSpaces:
     """Tell how much space is free on each target."""
-    meter: TargetMeter = call.request.app.state.target_meter
-    return TargetSpaces(await meter.measure(await ask_targets(await call.connection(keys=False))))
+    targets = await ask_targets(await call.connection(keys=False))
+    return TargetSpaces(await measure_targets(call.request.app.state.disk_meter, targets))
 
 
 def begin_sync(call: Call, target: str, *, check: bool) -> TargetJob:
