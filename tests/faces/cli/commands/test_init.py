@@ -38,6 +38,19 @@ def test_a_person_gets_one_copy_and_may_do_without_a_passphrase(tmp_path, consen
     assert run_well(tmp_path / "home", "status").last["keys"] == ("open" if consent else "locked")
 
 
+@pytest.mark.full
+@pytest.mark.parametrize(("answers", "code"), [(["", "y"], 0), (["", "", ""], 2)])
+def test_a_person_who_only_presses_enter_learns_how_to_do_without_a_passphrase(tmp_path, answers, code):
+    with AtTerminal(tmp_path / "home", "init") as terminal:
+        for consent in answers:
+            for prompt, answer in (("New passphrase: ", ""), ("unencrypted? [y/N] ", consent)):
+                terminal.expect(prompt)
+                terminal.type(answer)
+        assert terminal.end() == code
+    assert "and then answer y" in terminal.shown and "differ" not in terminal.shown
+    assert (tmp_path / "home").exists() == (code == 0)
+
+
 @pytest.mark.parametrize(("options", "ids"), [([], 0), (["--verbose"], 3)])
 def test_ids_are_printed_only_on_request(tmp_path, capsys, options, ids):
     assert main(["--home", str(tmp_path / "home"), "init", *options]) == 0

@@ -23,6 +23,7 @@ _PURPOSE: Final = (
     "A passphrase protects the keys on this computer. It is optional: press Enter for none.",
     "It is not your 24 recovery words, which bring your files back on any computer.",
 )
+_CHOICE: Final = "Type a passphrase. To do without one, press Enter, and then answer y."
 _TRIES: Final = 3
 
 
@@ -104,9 +105,12 @@ async def ask_new(screen: Screen, workers: Workers, ways: str, *, is_optional: b
         if is_optional and not typed:  # a stray line break or the end of the input must not decide this
             if await ask_whether("Store the keys on this computer unencrypted? [y/N] ", workers, instead=ways):
                 return ""
-            typed = await ask_hidden("New passphrase: ", workers)
+            screen.note(_CHOICE)
+            continue
         passphrase = check_new_passphrase(typed)
         if await ask_hidden("New passphrase again: ", workers) == passphrase:
             return passphrase
         screen.note("The two passphrases differ.")
+    if not typed:
+        raise UsageError("No passphrase was chosen.", f"Run the command again. {_CHOICE}")
     raise UsageError("The two passphrases differed each time.", "Run the command again.")
