@@ -8,7 +8,10 @@ import pytest
 
 from capsa.core.members.cards import parse_invite
 from capsa.faces.cli.demo.processes import NodeProcess
+from tests.faces.cli.commands.service_managers import managers
 from tests.faces.cli.inprocess import Capsa
+
+__all__ = ["managers"]
 
 
 @pytest.mark.parametrize(("options", "seconds"), [([], 48 * 3600), (["--expires", "1h"], 3600)])
@@ -43,6 +46,21 @@ def test_with_a_running_node_the_advice_depends_on_its_address(alone, monkeypatc
     with NodeProcess.started(alone.home, "--listen", "tcp://127.0.0.1:0", "--http", "off"):
         alone("invite")
         assert "works only on this computer" in alone.stderr and "'capsa up --listen 0.0.0.0'" in alone.stderr
+        assert "'capsa stop'" in alone.stderr
         monkeypatch.setattr("capsa.api.members.network.widest_reach", lambda addresses: "local")
         alone("invite")
         assert "only in your local network" in alone.stderr and "'capsa up --map-port on'" in alone.stderr
+
+
+@pytest.mark.full
+@pytest.mark.usefixtures("managers")
+def test_the_advice_keeps_a_service_a_service(alone, monkeypatch):
+    assert alone("service", "install")[0] == 0
+    alone("invite")
+    assert "'capsa service start'" in alone.stderr and "capsa up" not in alone.stderr
+    with NodeProcess.started(alone.home, "--listen", "tcp://127.0.0.1:0", "--http", "off"):
+        alone("invite")
+        assert "'capsa service install -- --listen 0.0.0.0'" in alone.stderr
+        monkeypatch.setattr("capsa.api.members.network.widest_reach", lambda addresses: "local")
+        alone("invite")
+        assert "'capsa service install -- --map-port on'" in alone.stderr and "capsa up" not in alone.stderr

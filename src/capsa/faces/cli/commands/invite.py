@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from argparse import ArgumentParser, Namespace
+from pathlib import Path
 from typing import Final
 
 from capsa.advice import Advice, advise, join_advice
@@ -14,12 +15,14 @@ from capsa.core.text.quantities import parse_duration, show_seconds
 from capsa.faces.cli.options import add_keys
 from capsa.faces.cli.output import Screen
 from capsa.faces.cli.start import at_home
+from capsa.faces.service.homes import installed_service
 
 EXPLANATION: Final = (
     "An invite can be used once, by anyone who has it, so send it over a private channel. You do not have to be "
     "online when it is used, because any member's node can accept the new member.\n\n"
     "To back up with a friend, first start your node with 'capsa up --map-port on', which also asks your router to "
     "forward its port. Then create an invite in a second terminal. Your friend runs 'capsa join' and 'capsa up'. "
+    "If your node runs as a service, use 'capsa service install -- --map-port on' instead of starting it. "
     "'capsa copies' shows and changes on how many other computers your files are stored."
 )
 EXAMPLES: Final = (
@@ -55,22 +58,39 @@ async def main(options: Namespace, screen: Screen) -> None:
 
 async def _advise_on_reach(connection: HomeConnection, reach: Reach) -> Advice:
     """Say how to get an invite with which a computer in another household can connect."""
+    root = connection.home.root
     if not connection.facts.serving:
+        if installed_service(root):
+            return advise("Start your node with `capsa service start`. Then make a new invite.")
         return advise(
             "Start your node with `capsa up`. For a person in another household, use `capsa up --map-port on`, which "
             "asks your router to forward a port. Then make a new invite while the node runs."
         )
     if reach in ("nowhere", "computer"):
-        return advise(
-            "Restart your node with `capsa up --listen 0.0.0.0`, and add --map-port on for a person in another "
-            "household. Then make a new invite."
+        return join_advice(
+            "Check that this computer is connected to a network, and have your node listen on all its addresses.",
+            _advise_reinstall(root, "--listen", "0.0.0.0")
+            or advise("Run `capsa stop`, and then `capsa up --listen 0.0.0.0`."),
+            advise("Add --map-port on for a person in another household. Then make a new invite."),
         )
     router = await ask_router(connection)
     if router.state == "open":
         return join_advice(router.sentence, router.advice)
     if router.map_port:
         return join_advice(router.sentence, router.advice, "Make a new invite when the router forwards a port.")
-    return advise(
-        "To have your router forward a port, restart your node with `capsa up --map-port on`, or choose "
-        '"Ask the router" under Settings in the web UI. Then make a new invite.'
+    return join_advice(
+        "capsa can ask your router to forward a port.",
+        _advise_reinstall(root, "--map-port", "on") or advise("Run `capsa stop`, and then `capsa up --map-port on`."),
+        'Or choose "Ask the router" under Settings in the web UI. Then make a new invite.',
     )
+
+
+def _advise_reinstall(root: Path, *options: str) -> Advice:
+    """Say how to give the node's service these options of `up`; the advice is empty if no service is installed."""
+    if installed_service(root, system=True):
+        how = advise("As root, run `capsa service install --system --home={root} {added}`.", root=root, added=options)
+    elif installed_service(root):
+        how = advise("Run `capsa service install {added}`.", added=options)
+    else:
+        return Advice()
+    return how + "If you installed the service with other options, repeat them."
