@@ -527,6 +527,9 @@ class TargetKeeper(Component, TaskOwner):
 def _naming(error: CapsaError, name: str) -> CapsaError:
     """Return an error of a target's store with the target's name as its subject, and with advice for a target."""
     message = error.message
+    if isinstance(error, NoSpaceError) and message == "The disk is full.":
+        # The store's index and spool are in the data directory, but beside a target's name, "the disk" reads as it.
+        return NoSpaceError("This computer's disk is full.", "Free some space on this computer." + SEE_USAGE)
     for subject in ("The target", "The bucket"):
         message = message.replace(subject, name, 1) if message.startswith(subject) else message
     hint = _FULL_HINT if isinstance(error, NoSpaceError) else error.advice

@@ -2,15 +2,20 @@
 
 from __future__ import annotations
 
+import errno
 import random
 import shutil
+from unittest import mock
 
 import pytest
 
 from capsa.errors import NoSpaceError
+from capsa.faces.cli import main
 from capsa.faces.cli.exits import Exit
+from capsa.faces.cli.keys import prompts
 from capsa.node.targets.collection import TargetCollector
 from capsa.node.targets.update import TargetUpdater
+from capsa.stores.bucket.spool import SpoolDisk
 from tests.faces.cli.commands.small_target import EMPTY, MB, ann, read
 from tests.faces.cli.commands.target_owner import objects_of
 from tests.faces.cli.inprocess import run
@@ -215,3 +220,26 @@ def test_the_first_snapshot_on_an_old_image_keeps_what_the_later_catalog_has_rel
     ann.recover(ann.usb)
     ann("restore", "docs", "--at", snapshot, "-o", ann.folder / "out")
     assert read(ann.folder / "out" / "docs") == read(ann.docs)
+
+
+def test_a_full_disk_of_this_computer_is_not_blamed_on_the_target(ann, monkeypatch):
+    def open_existing(disk, name, *, create=False):
+        if create:
+            raise OSError(errno.ENOSPC, "No space left on device")
+        return open_file(disk, name)
+
+    ann.backup("--to", ann.usb)
+    ann.make("new", 1000)
+    open_file = SpoolDisk.open
+    monkeypatch.setattr(SpoolDisk, "open", open_existing)
+    said = ann.backup(code=Exit.FEWER_COPIES).stderr
+    assert "This computer's disk is full." in said and "Free some space on this computer." in said
+
+
+def test_a_person_who_keeps_the_bin_learns_how_to_go_on(ann, monkeypatch, capsys):
+    ann.remove_large()
+    monkeypatch.setattr(prompts, "somebody_is_there", lambda: True)
+    monkeypatch.setattr(prompts, "ask_whether", mock.AsyncMock(return_value=False))
+    assert main(["--home", str(ann.home), *EMPTY]) == Exit.REFUSED
+    said = capsys.readouterr().err
+    assert "'capsa target sync usb'" in said and "capsa bin empty --target usb" in said

@@ -325,7 +325,12 @@ async def empty_target(connection: HomeConnection, target: str, screen: Screen, 
             screen.note(losses)
         refusal = RefusedError(f"The bin of {name} was not emptied.", "Answer y at a terminal, or give --yes.")
         question = f"{losses}\nIt cannot be undone. Empty the bin of {name}?"
-        await confirm(question, connection.workers, unasked=refusal, declined=refusal)
+        later = advise(
+            "To see whether your files fit without that, run `capsa target sync {target}`. "
+            "To empty the bin later, run: `capsa bin empty --target={target}`",
+            target=target,
+        )
+        await confirm(question, connection.workers, unasked=refusal, declined=RefusedError(refusal.message, later))
     with Progress(screen, "target") as progress:
         emptied = await empty_target_bin(connection, target, progress=progress)
     screen.document(asdict(emptied))
