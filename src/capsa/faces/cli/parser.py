@@ -33,9 +33,7 @@ class Parser(argparse.ArgumentParser):
 
     def error(self, message: str) -> NoReturn:
         if unknown := _UNKNOWN_COMMAND.match(message):  # argparse knows no command but the one that was typed
-            word = unknown[1][1:-1]
-            near = f"Here, {POINTERS[word]}. " if word in POINTERS else nearest(word, SUMMARIES)
-            hint = f"{near}See '{self.prog} --help'."
+            hint = f"{suggest_command(unknown[1][1:-1])}See '{self.prog} --help'."
             raise UsageError(f"There is no command {unknown[1]}.", hint)
         message = _EXPLICIT.sub("takes no value", message)  # which may be a secret
         raise UsageError(f"{message[:1].upper()}{message[1:]}.", f"See '{self.prog} --help'.")
@@ -151,6 +149,11 @@ def nearest(word: str, known: Iterable[str]) -> str:
 
     near = get_close_matches(word, list(known), 1)
     return f"Did you mean '{near[0]}'? " if near else ""
+
+
+def suggest_command(word: str) -> str:
+    """Name the command that an unknown word probably stands for; return nothing if there is none."""
+    return f"Here, {POINTERS[word]}. " if word in POINTERS else nearest(word, SUMMARIES)
 
 
 def help_on(name: str | None, action: str | None = None) -> str:

@@ -112,6 +112,7 @@ POINTERS: Final = {
     "list": "'capsa snapshots' lists backups, and 'capsa ls' lists files",
     "extract": "'capsa restore' restores files",
     "create": "'capsa backup' backs up a folder",
+    "schedule": "'capsa backup FOLDER --daily 03:00' schedules a backup, and 'capsa backup --list' lists the schedules",
     "delete": "'capsa forget' forgets snapshots, and 'capsa rm' removes files",
     "stats": "'capsa du' shows how much is stored",
     "dump": "'capsa get STORED_PATH -o -' writes a file to stdout",

@@ -8,7 +8,7 @@ from typing import Final
 from capsa.errors import UsageError
 from capsa.faces.cli.commands import FORMER_NAMES, SUMMARIES
 from capsa.faces.cli.output import Screen
-from capsa.faces.cli.parser import help_on, nearest
+from capsa.faces.cli.parser import help_on, suggest_command
 
 EXAMPLES: Final = (
     ("capsa help", "list all commands by purpose"),
@@ -34,5 +34,5 @@ def known_command(name: str | None) -> str | None:
     if name in FORMER_NAMES:
         return FORMER_NAMES[name]
     if name is not None and name not in SUMMARIES:
-        raise UsageError(f"There is no command {name!r}.", f"{nearest(name, SUMMARIES)}See 'capsa help'.")
+        raise UsageError(f"There is no command {name!r}.", f"{suggest_command(name)}See 'capsa help'.")
     return name

@@ -15,7 +15,7 @@ from typing import Final
 from capsa.advice import Advice, advise
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.settings import settings_or_defaults
-from capsa.api.keystore.unattended import can_open_unattended, can_service_open, check_unattended
+from capsa.api.keystore.unattended import NoWayError, can_open_unattended, can_service_open, check_unattended
 from capsa.api.schedule.retention import RetentionPreview
 from capsa.errors import CapsaError
 from capsa.faces.cli.homes import home_root
@@ -31,6 +31,10 @@ _WHY_SERVICE: Final = (
     f"Scheduled backups are made by capsa's background process, the node. As a service, the node {STARTS}."
 )
 _REPLACES_NODE: Final = "The service takes the place of the node that is running now."
+_AFTER_DECLINING: Final = advise(
+    "No backup was made. Repeat the command and answer y, or back up without a schedule. "
+    "`capsa help unlock` explains other ways to unlock the keys."
+)
 
 
 @asynccontextmanager
@@ -73,7 +77,12 @@ class ScheduleDialogue:
         Raises `NoWayError` if the node would find the keys locked.
         """
         await self.offer_keys()
-        await check_unattended(self.connection)
+        try:
+            await check_unattended(self.connection)
+        except NoWayError as error:
+            if not self._has_offered_keys:
+                raise
+            raise NoWayError(error.message, _AFTER_DECLINING) from None
         may_forget = preview is None or await self._may_forget(preview)
         await self.offer_service()
         return may_forget
