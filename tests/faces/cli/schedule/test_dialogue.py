@@ -208,3 +208,10 @@ def test_the_saved_passphrase_follows_a_change_under_another_path_of_the_data_di
     ann.root = link
     assert ann.script("passphrase", "--new-passphrase-file", ann.docs / "a").code == 0
     assert ann.can_node_unlock()
+
+
+def test_a_person_who_declines_learns_that_no_backup_was_made(ann):
+    _, said = ann.answer({FILE: False})
+    assert "No backup was made. Repeat the command and answer y" in said and "--keychain" not in said
+    assert not ann.snapshots()
+    assert "--passphrase-file" in ann.script(*ann.schedule).stderr

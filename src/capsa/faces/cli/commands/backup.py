@@ -16,7 +16,6 @@ from capsa.api.backup.sources import ExcludedFileError, ExcludeFiles
 from capsa.api.copies.outlook import CopyOutlook, ask_outlook
 from capsa.api.files.put_run import PlannedFile, PutResult, StoredDetails
 from capsa.api.home.connection import HomeConnection
-from capsa.api.keystore.unattended import check_unattended
 from capsa.api.results import Copies, FailedFile, StoredFile
 from capsa.api.schedule.backups import list_backups
 from capsa.api.schedule.folders import BackupArguments, backup, continue_backup, kept_rules, stop_backup
@@ -184,8 +183,7 @@ async def main(options: Namespace, screen: Screen) -> Exit | None:
         if not (folders := folders or [(rule.folder, rule.key) for rule in rules if not rule.stopped]):
             raise UsageError("No folder was given, and none has a schedule.", "Run 'capsa backup FOLDER'.")
         if (options.daily or options.every or options.watch) and not options.dry_run:
-            await dialogue.offer_keys()
-            await check_unattended(connection)  # once for all folders
+            await dialogue.require_keys()  # once for all folders
         return await _back_up_all(dialogue, folders, how, screen)
 
 

@@ -76,6 +76,13 @@ class ScheduleDialogue:
 
         Raises `NoWayError` if the node would find the keys locked.
         """
+        await self.require_keys()
+        may_forget = preview is None or await self._may_forget(preview)
+        await self.offer_service()
+        return may_forget
+
+    async def require_keys(self) -> None:
+        """Offer to let the node unlock the keys, and raise `NoWayError` if it would still find them locked."""
         await self.offer_keys()
         try:
             await check_unattended(self.connection)
@@ -83,9 +90,6 @@ class ScheduleDialogue:
             if not self._has_offered_keys:
                 raise
             raise NoWayError(error.message, _AFTER_DECLINING) from None
-        may_forget = preview is None or await self._may_forget(preview)
-        await self.offer_service()
-        return may_forget
 
     async def offer_keys(self) -> None:
         """Offer to let the node unlock the keys by itself, unless it can."""
