@@ -60,7 +60,7 @@ def test_who_joins_in_the_browser_sees_green_after_lowering_the_copies_and_seein
     expect(health).to_have_attribute("data-safety", "working")
     check_accessible(page)
 
-    health.click()
+    health.get_by_role("link", name="Save the recovery words").click()
     press(page, "Test recovery")
     for field in page.get_by_role("dialog").get_by_role("textbox").all():
         field.fill("wrong")

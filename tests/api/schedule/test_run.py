@@ -114,7 +114,7 @@ async def test_a_disk_that_is_not_mounted_is_no_empty_folder(home: Path, tmp_pat
     order = order_for(home, stick)
     assert "stick cannot be read" in (await run_once(order)).problem
     stick.mkdir()
-    assert "mounted" in (await run_once(replace(order, history=FolderHistory(1.0, 2.0, 3)))).problem
+    assert "mounted" in (await run_once(replace(order, history=FolderHistory(1.0, 2.0, 3)))).advice.text
 
 
 async def test_a_full_disk_is_a_problem_and_one_bad_file_is_none(

@@ -302,13 +302,14 @@ def test_the_printed_command_restores_a_backup_without_a_schedule_and_adds_none(
 
 
 def test_a_recovery_that_replaces_no_computer_prints_a_command_that_restores(ann, tmp_path, monkeypatch):
+    monkeypatch.setenv("HOME", str(tmp_path))
     ann.back_up()
     (words := tmp_path / "words").write_text(ann.phrase)
     ann.home = tmp_path / "new"
     said = ann.text("recover", "--from", str(ann.usb), "--phrase-file", str(words), "--no-passphrase")
-    monkeypatch.chdir(tmp_path)
-    assert ann(*re.findall(r"capsa (restore \S+ -o \S+)", said)[0].split())[0] == 0
-    assert (tmp_path / "restored" / "docs" / "film").read_bytes() == FILM
+    ann.docs.rename(tmp_path / "lost")
+    assert ann(*re.findall(r"Next, restore your folders: capsa (resume --[a-z]+)", said)[0].split())[0] == 0, ann.stderr
+    assert (ann.docs / "film").read_bytes() == FILM
 
 
 def test_init_and_a_failing_recover_mention_disks(ann, tmp_path):

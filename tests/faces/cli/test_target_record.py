@@ -78,10 +78,12 @@ def test_with_locked_keys_the_status_says_all_files_or_some_files(ann, tmp_path,
     monkeypatch.delenv("CAPSA_PASSPHRASE")
     keys = ("--passphrase-file", str(secret))
     assert ann("backup", str(ann.docs), "--adopt", *keys)[0] == 0, ann.stderr
-    assert "Your files are safe on usb, as of" in files(ann)["sentence"]
+    assert files(ann)["sentence"].startswith("Your 2 files are safe on usb, as of")
     (ann.docs / "note").write_text("a second one")
     with ann.unplugged():
         assert ann("backup", str(ann.docs), *keys)[0] == 4
+        assert "1 of 2 files is on usb, as of" in files(ann)["sentence"]
+        assert ann("put", str(ann.docs / "note"), *keys)[0] == 4  # unlike a backup, it does not count the files
         assert "Some files are on usb, as of" in files(ann)["sentence"]
 
 

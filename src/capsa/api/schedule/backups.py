@@ -195,14 +195,16 @@ class _Computers(Struct, frozen=True):
         its schedule is unknown: the record may be lost, and capsa 0.2.0 stores none.
         """
         device = record.device
+        successors = {node for node in self.records if device in self.roster.predecessors(node)}
+        continued = backed_up_by(one for one in self.snapshots if one.maker in successors)
+        backed_up = backed_up_by(one for one in self.snapshots if one.maker == device)
         if record.written:
-            successors = {node for node in self.records if device in self.roster.predecessors(node)}
-            keys = set(backed_up_by(one for one in self.snapshots if one.maker == device))
-            keys |= {key for key in series if restored_mark_of(device, key) in record.settled}
-            keys -= backed_up_by(one for one in self.snapshots if one.maker in successors)
-            keys -= {one.key for one in record.folders}
+            keys = {key for key in series if restored_mark_of(device, key) in record.settled} | backed_up
+            keys -= continued | {one.key for one in record.folders}
         else:
             keys = {one.prefix for one in self.snapshots if one.maker == device}
+            if device not in self.lost:  # a release that records its runs would have recorded a schedule, too
+                keys -= continued & backed_up
         return [FolderRecord(f"~/{last_part(key)}", key) for key in sorted(keys)]
 
     def _describe(

@@ -33,11 +33,11 @@ from capsa.api.home.settings import add_folder, change_folder, read_settings
 from capsa.api.keystore.unattended import check_unattended
 from capsa.api.keywords import check_keywords
 from capsa.api.results import Resumption
-from capsa.api.schedule.backups import RESUME_LOCK, store_settings
+from capsa.api.schedule.backups import RESUME_LOCK, list_backups, store_settings
 from capsa.api.schedule.resume import dismiss_backup, resume_backup
 from capsa.api.schedule.retention import RetentionPreview, preview_retention
 from capsa.api.schedule.run import check_first_run, run_of
-from capsa.api.schedule.status import read_records, write_records
+from capsa.api.schedule.status import known_backups, read_records, write_records
 from capsa.api.schedule.targets import use_target
 from capsa.api.snapshots.notes import is_taken, lock_of, snapshots_turn
 from capsa.api.targets.addresses import BucketArguments
@@ -220,6 +220,9 @@ async def backup(
         write_records(root, replace(records, folders={**records.folders, key: history}))
     if not dry_run:
         await _tell_others(connection)  # as each scheduled run does: the stored settings may be lost
+        if any((one.key, one.state) == (key, "paused") for one in known_backups(root).folders):
+            with suppress(CapsaError):  # this run may have continued it, which a status with locked keys cannot see
+                await list_backups(connection)
     return done
 
 

@@ -132,7 +132,7 @@ def new_access_key(
 
 def _folder_key(typed: str) -> str:
     if not typed.strip("./"):  # a script's variable may have been empty
-        raise UsageError("--folder names no folder.", at_terminal("Name one, or give --all-folders."))
+        raise UsageError("No folder is named.", at_terminal("Name one with --folder, or give --all-folders."))
     if is_reserved(key := typed_new_key(typed, folder=True)):
         raise UsageError(f"No program may reach {key}.", "Choose a name that begins with neither '.capsa-' nor '@'.")
     return key

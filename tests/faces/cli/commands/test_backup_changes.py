@@ -111,7 +111,7 @@ def test_a_schedule_without_a_mirror_refuses_a_mount_point_with_a_stray_file(ann
     assert night(ann).snapshot
     ann.docs.rename("away")
     write(ann.docs, {".directory": ""})
-    assert "mounted" in night(ann).problem
+    assert "mounted" in night(ann).advice.text
 
 
 def test_restore_and_the_mount_include_what_a_watched_folder_stored_since_its_snapshot(ann, monkeypatch):

@@ -135,7 +135,7 @@ def test_the_old_disk_is_refused_after_new_keys_with_both_ways_to_go_on(ann):
     shutil.rmtree(ann.home)
     capsa.create_home(ann.home, name="Ann")
     refusal = " ".join(ann.backup("--to", ann.usb, code=7).stderr.split())
-    assert "make a new folder on it" in refusal and "'capsa --home DIR recover --from'" in refusal
+    assert "make a new folder on it" in refusal and "'capsa recover --home DIR --from DISK'" in refusal
     (ann.usb / "new").mkdir()
     ann.backup("--to", ann.usb / "new")
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import subprocess
+from datetime import datetime
 from pathlib import Path
 from typing import Any
 
@@ -94,7 +95,7 @@ def test_what_is_retained_stays_and_its_neighbours_go(network: Network, folder: 
         assert told["retain_until"] == until
     refused = run(network.ann, "rm", key)
     assert (refused.code, refused.last["error"]["kind"]) == (7, "refused")
-    assert until in refused.last["error"]["message"]
+    assert show_moment(datetime.fromisoformat(until).timestamp()) in refused.last["error"]["message"]
     partly = run(network.ann, "rm", "-r", folder)
     assert partly.code == 1
     assert keys_of(network, f"{folder}/") == [key]

@@ -1,6 +1,7 @@
 """`bin`: list removed files, restore them, or delete them for good."""
 
 from __future__ import annotations
+from capsa.advice import Advice, Hint, Remedy, advise, at_terminal, join_advice
 
 from argparse import SUPPRESS, ArgumentParser, Namespace
 from collections.abc import Sequence
@@ -8,7 +9,6 @@ from typing import Final
 
 from msgspec.structs import asdict
 
-from capsa.advice import advise
 from capsa.api.backup.target_bins import EmptiedTargetBin, empty_target_bin
 from capsa.api.copies.outlook import ask_outlook
 from capsa.api.files.bin import BinDetails, EmptiedBin, empty_bin, list_bin, restore, restore_at, without_asking
@@ -182,8 +182,8 @@ def _as_json(entry: BinDetails) -> Json:
 def _as_text(entry: BinDetails) -> str:
     size = show_size(entry.size) if entry.kind == "file" else entry.kind
     removed = _UNKNOWN if entry.removed is None else show_moment(entry.removed.timestamp(), with_seconds=True)
-    version = f"{entry.number:4}  {entry.id[:ID_SHOWN]}"
-    return f"{size:>9}  {removed:>{SECOND_WIDTH}}  {version}  {_time_left(entry):18}  {entry.key}"
+    version = f"{entry.number:2}  {entry.id[:ID_SHOWN]}"
+    return f"{size:>9}  {removed:>{SECOND_WIDTH}}  {version}  {_time_left(entry):13}  {entry.key}"
 
 
 def _time_left(entry: BinDetails) -> str:

@@ -56,6 +56,7 @@ def main(options: Namespace, screen: Screen) -> None:
         found_network(root, name=name, passphrase=passphrase, copies=copies), screen, with_ids=options.verbose
     )
     screen.say(advise("\n`capsa kit` makes a recovery kit with these words.").text)
+    screen.say(advise("If this computer is lost, give them to `capsa recover --from DISK` on another one.").text)
     screen.say(advise("Next, back up a folder to a disk: `capsa backup FOLDER --to DISK`").text)
     screen.say("To back up with friends, see 'capsa help invite'.")
 
