@@ -446,9 +446,8 @@ def _few_answers(answered: int, others: int) -> Hint:
             f"Every other member answered, but the network has only {count_of(others, 'other member')}. If your "
             "latest changes reached no member, very recent files may be missing."
         )
-    return (f"Only {answered} of {others} other members answered; very recent files may be missing.") + at_terminal(
-        "Run `capsa recover` here again when more are online."
-    )
+    warning = f"Only {answered} of {others} other members answered; very recent files may be missing."
+    return warning + at_terminal("Run `capsa recover` here again when more are online.")
 
 
 def _addresses(card: ContactCard) -> tuple[str, ...]:

@@ -99,12 +99,8 @@ async def remove_top_folder(view: ObjectView, name: str) -> None:
     view.sight.contents.check_whole("Nothing can be removed now")
     async for one in view.sight.contents.scan_all(key + SEPARATOR):
         if one.versions:
-            hint = (
-                ""
-                if one.current
-                else at_terminal("Files in it are only hidden: `capsa rm -r --hidden {name}` removes them.", name=name)
-            )
-            raise NotEmptyError(f"{name} is not empty.", hint)
+            hint = at_terminal("Files in it are only hidden: `capsa rm -r --hidden {name}` removes them.", name=name)
+            raise NotEmptyError(f"{name} is not empty.", "" if one.current else hint)
     await view.submit(Change(key, lambda now: Edit(tuple(history_of(now)) if _is_folder(now.current) else ())))
 
 
