@@ -174,7 +174,7 @@ def come_back(page: Page, kit: str, photo: bytes) -> None:
 def bring_back(page: Page, site: Site, new: Computer, files: int) -> None:
     """Leave the steps and take the offer; reload the page while the folder comes."""
     page.get_by_role("link", name="Go to your files").click()
-    page.get_by_role("link", name="Restore my folders").click(timeout=PATIENCE_MS)
+    page.get_by_role("link", name="Restore my folders …").click(timeout=PATIENCE_MS)
     expect(page.get_by_text(str(new.documents), exact=True)).to_be_visible(timeout=PATIENCE_MS)
     told = site.call("GET", "/health").json
     assert told["safety"] not in ("safe", "empty") and "Documents" in told["sentence"], told
@@ -189,7 +189,7 @@ def bring_back(page: Page, site: Site, new: Computer, files: int) -> None:
     page.get_by_role("button", name="Let capsa unlock them").click()
     unlock(page, "Allow it")
     page.get_by_role("link", name="Go to your files").click()
-    expect(page.get_by_role("link", name="Restore my folders")).to_be_hidden()
+    expect(page.get_by_role("link", name="Restore my folders")).to_have_count(0)
 
 
 def unlock(page: Page, button: str = "Unlock") -> None:

@@ -38,11 +38,11 @@ def test_they_back_up_share_an_album_and_outlive_a_computer(tmp_path, playwright
         assert [[port for port, _ in house.forwarded()] for house in (anns_house, bens_house)] == [[4747], [4747]]
         ann.back_up("Pictures", passphrase=True)
         ben.back_up("Documents")
+        words, _ = ann.read_words(), ben.read_words()  # until then, the banner does not call the files safe
         ann.sees("Your 16 files are safe at Ben's.", picture="backups")
         ben.sees("Your 2 files are safe at Ann's.")
         ann.publish()
         assert ben.download_album() == {f"Holiday/{one.name}": one.read_bytes() for one in pictures.glob("Holiday/*")}
-        words = ann.read_words()
 
         until_lost.close()
         shutil.rmtree(laptop.folder)

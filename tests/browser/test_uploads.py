@@ -61,6 +61,7 @@ def test_a_full_disk_stops_the_queue_until_there_is_space(site: Site, open_page:
     page = open_page()
     # A drop is lost if the element under the pointer is replaced in the same moment.
     expect(page.get_by_role("heading", name="Nothing is stored yet")).to_be_visible()
+    expect(page.locator(".health")).to_be_visible()  # the banner moves everything below it
     full = '{"title": "The disk is full.", "status": 507, "hint": "Remove something.", "kind": "space"}'
     page.route("**/api/v1/files", lambda route: route.fulfill(status=507, body=full))
     drop(page, tmp_path / "one", tmp_path / "two")

@@ -55,5 +55,4 @@ def test_the_banner_names_a_warning_and_asks_before_its_button_ends_it(site, ope
         assert record.exists()
         dialog.get_by_role("button", name=answer).click()
     expect(health).to_have_attribute("data-safety", "empty", timeout=60_000)
-    health.get_by_role("link", name="Add a disk").click()
-    expect(page.get_by_role("heading", name="Disks and cloud storage")).to_be_visible()
+    assert not record.exists()

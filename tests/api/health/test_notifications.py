@@ -61,7 +61,7 @@ async def test_a_backup_that_has_failed_for_days_is_shown_once(tmp_path, program
         for _ in range(2):
             await look_in_process(ann.home.root, program, 900.0)
     [shown] = (tmp_path / "shown").read_text().splitlines()
-    assert "--urgency=critical" in shown and "backup of Pictures will fail" in shown and "under Backups" in shown
+    assert "--urgency=critical" in shown and "backup of Pictures will fail" in shown and "stop its backup" in shown
 
 
 @pytest.mark.steady

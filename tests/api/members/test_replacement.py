@@ -176,7 +176,7 @@ async def test_of_two_that_replace_one_computer_at_once_one_wins_and_the_other_i
         for one in (ahead, behind, await house.connect("bob")):
             assert (await one.roster()).successor_of(house.network.node("ann")) == behind.home.node
         for one, told in ((ahead, 1), (behind, 0)):
-            findings, _ = await check_network(one.home.root, DiskFacts(10**12, 10**12))
+            findings = (await check_network(one.home.root, DiskFacts(10**12, 10**12))).findings
             assert sum("does not replace ann: behind" in finding.message for finding in findings) == told
 
 
@@ -198,7 +198,7 @@ async def test_a_revoked_computer_that_is_found_says_so_and_gives_up_what_it_nev
         put = [sys.executable, "-m", "capsa", "--home", ann.home.root, "put", tmp_path / "late" / "note"]
         shown = await asyncio.to_thread(subprocess.run, put, capture_output=True, text=True, check=False)
         assert "members refuse the missing copies" in shown.stdout
-        findings, _ = await check_network(ann.home.root, DiskFacts(10**12, 10**12))
+        findings = (await check_network(ann.home.root, DiskFacts(10**12, 10**12))).findings
         assert not {"peers", "roads"} & {finding.name for finding in findings}
         health = await ask_health(ann)
         assert "probably revoked" in health.sentence and health.safety != "safe"

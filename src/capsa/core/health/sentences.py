@@ -30,7 +30,7 @@ _SECOND_COPY: Final = advise(
 )
 _NEW_PLACES: Final = (Remedy("target add", ("DISK",), ("DISK",)), Remedy("invite"))
 _INVITE: Final = Advice(
-    "Invite a person who will keep copies for you.", "Add a disk, or invite a person to keep copies.", _NEW_PLACES
+    "Invite a person who will keep copies for you.", "Invite a person to keep copies.", (Remedy("invite"),)
 )
 _FIRST_PLACE: Final = advise(
     "Add a disk with `capsa target add DISK`, or a friend with `capsa invite`.",

@@ -16,7 +16,7 @@ ROOMY = DiskFacts(free=10**15, total=10**15)
 
 
 async def findings_of(network: Network, name: str) -> dict[str, Finding]:
-    findings, _ = await check_network(network.home(name).root, ROOMY)
+    findings = (await check_network(network.home(name).root, ROOMY)).findings
     return {finding.name: finding for finding in findings}
 
 

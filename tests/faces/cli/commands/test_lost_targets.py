@@ -121,7 +121,7 @@ def test_a_disk_that_was_left_behind_is_continued_but_its_empty_mount_point_is_n
 def test_a_forgotten_disk_stays_forgotten_on_the_next_replacement(ann):
     second = lose_with_two_disks(ann)
     before, [target] = files_of(second), ann("status").last["targets_left_behind"]
-    assert f"capsa target remove {target['id'][:8]})" in target["advice"]
+    assert f"capsa target remove {target['id'][:8]}'" in target["advice"]
     ann("target", "remove", target["id"][:8])
     assert left_behind(ann) == [] and files_of(second) == before
     write(ann.docs, {"note": "later"})

@@ -78,7 +78,7 @@ def test_a_restore_whose_snapshot_was_forgotten_continues_from_the_bin_and_never
 def test_a_restore_that_cannot_be_recorded_goes_only_where_no_backup_reads(ann, monkeypatch):
     ann.backup()
     (ann.docs / "a").unlink()
-    monkeypatch.setattr("capsa.api.snapshots.notes.write_file", mock.Mock(side_effect=OSError(errno.ENOSPC, "full")))
+    monkeypatch.setattr("capsa.stores.health_records.write_file", mock.Mock(side_effect=OSError(errno.ENOSPC, "full")))
     for place in (["--in-place"], ["--into", "docs"]):
         assert "-o DIR" in ann("restore", "docs", *place, code=8).stderr
     ann.restore("docs", "--into", "out")
@@ -89,7 +89,7 @@ def test_a_restore_that_cannot_be_recorded_does_not_go_around_a_backed_up_folder
     write(ann.folder / "work", {"papers/a": "a"})
     ann("backup", "work/papers", "--as", "work/papers")
     (ann.folder / "work/papers/a").unlink()
-    monkeypatch.setattr("capsa.api.snapshots.notes.write_file", mock.Mock(side_effect=OSError(errno.ENOSPC, "full")))
+    monkeypatch.setattr("capsa.stores.health_records.write_file", mock.Mock(side_effect=OSError(errno.ENOSPC, "full")))
     assert "-o DIR" in ann("restore", "work", "-o", ".", code=8).stderr
 
 

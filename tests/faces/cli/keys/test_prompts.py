@@ -74,7 +74,7 @@ def test_ctrl_c_at_the_question_ends_the_command_and_the_terminal_shows_again_wh
 ) -> None:
     home = tmp_path / "new" if words == ["init"] else locked
     with AtTerminal(home, *words) as terminal:
-        terminal.expect("assphrase")
+        terminal.expect("New passphrase" if words == ["init"] else "assphrase")
         terminal.expect(": ")
         assert not terminal.echoes()
         terminal.press(CTRL_C)
@@ -88,7 +88,7 @@ def test_ctrl_c_at_the_question_ends_the_command_and_the_terminal_shows_again_wh
 def test_who_types_nothing_gets_nothing(tmp_path: Path, locked: Path) -> None:
     for home, words, key, code in ((locked, "ls", b"\n", 9), (tmp_path / "new", "init", CTRL_D, 2)):
         with AtTerminal(home, words) as terminal:
-            terminal.expect(": ")
+            terminal.expect("New passphrase: " if words == "init" else ": ")
             terminal.press(key)
             assert terminal.end() == code
     assert not (tmp_path / "new").exists()

@@ -23,6 +23,8 @@ _PURPOSE: Final = (
     "A passphrase protects the keys on this computer. It is optional: press Enter for none.",
     "It is not your 24 recovery words, which bring your files back on any computer.",
 )
+_ENTER: Final = "\n"
+"""Stands for an empty line, as opposed to the end of the input. No typed passphrase has a line break."""
 _CHOICE: Final = "Type a passphrase. To do without one, press Enter, and then answer y."
 _TRIES: Final = 3
 
@@ -101,8 +103,8 @@ async def ask_new(screen: Screen, workers: Workers, ways: str, *, is_optional: b
         for line in _PURPOSE:
             screen.note(line)
     for _ in range(_TRIES):
-        typed = await ask_hidden("New passphrase: ", workers)
-        if is_optional and not typed:  # a stray line break or the end of the input must not decide this
+        typed = await ask_hidden("New passphrase: ", workers, default=_ENTER if is_optional else "")
+        if typed == _ENTER:  # a stray line break must not decide this
             if await ask_whether("Store the keys on this computer unencrypted? [y/N] ", workers, instead=ways):
                 return ""
             screen.note(_CHOICE)
@@ -111,6 +113,6 @@ async def ask_new(screen: Screen, workers: Workers, ways: str, *, is_optional: b
         if await ask_hidden("New passphrase again: ", workers) == passphrase:
             return passphrase
         screen.note("The two passphrases differ.")
-    if not typed:
+    if typed == _ENTER:
         raise UsageError("No passphrase was chosen.", f"Run the command again. {_CHOICE}")
     raise UsageError("The two passphrases differed each time.", "Run the command again.")

@@ -48,13 +48,13 @@ def is_interactive(screen: Screen) -> bool:
     return not is_for_script and somebody_is_there()
 
 
-async def ask_hidden(prompt: str, workers: Workers) -> str:
-    """Ask at the terminal, which does not show the answer; empty at the end of the input.
+async def ask_hidden(prompt: str, workers: Workers, *, default: str = "") -> str:
+    """Ask at the terminal, without showing the answer. Enter alone gives the `default`, the end of the input nothing.
 
     Cancellation ends the question and leaves the terminal as it was; close `workers` after that.
     Raises `UsageError` if there is no terminal, or what was typed is not UTF-8.
     """
-    return await _ask(_Question(prompt, hidden=True, instead="Give --passphrase-file."), workers)
+    return await _ask(_Question(prompt, hidden=True, instead="Give --passphrase-file.", default=default), workers)
 
 
 def ask_hidden_lines(prompt: str, missing: Callable[[str], str]) -> str:
