@@ -209,6 +209,8 @@ class Person:
         self.goes("First steps")
         press(self.page, "Show and print")
         kit = self.page.frame_locator("iframe").locator("body:has(small)").inner_html()
+        press(self.page, "I have the words on paper")
+        self.goes("Backups")
         return " ".join(re.findall(r"</small> (\w+)", kit))
 
     def read_card(self):
