@@ -273,7 +273,7 @@ def test_a_holder_that_announces_that_it_is_full_is_named_and_not_waited_for(amo
         assert (await net.back_up(by_hand=False)).snapshot.lacking
         assert loop_time() - began < 60  # simulated seconds; the longest wait for copies is 120
         health = await net.health()
-        assert "no more space" in health.sentence and "To free space" in health.advice
+        assert "no more space" in health.sentence and "capsa du" in health.advice
 
 
 @pytest.mark.parametrize("update", ["its copies are counted", full("it is pinned")])
@@ -898,7 +898,7 @@ def test_a_catalog_that_is_lost_everywhere_is_named_with_the_way_to_recover(amon
         with pytest.raises(NotFoundError, match="part of your catalog") as raised:
             await net.back_up()
         health = await net.health()
-        assert health.sentence.startswith(raised.value.message) and "recover --replaces" in health.advice
+        assert health.sentence.startswith(raised.value.message) and "recover --home NEW --replaces" in health.advice
 
 
 def test_a_snapshot_of_another_computers_backup_without_a_local_copy_wants_no_further_one(among):
