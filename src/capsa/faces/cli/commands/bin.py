@@ -1,7 +1,6 @@
 """`bin`: list removed files, restore them, or delete them for good."""
 
 from __future__ import annotations
-from capsa.advice import Advice, Hint, Remedy, advise, at_terminal, join_advice
 
 from argparse import SUPPRESS, ArgumentParser, Namespace
 from collections.abc import Sequence
@@ -9,6 +8,7 @@ from typing import Final
 
 from msgspec.structs import asdict
 
+from capsa.advice import advise
 from capsa.api.backup.target_bins import EmptiedTargetBin, empty_target_bin
 from capsa.api.copies.outlook import ask_outlook
 from capsa.api.files.bin import BinDetails, EmptiedBin, empty_bin, list_bin, restore, restore_at, without_asking
