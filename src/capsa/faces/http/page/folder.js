@@ -223,14 +223,21 @@ class Folder {
       this.rows.update(all.length, active);
     } else if (this.text) {
       this.body.replaceChildren(empty("search", "Nothing found", `No file or folder has “${this.text}” in its name.`));
-    } else if (!this.shelf.own || !this.takesUploads) {
+    } else if (!this.shelf.own) {
       this.body.replaceChildren(empty("folder", "This folder is empty"));
     } else {
-      this.body.replaceChildren(empty("upload", this.prefix ? "This folder is empty" : "Nothing is stored yet", "Drop files or folders here. They are encrypted before they leave this computer.",
-        button("Add files", () => chooseFiles(this.prefix), { look: "primary" }), button("Add a folder", () => chooseFolder(this.prefix))));
+      this.showDropZone();
     }
     this.body.classList.toggle("stale", !all.length && !this.whole);
     this.tell();
+  }
+
+  // The element stays the same, because a browser loses a drop if the element under the pointer is replaced.
+  showDropZone() {
+    this.dropZone ??= empty("upload", this.prefix ? "This folder is empty" : "Nothing is stored yet", "Drop files or folders here. They are encrypted before they leave this computer.",
+      button("Add files", () => chooseFiles(this.prefix), { look: "primary" }), button("Add a folder", () => chooseFolder(this.prefix)));
+    for (const offer of this.dropZone.querySelectorAll("p")) offer.hidden = !this.takesUploads;
+    if (!this.dropZone.isConnected) this.body.replaceChildren(this.dropZone);
   }
 
   tell() {
