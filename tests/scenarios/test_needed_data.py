@@ -172,7 +172,7 @@ def test_no_rule_forgets_the_last_backup_that_has_copies(among, trouble, copies)
         assert list(await net.snapshots()) == [copied, last.snapshot.id]
         if trouble == "full":
             advice = (await net.health()).advice
-            assert "the last one that has copies always stays" in advice and "The space returns after" in advice
+            assert "Ask for more space" in advice and "'capsa du' shows what takes the space" in advice
 
         await net.check_restores()
 
