@@ -219,7 +219,7 @@ class _Pass:
             self._add_version(version, found, known[version.claim])
 
     async def _count_imported(self, versions: Sequence[VersionEntry]) -> None:
-        """Count each file of an imported snapshot once, unless the catalog lists it and so has it counted."""
+        """Count each file of an imported snapshot once. Files that the catalog lists are counted already."""
         keys = {one.key for one in versions if not one.is_folder_metadata and one.key not in self._imported_keys}
         if keys:
             for key, view in (await self._needed.contents.look_up_all(keys)).items():

@@ -79,7 +79,7 @@ class Health(Struct, frozen=True):
     drilled: datetime | None = None
     """When a drill passed last."""
     notices: tuple[Notice, ...] = ()
-    """The messages of the verdict one by one, worst first, each with its own advice and remedies as data."""
+    """The messages of the health status, worst first, each with its own advice and remedies as data."""
 
 
 class Assessment(Struct, frozen=True):

@@ -60,7 +60,7 @@ async def scheduling(options: Namespace, screen: Screen) -> AsyncIterator[Schedu
 
 
 class ScheduleDialogue:
-    """The questions of one command. Those about the keys and the service are asked once for all its folders."""
+    """Asks the user what a new schedule needs. Unlocking the keys and the service are offered once per command."""
 
     def __init__(self, connection: HomeConnection, unlocker: RememberingUnlocker, screen: Screen) -> None:
         self.connection = connection
