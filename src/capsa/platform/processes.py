@@ -6,6 +6,7 @@ import asyncio
 import os
 import re
 import shlex
+import shutil
 import signal
 import subprocess
 import sys
@@ -64,6 +65,32 @@ def kill_group(process: Process) -> None:
         # Not process.kill(): that may take the exit code of one that just ended, and asyncio then logs a warning.
         with suppress(ProcessLookupError, PermissionError):
             os.killpg(process.pid, signal.SIGKILL)
+
+
+def close_pipes(process: Process) -> None:
+    """Close our ends of a process's pipes, and discard the data that is still to be written to it.
+
+    `Process.wait` also waits for the end of these pipes, which a descendant that has left the group can keep open.
+    """
+    if process.stdin and not process.stdin.is_closing():
+        process.stdin.transport.abort()
+    transport: asyncio.SubprocessTransport = vars(process)["_transport"]  # asyncio has no public way to these pipes
+    for pipe in filter(None, map(transport.get_pipe_transport, (1, 2))):
+        pipe.close()
+
+
+def find_program(name: str) -> str | None:
+    """Return the path of a program in the absolute folders of `PATH`; None if it is not installed.
+
+    Windows itself would also search the current folder, and run batch files, whose arguments cmd.exe interprets.
+    """
+    folders = os.get_exec_path()
+    if sys.platform == "win32":
+        name = f"{name.removesuffix('.exe')}.exe"
+    elif sys.platform == "darwin":
+        folders += ["/opt/homebrew/bin", "/usr/local/bin"]  # launchd leaves these out of a service's PATH
+    paths = (Path(folder, name) for folder in folders)
+    return next((str(path) for path in paths if path.is_absolute() and shutil.which(str(path))), None)
 
 
 async def start_shell(command: str, **options: Any) -> Process:
