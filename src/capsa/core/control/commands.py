@@ -654,6 +654,7 @@ _REPLIES: Replies = {
     targets.AddTarget: targets.TargetAdded,
     targets.WorkOnTarget: targets.TargetWork,
     targets.RelyOnTarget: Done,
+    targets.AcknowledgeCorrections: Done,
     targets.RemovalsCopied: Done,
     targets.ListHeldBack: targets.HeldBack,
     targets.ReleaseOnTarget: Done,

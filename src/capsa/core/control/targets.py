@@ -53,6 +53,23 @@ class Condition(StrEnum):
     """It answers, and has no backup of this computer."""
 
 
+class ParityStatus(Struct, frozen=True, array_like=True):
+    """What the node knows of the parity on one target."""
+
+    is_on: bool = False
+    """Whether this computer writes parity there. Reads use the existing parity in any case."""
+    corrected: Count = 0
+    """How many bad sectors of 4 KiB this computer has corrected since it added the target."""
+    acknowledged: Count = 0
+    """How many of those sectors the owner has acknowledged."""
+    unrepaired: Count = 0
+    """How many files with corrected sectors have not been rewritten yet."""
+    unprotected: Count = 0
+    """How many of this computer's objects should have parity, and have none."""
+    lacks_space: bool = False
+    """Whether the target is too full for the parity of those objects."""
+
+
 class TargetLine(Struct, frozen=True, array_like=True):
     """What the node knows of one target. Times are Unix times; 0 stands for never."""
 
@@ -92,6 +109,7 @@ class TargetLine(Struct, frozen=True, array_like=True):
     """Whether a new computer could recover anything from it."""
     lacks_other_computers: bool = False
     """Whether another computer of the owner has files that it does not have."""
+    parity: ParityStatus = ParityStatus()
 
     @property
     def condition(self) -> Condition:
@@ -134,6 +152,8 @@ class AddTarget(Message, frozen=True, array_like=True):
     bin_days: Count = 0
     shares_disk: bool = False
     in_its_place: bool = False
+    parity: bool | None = None
+    """Whether to write parity to the target; None keeps the present choice."""
 
     def __repr__(self) -> str:
         return "AddTarget()"
@@ -289,3 +309,14 @@ class ReleaseOnTarget(Message, frozen=True, array_like=True):
     code = 313
     id: Text
     release: Blob
+
+
+class AcknowledgeCorrections(Message, frozen=True, array_like=True):
+    """End the warnings about the bad sectors that parity has corrected so far. The reply is `Done`.
+
+    A node that knows this message also knows `AddTarget.parity`, so a message without `counts` tests for that field.
+    """
+
+    code = 340
+    counts: Annotated[tuple[tuple[Text, Count], ...], Meta(max_length=TARGETS_MAX)] = ()
+    """The ids of targets, each with the `ParityStatus.corrected` that the owner has seen."""

@@ -66,6 +66,7 @@ class TargetHandlers(Component):
             t.ListHeldBack: self._list_held_back,
             t.ReleaseOnTarget: self._release,
             t.ListSoleClaims: self._list_sole_claims,
+            t.AcknowledgeCorrections: self._acknowledge,
         }
 
     def closed(self, session: Session) -> None:
@@ -158,6 +159,11 @@ class TargetHandlers(Component):
         self._keeper.site(message.id).offered[note.digest] = note
         return Done(), ()
 
+    async def _acknowledge(self, session: Session, message: t.AcknowledgeCorrections, payload: memoryview) -> Answer:
+        for target, sectors in message.counts:
+            await self._keeper.parity.acknowledge(self._registry.get(target).id, sectors)
+        return Done(), ()
+
     # --- adding
 
     async def _add(self, session: Session, message: t.AddTarget, payload: memoryview) -> Answer:
@@ -190,6 +196,8 @@ class TargetHandlers(Component):
         self._check_is_ours(descriptor)
         if descriptor.id in self._registry.records:
             await self._check_is_no_clone(self._registry.get(descriptor.id), message)
+        if message.parity is not None:  # first, because a running node begins to fill a new target by itself
+            await self._keeper.parity.switch(descriptor.id, is_on=message.parity)
         if is_new := descriptor.id not in self._registry.records:
             record = TargetRecord(
                 descriptor.id,

@@ -11,7 +11,7 @@ from typing import Any, Final
 from capsa.core.bucket.objects import short_id
 from capsa.core.catalog.heads import Head
 from capsa.core.claims import ClaimPart, ReleaseNote
-from capsa.core.control.targets import Condition, DeviceMark, HeldBack, TargetAddress, TargetLine, Task
+from capsa.core.control.targets import Condition, DeviceMark, HeldBack, ParityStatus, TargetAddress, TargetLine, Task
 from capsa.core.copies.grades import TargetCoverage
 from capsa.core.copies.locations import lacked_by_all
 from capsa.core.health.space import SEE_USAGE
@@ -33,6 +33,7 @@ from capsa.node.targets.collection import TargetCollector
 from capsa.node.targets.eviction import LocalCopyEviction
 from capsa.node.targets.locations import TargetLocations
 from capsa.node.targets.other_stores import OtherStoreRecovery
+from capsa.node.targets.parity_records import ParityRecords
 from capsa.node.targets.progress import Progress
 from capsa.node.targets.recovered import RecoveredComputers
 from capsa.node.targets.recovery import TargetRecovery, marks_of
@@ -69,6 +70,7 @@ class TargetKeeper(Component, TaskOwner):
     ) -> None:
         super().__init__(context)
         self.registry = registry = TargetRegistry(context)
+        self.parity = ParityRecords(context)
         self.places = places
         self._context = context
         self._members = peers.members
@@ -99,6 +101,7 @@ class TargetKeeper(Component, TaskOwner):
     async def open(self) -> None:
         """Recall the targets, and what recoveries have brought."""
         await self.registry.open()
+        await self.parity.open()
         await self._recovered.open()
 
     async def run(self) -> None:
@@ -122,7 +125,7 @@ class TargetKeeper(Component, TaskOwner):
     def make_site(self, target: str, address: TargetAddress, suffix: str = "") -> Site:
         """Return a new way to one of this computer's targets. The losses that its readers meet are recorded."""
         site = Site(self._context, self.places, self.spawn, target, address, self.registry.key, suffix)
-        site.losses = self.locations
+        site.losses, site.parity = self.locations, self.parity
         return site
 
     async def _locate(self, site: Site) -> Descriptor:
@@ -183,6 +186,7 @@ class TargetKeeper(Component, TaskOwner):
             listed=None if listing is None else listing.time,
             has_data=bool(listing and listing.states) and not record.is_catalog_damaged,
             lacks_other_computers=self.lacks_other_computers(record),
+            parity=self.parity.status(record.id) if not site.address.is_bucket else ParityStatus(),
         )
 
     def lacks_other_computers(self, record: TargetRecord) -> bool:
@@ -421,6 +425,7 @@ class TargetKeeper(Component, TaskOwner):
         await self._note(site.id, listing=None)  # first, so that no process finds a listing without its rows
         await self.locations.forget(site.id)
         await self.registry.remove(site.id)
+        await self.parity.note_removed(site.id)
         await site.forget()
         del self._sites[site.id]
 

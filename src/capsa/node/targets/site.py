@@ -22,6 +22,7 @@ from capsa.core.targets.layout import FOLDER, Descriptor
 from capsa.core.targets.pacing import REST_SECONDS_MIN
 from capsa.errors import CapsaError, NotFoundError
 from capsa.node.context import Component, NodeContext
+from capsa.node.targets.parity_records import ParityRecords
 from capsa.runtime import concurrently, loop_time
 from capsa.stores.bucket.base import BucketError, BucketRefusedError
 from capsa.stores.bucket.requests import Requests
@@ -103,6 +104,8 @@ class Site(Component):
         """The releases that the next collection writes if the target is full, by their digests."""
         self.losses: LossRecord | None = None
         """None for the target of another member, of which this computer keeps no record."""
+        self.parity: ParityRecords | None = None
+        """Is told what parity has corrected, and what lacks parity. None for the target of another member."""
         self.turn = asyncio.Lock()
         """Held by each task that writes to it."""
         self._folder = f"targets/{target}{suffix}"
@@ -120,6 +123,11 @@ class Site(Component):
         """The damaged blocks that `losses` was told of since the target was last located or updated."""
         self._has_new_listing = False
         """Whether a store was opened since the last `report_losses`. Its listing may have missed an object."""
+
+    @property
+    def writes_parity(self) -> bool:
+        """Whether new objects get parity. The owner can change that while a store is open."""
+        return not self.address.is_bucket and self.parity is not None and self.parity.status(self.id).is_on
 
     @property
     def requests(self) -> Requests:

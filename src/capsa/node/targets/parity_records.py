@@ -1,0 +1,119 @@
+"""Remember in `state.db` whether each target gets parity, what parity has corrected there, and what lacks parity.
+
+These records are a separate value, and not fields of `TargetRecord`, because an earlier release ignores the whole list
+of targets if it has an unknown field.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Collection
+from typing import Any, Final
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from capsa.core.control.targets import ParityStatus
+from capsa.core.targets.corrections import Corrections
+from capsa.errors import DiskError, NoSpaceError
+from capsa.node.context import Component, NodeContext
+
+_KEY: Final = "target_parity"
+_SIZE_MAX: Final = 64 * 1024 * 1024
+_log = logging.getLogger(__name__)
+
+
+class _Record(Struct, frozen=True, array_like=True):
+    """The parity of one target. The fields that `ParityStatus` has, too, mean the same."""
+
+    is_on: bool = True
+    corrections: Corrections = Corrections()
+    unprotected: int = 0
+    lacks_space: bool = False
+
+
+class _Stored(Struct, frozen=True, array_like=True):
+    records: tuple[tuple[str, _Record], ...]
+    """Each record follows the id of its target."""
+
+
+class ParityRecords(Component):
+    """The records of all targets of this computer. Each method takes the id of a target.
+
+    Files are given by their paths below that id. The methods whose names begin with `note` never raise, because a full
+    data directory must not fail a read that parity has saved.
+    """
+
+    def __init__(self, context: NodeContext) -> None:
+        super().__init__(context)
+        self._records: dict[str, _Record] = {}
+        self._saving = asyncio.Lock()
+
+    async def open(self) -> None:
+        if stored := await self._load_value(_KEY, _Stored, size_max=_SIZE_MAX):
+            self._records = dict(stored.records)
+
+    def status(self, target: str) -> ParityStatus:
+        """Return what commands are told of a target's parity."""
+        record = self._get(target)
+        found, unprotected = record.corrections, record.unprotected if record.is_on else 0
+        return ParityStatus(
+            record.is_on, found.sectors, found.acknowledged, len(found.unrepaired), unprotected, record.lacks_space
+        )
+
+    def unrepaired(self, target: str) -> list[str]:
+        """Return the files that a read has corrected, and that were not rewritten since."""
+        return [one.path for one in self._get(target).corrections.unrepaired]
+
+    async def switch(self, target: str, *, is_on: bool) -> None:
+        """Record durably whether parity is written to a target."""
+        async with self._saving:
+            await self._save(self._changed(target, is_on=is_on))
+
+    async def acknowledge(self, target: str, sectors: int) -> None:
+        """Record durably that the owner knows of so many corrected sectors."""
+        async with self._saving:
+            await self._save(self._changed(target, corrections=self._get(target).corrections.acknowledging(sectors)))
+
+    async def note_corrected(self, target: str, path: str, sectors: Collection[int]) -> None:
+        """Count the sectors that a read has corrected in a file, unless they were counted before."""
+        async with self._saving:
+            await self._note(
+                self._changed(target, corrections=self._get(target).corrections.with_damage(path, sectors))
+            )
+
+    async def note_rewritten(self, target: str, paths: Collection[str]) -> None:
+        """Note that some files were rewritten or deleted."""
+        async with self._saving:
+            await self._note(self._changed(target, corrections=self._get(target).corrections.without(paths)))
+
+    async def note_unprotected(self, target: str, count: int, *, lacks_space: bool) -> None:
+        """Note how many of this computer's objects have no parity now, and whether the target is too full for it."""
+        async with self._saving:
+            await self._note(self._changed(target, unprotected=count, lacks_space=lacks_space and count > 0))
+
+    async def note_removed(self, target: str) -> None:
+        """Forget a target that this computer no longer uses."""
+        async with self._saving:
+            await self._note({other: record for other, record in self._records.items() if other != target})
+
+    def _get(self, target: str) -> _Record:
+        return self._records.get(target) or _Record()
+
+    def _changed(self, target: str, **fields: Any) -> dict[str, _Record]:
+        record = replace(self._get(target), **fields)
+        return self._records if record == self._get(target) else self._records | {target: record}
+
+    async def _save(self, records: dict[str, _Record]) -> None:
+        await self._save_value(_KEY, _Stored(tuple(records.items())))
+        self._records = records
+
+    async def _note(self, records: dict[str, _Record]) -> None:
+        if records == self._records:
+            return
+        self._records = records  # this process reports them even if they cannot be stored
+        try:
+            await self._save(records)
+        except (DiskError, NoSpaceError) as error:
+            _log.warning("cannot store what parity has corrected: %s", error.message)
