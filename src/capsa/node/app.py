@@ -112,6 +112,9 @@ class Node:
                 await self._run(NodeContext(config, storage, workers, clock, entropy), ready)
         except BaseExceptionGroup as errors:
             raise leading(errors) from None
+        finally:
+            if self._places is not None:
+                await self._places.aclose()
 
     async def _run(self, context: NodeContext, ready: Callable[[Ready], None]) -> None:
         config = context.config
@@ -134,8 +137,9 @@ class Node:
             await targets.open()
 
         def stores_remotely() -> bool:
-            has_bucket = targets is not None and any(one.address.is_bucket for one in targets.registry.records.values())
-            return has_bucket or context.storage.bucket is not None or bool(peers.members.others())
+            records = () if targets is None else targets.registry.records.values()
+            has_remote = any(one.address.kind.uses_network for one in records)
+            return has_remote or context.storage.bucket is not None or bool(peers.members.others())
 
         replication.pause.stores_remotely = stores_remotely
         control = CommandHandlers(context, peers, replication, maintenance, targets, self.shutdown, self._upload)

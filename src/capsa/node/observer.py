@@ -69,7 +69,7 @@ class NodeObserver(Component):
                 ),
             )
             for line in lines
-            if not (line.address.is_bucket or line.shares_disk)
+            if line.address.kind.is_removable and not line.shares_disk
         ]
 
     def _copied(self) -> dict[str, int]:

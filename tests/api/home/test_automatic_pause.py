@@ -25,6 +25,7 @@ from capsa.core.control.targets import TargetAddress
 from capsa.core.health.alarms import Problem
 from capsa.core.pause import Conditions
 from capsa.core.schedule import DAY, FolderHistory
+from capsa.core.target_kinds import FOLDER_KIND, S3_KIND, SFTP_KIND
 from capsa.errors import RefusedError
 from capsa.node.blocks.sender import BlockSender
 from capsa.node.copies.replicator import Replicator
@@ -189,12 +190,13 @@ async def test_a_node_knows_the_battery_before_its_first_scheduled_backup(tmp_pa
 
 
 @pytest.mark.parametrize(
-    ("is_bucket", "reason", "updates"), [(True, "metered", 0), (True, None, 1), (False, "metered", 1)]
+    ("kind", "reason", "updates"),
+    [(S3_KIND, "metered", 0), (SFTP_KIND, "metered", 0), (S3_KIND, None, 1), (FOLDER_KIND, "metered", 1)],
 )
-async def test_a_bucket_is_not_updated_during_the_pause_but_a_disk_is(is_bucket, reason, updates):
+async def test_a_bucket_is_not_updated_during_the_pause_but_a_disk_is(kind, reason, updates):
     keeper = Mock(work=AsyncMock(), _pause=SimpleNamespace(reason=reason), is_current=AsyncMock(return_value=False))
     keeper._clock.now.return_value = keeper.registry.get.return_value.upkeep = 0
-    site = Mock(address=Mock(is_bucket=is_bucket), locate=AsyncMock(), rests_until=0, rest_s=0)
+    site = Mock(address=Mock(kind=kind), locate=AsyncMock(), rests_until=0, rest_s=0)
     await TargetKeeper._catch_up(keeper, site)
     assert keeper.work.await_count == updates
 
@@ -222,7 +224,7 @@ async def test_a_metered_connection_does_not_pause_a_backup_to_a_disk(tmp_path, 
             await client.add_target(disk)
             assert scheduler._has_to_wait("photos") == waits
             assert ("are paused" in (await client.status()).sentence) == waits
-        monkeypatch.setattr(TargetAddress, "is_bucket", True)
+        monkeypatch.setattr(TargetAddress, "kind", S3_KIND)
         assert scheduler._has_to_wait("photos")
         node.cancel()
 

@@ -84,7 +84,7 @@ def test_a_folder_of_windows_is_recorded_with_a_slash_and_shown_as_it_is_typed(t
         assert typed in advise_on_target(first).text
 
 
-@pytest.mark.parametrize("location", ["sftp://nas/backups", "rclone:drive"])
+@pytest.mark.parametrize("location", ["tape://library/7", "vault:drive"])
 def test_a_target_of_an_unknown_kind_is_named_and_hides_no_other(location):
     record = replace(RECORD, targets=(later := replace(BUCKET, location=location), USB))
     assert TargetsRecord.parse(record.encode()) == record

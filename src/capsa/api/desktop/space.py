@@ -69,7 +69,7 @@ async def switch_local_copy(connection: HomeConnection, key: str, *, keep: bool)
 
 async def measure_targets(meter: DiskMeter, lines: Sequence[TargetLine]) -> tuple[TargetSpace, ...]:
     """Return the space of the targets whose disk or share is present and reports its size."""
-    disks = [line for line in lines if line.is_present and not line.address.is_bucket]
+    disks = [line for line in lines if line.is_present and line.address.kind.is_path]
     # The target's own folder is measured, because an empty mount point would give this computer's space.
     folders = (Path(os.fsdecode(line.address.location), FOLDER, line.id) for line in disks)
     spaces = await concurrently(map(meter.measure, folders))

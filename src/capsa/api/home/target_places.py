@@ -1,9 +1,9 @@
-"""Reach targets from this computer: folders through the file system, wherever their disk is mounted, and buckets."""
+"""Reach targets from this computer: folders through the file system, buckets, and servers."""
 
 from __future__ import annotations
 
 import os
-from collections.abc import Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager
 from functools import partial
 from pathlib import Path
@@ -14,22 +14,32 @@ from msgspec.structs import replace
 from capsa.api.home.bucket_settings import read_authorities, read_credentials, region_of
 from capsa.api.home.other_home import borrow_home
 from capsa.core.control.targets import TargetAddress
+from capsa.core.target_kinds import FOLDER_KIND, S3_KIND, TargetKind
 from capsa.platform.machine.drives import other_mounts, suppress_drive_dialogs
-from capsa.stores.bucket.base import Bucket
+from capsa.runtime import concurrently
+from capsa.stores.bucket.base import Bucket, BucketRefusedError
+from capsa.stores.targets.connections import Remote, SharedRemote
 from capsa.stores.targets.contents import Borrowed
 from capsa.stores.targets.directory import DirectoryBucket
 
 _MOUNTS_MAX: Final = 256
 
+_REMOTES: Final[Mapping[TargetKind, Callable[[str], Remote]]] = {}
+"""For each kind that needs a connection, the function that makes its adapter from a location."""
+
 
 class SystemPlaces:
-    """The `Places` of this computer. `authorities` is the file of further certificates to trust."""
+    """The `Places` of this computer. `authorities` is the file of further certificates to trust.
+
+    It owns one connection for each location on a server, so whoever may have opened such a location calls `aclose`.
+    """
 
     def __init__(self, authorities: str | None = None, home: Path | None = None) -> None:
         suppress_drive_dialogs()
         self._home = home
         self._authorities = authorities
         self._buckets: dict[tuple[TargetAddress, str], Bucket] = {}
+        self._remotes: dict[str, SharedRemote] = {}
 
     def open(self, address: TargetAddress, folder: str = "") -> Bucket:
         if len(self._buckets) > 4 * _MOUNTS_MAX:
@@ -40,24 +50,39 @@ class SystemPlaces:
 
     def _make_bucket(self, address: TargetAddress, folder: str) -> Bucket:
         location = os.fsdecode(address.location)
-        if not address.is_bucket:
+        if address.kind is FOLDER_KIND:
             return DirectoryBucket(Path(location), folder)
+        if address.kind is S3_KIND:
+            return self._make_s3_bucket(address, f"{location}/{folder}".rstrip("/"))
+        if address.kind not in _REMOTES:
+            raise BucketRefusedError("The target is of a kind that this version of capsa cannot use.", "Upgrade capsa.")
+        if location not in self._remotes:
+            self._remotes[location] = SharedRemote(_REMOTES[address.kind](location))
+        return self._remotes[location].bucket(folder)
+
+    def _make_s3_bucket(self, address: TargetAddress, store: str) -> Bucket:
         from capsa.stores.bucket.s3 import S3Bucket  # here, since most homes have none
 
         credentials = partial(read_credentials, os.fsdecode(address.credentials))
-        store, region = f"{location}/{folder}".rstrip("/"), region_of(address.region)
+        region = region_of(address.region)
         bucket = S3Bucket(store, address.endpoint, region, credentials, read_authorities(self._authorities))
         bucket.check()
         return bucket
 
+    async def close_idle(self, seconds: float) -> None:
+        await concurrently([remote.close_if_idle(seconds) for remote in self._remotes.values()])
+
+    async def aclose(self) -> None:
+        await concurrently([remote.close() for remote in self._remotes.values()])
+
     def borrow(self, address: TargetAddress) -> AbstractAsyncContextManager[Borrowed]:
         assert self._home is not None, "only a node borrows"
         return borrow_home(
-            None if address.is_bucket else Path(os.fsdecode(address.location)), self._home / "recovering"
+            Path(os.fsdecode(address.location)) if address.kind.is_path else None, self._home / "recovering"
         )
 
     async def elsewhere(self, address: TargetAddress) -> Sequence[TargetAddress]:
-        if address.is_bucket:
+        if not address.kind.is_path:
             return ()
         inside = address.location.removeprefix(address.mount)
         mounts = other_mounts(address.mount)

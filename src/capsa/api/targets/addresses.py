@@ -104,7 +104,7 @@ def with_known_service(address: TargetAddress, known: Sequence[TargetAddress]) -
 
     Raises `UsageError` if several services have a known bucket of this name, and it is unclear which one is meant.
     """
-    if not address.is_bucket:
+    if not address.kind.needs_credentials:
         return address
     locations = {one.location for one in known}
     outer, inside, _ = (address.location + b"/").rpartition(f"/{FOLDER}/".encode())
@@ -145,5 +145,5 @@ async def is_on_same_disk(address: TargetAddress, path: Path) -> bool:
 
     with suppress(OSError, TimeoutError):
         async with asyncio.timeout(_ANSWER_SECONDS):
-            return not address.is_bucket and await in_own_thread(compare)
+            return address.kind.is_path and await in_own_thread(compare)
     return False

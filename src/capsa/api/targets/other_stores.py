@@ -89,8 +89,10 @@ async def find_other_store(
     address: TargetAddress, card: ContactCard | None, progress: Progress = ignore_progress
 ) -> OtherStore | None:
     """Return the node's store at an address, or None if there is none; raises if it is of no use with this card."""
-    place = os.fsdecode(address.location)
-    if not await (_has_bucket_store(address) if address.is_bucket else asyncio.to_thread(_has_home, Path(place), card)):
+    place, kind = os.fsdecode(address.location), address.kind
+    if not kind.holds_node_stores:
+        return None
+    if not await (asyncio.to_thread(_has_home, Path(place), card) if kind.is_path else _has_bucket_store(address)):
         return None
     if card is None:
         raise UsageError(f"{place} is the store of a node, not a target, so the words are not enough.", _NEEDS_CARD)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+from contextlib import aclosing
 from dataclasses import dataclass
 from typing import Final
 
@@ -24,7 +25,7 @@ from capsa.core.text.quantities import count_of, show_age
 from capsa.core.text.times import rfc3339, show_moment
 from capsa.errors import IntegrityError, NotFoundError, RefusedError
 from capsa.stores.bucket.requests import Requests
-from capsa.stores.targets.contents import read_descriptor
+from capsa.stores.targets.contents import Places, read_descriptor
 from capsa.stores.targets.directory import AbsentError
 from capsa.stores.targets.states import list_states
 
@@ -76,7 +77,14 @@ async def find_target_source(
 
     Raises `RefusedError` if it is somebody else's, and `NotFoundError` if no backup on it was ever finished.
     """
-    places, place = SystemPlaces(), os.fsdecode(address.location)
+    async with aclosing(SystemPlaces()) as places:
+        card = await _read_card(places, address, keys)
+    return None if card is None else TargetSource(address, card, progress)
+
+
+async def _read_card(places: Places, address: TargetAddress, keys: OwnerKeys) -> ContactCard | None:
+    """Return a card for the network that the newest state of a target names; None if there is no target."""
+    place = os.fsdecode(address.location)
     try:
         descriptor = await read_descriptor(places, address)
     except AbsentError:
@@ -98,7 +106,7 @@ async def find_target_source(
         )
     if listing.newest:
         state = max(listing.newest, key=lambda one: one.name.time).state
-        return TargetSource(address, make_card(decode_signed(state.founding), state.secrets[0], ()), progress)
+        return make_card(decode_signed(state.founding), state.secrets[0], ())
     raise IntegrityError(
         "All states on this target are damaged or unreadable.", "Recover from another target, or from a member."
     )

@@ -80,7 +80,7 @@ class TargetUpdate(Struct, frozen=True):
     advice: str = ""
     same_disk: bool = False
     is_disk: bool = True
-    """Whether it is a folder, not a bucket."""
+    """Whether it is a folder on a disk or a mounted share."""
     elsewhere: int = 0
     """How many blocks it lacks that only absent targets have. If it is `current`, only earlier snapshots need these."""
     may_lack_inherited: bool = False
@@ -209,7 +209,9 @@ async def _update(
     *,
     drop_removed: bool,
 ) -> TargetUpdate:
-    outcome = partial(TargetUpdate, line.id, line.name, same_disk=line.shares_disk, is_disk=not line.address.is_bucket)
+    outcome = partial(
+        TargetUpdate, line.id, line.name, same_disk=line.shares_disk, is_disk=line.address.kind.is_removable
+    )
     try:
         try:
             done, freed = await _run_update(connection, task, line.id, progress), 0

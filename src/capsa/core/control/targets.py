@@ -9,6 +9,7 @@ from msgspec import Meta, Struct
 
 from capsa.core.copies import grades
 from capsa.core.messages import Blob, Blobs, Claim16, Claims16, Count, Id, Message, Text
+from capsa.core.target_kinds import TargetKind, kind_of
 
 TARGETS_MAX: Final = grades.TARGETS_MAX
 SKIPPED_MAX: Final = 16
@@ -17,7 +18,7 @@ _Path = Annotated[bytes, Meta(max_length=4096)]
 
 
 class TargetAddress(Struct, frozen=True, array_like=True):
-    """Where a target is: the absolute path of a folder, or `s3://BUCKET/PREFIX` with the settings of its service."""
+    """Where a target is: the absolute path of a folder, or a location of another kind with its settings."""
 
     location: _Path
     mount: _Path = b""
@@ -28,8 +29,8 @@ class TargetAddress(Struct, frozen=True, array_like=True):
     """The file with the bucket's access key; without one, the environment has it."""
 
     @property
-    def is_bucket(self) -> bool:
-        return self.location.startswith(b"s3://")
+    def kind(self) -> TargetKind:
+        return kind_of(self.location.decode(errors="replace"))
 
 
 class DeviceMark(Struct, frozen=True, array_like=True):
@@ -44,7 +45,7 @@ class Condition(StrEnum):
 
     PRESENT = "present"
     ABSENT = "absent"
-    """Its disk is not plugged in, or its share is not mounted. That is normal, and it keeps counting."""
+    """Its disk is not plugged in or mounted, or its server is out of reach. That is normal, and it keeps counting."""
     UNREADABLE = "unreadable"
     """Requests to it fail. That says nothing about its contents, so it keeps counting, too."""
     DAMAGED = "damaged"
@@ -109,17 +110,19 @@ class TargetLine(Struct, frozen=True, array_like=True):
     """Whether a new computer could recover anything from it."""
     lacks_other_computers: bool = False
     """Whether another computer of the owner has files that it does not have."""
+    is_out_of_reach: bool = False
+    """Whether it is on a server, and the last attempt could not connect or did not find the target there."""
     parity: ParityStatus = ParityStatus()
 
     @property
     def condition(self) -> Condition:
-        """Return the state in which it was found last. A bucket cannot be unplugged, and so is never absent."""
-        return self.fault or (Condition.ABSENT if self.is_unplugged else Condition.PRESENT)
+        """Return the state in which it was found last."""
+        return self.fault or (Condition.ABSENT if self.is_unplugged or self.is_out_of_reach else Condition.PRESENT)
 
     @property
     def is_unplugged(self) -> bool:
         """Whether it is a disk or a share that was not there when the node looked last."""
-        return not (self.is_present or self.address.is_bucket or self.fault is Condition.UNREADABLE)
+        return self.address.kind.is_removable and not (self.is_present or self.fault is Condition.UNREADABLE)
 
     @property
     def as_of(self) -> int:

@@ -101,7 +101,7 @@ def unchecked_targets(lines: Sequence[TargetLine], snapshots: Collection[str] = 
         is_known = line.is_current and line.listed is not None and line.updated >= line.added
         if line.is_present and (line.failure or (line.is_current and line.lacks_other_computers)):
             return True
-        is_within_reach = not line.is_unplugged and line.condition is not Condition.UNREADABLE
+        is_within_reach = not (line.is_unplugged or line.is_out_of_reach or line.condition is Condition.UNREADABLE)
         return is_within_reach and (has_lost_data or (is_known and not line.has_read_error))
 
     return [
@@ -162,7 +162,9 @@ def describe_target(place: Place, lacks: Sequence[str], now: datetime) -> str:
         parts.append("being updated")
     elif line.condition is Condition.UNREADABLE:
         parts.append("cannot be read now")
-    elif not line.address.is_bucket and not line.shares_disk:
+    elif line.is_out_of_reach:
+        parts.append("out of reach")
+    elif line.address.kind.is_removable and not line.shares_disk:
         parts.append("not plugged in" if line.is_unplugged else "can be unplugged" if line.is_current else "plugged in")
     return "; ".join(parts + ["on the same disk as your files"] * line.shares_disk)
 

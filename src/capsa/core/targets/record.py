@@ -19,6 +19,7 @@ from capsa.core.control.targets import TARGETS_MAX, TargetLine
 from capsa.core.encoding import decode, encode
 from capsa.core.files.pages import INLINE_SIZE_MAX
 from capsa.core.ids import Buffer, NodeId
+from capsa.core.target_kinds import UNKNOWN_KIND, TargetKind, kind_of
 from capsa.errors import FormatError
 
 VERSION: Final = 1
@@ -26,8 +27,6 @@ ID_SHOWN: Final = 8
 _Text = Annotated[str, Meta(max_length=4096)]
 _WINDOWS_PATH: Final = re.compile(r"[A-Za-z]:[\\/]|\\\\")
 _RECORDED_WINDOWS_PATH: Final = re.compile(r"/([A-Za-z]:/.*)|(//.*)")
-_OTHER_KIND: Final = re.compile(r"(?!s3://)[a-z][a-z0-9+.-]+:")
-"""The beginning of a location of a kind that a later version may add, such as `sftp://`."""
 
 
 class RecordedTarget(Struct, frozen=True, array_like=True):
@@ -55,19 +54,14 @@ class RecordedTarget(Struct, frozen=True, array_like=True):
         return cls(line.id, *("".join(one if one.isprintable() else "?" for one in text) for text in texts))
 
     @property
-    def is_bucket(self) -> bool:
-        return self.location.startswith("s3://")
+    def kind(self) -> TargetKind:
+        return kind_of(self.location)
 
     @property
     def typed_location(self) -> str:
         """Return the location as it is typed on the system that it is from."""
         match = _RECORDED_WINDOWS_PATH.fullmatch(self.location)
         return (match[1] or match[2]).replace("/", "\\") if match else self.location
-
-    @property
-    def is_of_unknown_kind(self) -> bool:
-        """Whether only a later version of capsa can use this target."""
-        return _OTHER_KIND.match(self.location) is not None
 
 
 class TargetsRecord(Struct, frozen=True, array_like=True):
@@ -88,7 +82,7 @@ class TargetsRecord(Struct, frozen=True, array_like=True):
         for one in record.targets:
             is_printable = (one.name + one.location + one.endpoint + one.region).isprintable()
             is_absolute = one.location.startswith("/") or _WINDOWS_PATH.match(one.location)
-            if not is_printable or not (is_absolute or one.is_bucket or one.is_of_unknown_kind):
+            if not is_printable or (one.kind.is_path and not is_absolute):
                 raise FormatError("A stored list of targets has an invalid name or location.")
         return record
 
@@ -126,8 +120,8 @@ def find_other_targets(
 
 def advise_on_target(target: RecordedTarget) -> Advice:
     """Say which command continues with a revoked computer's target, and which one forgets it."""
-    first = "run" if target.is_bucket else "plug it in and run"
-    if target.is_of_unknown_kind:
+    first = "plug it in and run" if target.kind.is_removable else "run"
+    if target.kind is UNKNOWN_KIND:
         first = "upgrade capsa and run"
     return advise(
         "To continue with it, {first} "
@@ -138,6 +132,6 @@ def advise_on_target(target: RecordedTarget) -> Advice:
         location=target.typed_location,
         endpoint=target.endpoint or None,
         region=target.region or None,
-        credentials="FILE" if target.is_bucket else None,
+        credentials="FILE" if target.kind.needs_credentials else None,
         id=target.id[:ID_SHOWN],  # a new disk of this computer may have the same name
     )

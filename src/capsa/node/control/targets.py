@@ -33,7 +33,7 @@ from capsa.platform.folders import last_name
 from capsa.runtime import concurrently
 from capsa.stores.bucket.requests import Requests
 from capsa.stores.targets.contents import create_target, read_descriptor
-from capsa.stores.targets.directory import AbsentError
+from capsa.stores.targets.directory import AbsentError, OutOfReachError
 
 _ANSWER_SECONDS: Final = 0.25
 """After which a command is told how far its task is."""
@@ -176,8 +176,8 @@ class TargetHandlers(Component):
         }
         try:
             descriptor = await read_descriptor(places, address)
-        except AbsentError:
-            if not expected:
+        except AbsentError as error:
+            if not expected or (message.in_its_place and isinstance(error, OutOfReachError)):
                 raise
             descriptor = None
         if (emptied := self._find_emptied(address, descriptor)) is not None:
@@ -188,7 +188,8 @@ class TargetHandlers(Component):
             line = await self._keeper.describe(self._registry.get(emptied.id))
             return t.TargetAdded(replace(line, is_present=True), is_new=False, size=0), ()  # its update fills it again
         if descriptor is None:
-            is_same_disk = all(known.mount == address.mount for known in expected)
+            # Nothing tells whether a server's volume is mounted, so its old target must be removed first.
+            is_same_disk = address.kind.is_path and all(known.mount == address.mount for known in expected)
             if expected and not (message.in_its_place and is_same_disk):
                 line = await self._keeper.describe(max(expected.values(), key=lambda one: one.updated))
                 return t.TargetAdded(replace(line, is_present=False), is_new=False, size=0), ()
@@ -223,7 +224,7 @@ class TargetHandlers(Component):
     def _find_emptied(self, address: t.TargetAddress, found: Descriptor | None) -> TargetRecord | None:
         """Return the target that should be under this prefix of this service, unless it is the one that was `found`."""
         place = address.location, address.endpoint
-        records = self._registry.records.values() if address.is_bucket else ()
+        records = () if address.kind.may_be_absent else self._registry.records.values()
         expected = (one for one in records if (one.address.location, one.address.endpoint) == place)
         return next((one for one in expected if found is None or found.id != one.id), None)
 

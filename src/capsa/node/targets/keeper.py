@@ -50,6 +50,8 @@ from capsa.stores.targets.directory import AbsentError
 
 LOOK_SECONDS: Final = 15.0
 """Between looks for disks that were plugged in."""
+_CONNECTION_IDLE_SECONDS: Final = 300.0
+"""After this long without a request, the connection to a server is closed, so that the server can go to sleep."""
 _SCRUB_SIZE: Final = 1024**3
 """The bytes that a running node reads again of a disk, once a day."""
 _FULL_HINT: Final = "Free some space on it, or use a larger one." + SEE_USAGE
@@ -129,14 +131,20 @@ class TargetKeeper(Component, TaskOwner):
         return site
 
     async def _locate(self, site: Site) -> Descriptor:
-        """Do as `Site.locate`, and record whether the target is unreadable."""
+        """Do as `Site.locate`, and record whether the target is unreadable or out of reach."""
         try:
             descriptor = await site.locate()
         except CapsaError as error:
             await self._note(site.id, is_unreadable=not isinstance(error, AbsentError | EmptiedError))
+            await self._note_reach(site, is_absent=isinstance(error, AbsentError))
             raise
         await self._note(site.id, is_unreadable=False)
+        await self._note_reach(site, is_absent=False)
         return descriptor
+
+    async def _note_reach(self, site: Site, *, is_absent: bool) -> None:
+        with suppress(DiskError, NoSpaceError):
+            await self.registry.note_reach(site.id, is_out_of_reach=is_absent and site.address.kind.uses_network)
 
     async def _note(self, target: str, **fields: object) -> None:
         """Change a target's record, unless the data directory takes nothing."""
@@ -154,7 +162,7 @@ class TargetKeeper(Component, TaskOwner):
 
     async def describe(self, record: TargetRecord, *, look: bool = False) -> TargetLine:
         site = self.site(record.id)
-        if look and not site.address.is_bucket:
+        if look and not site.address.kind.uses_network:
             with suppress(CapsaError, TimeoutError):
                 async with asyncio.timeout(self._timing.hedge):
                     await self.check_states(site, use_cache=True)
@@ -186,7 +194,8 @@ class TargetKeeper(Component, TaskOwner):
             listed=None if listing is None else listing.time,
             has_data=bool(listing and listing.states) and not record.is_catalog_damaged,
             lacks_other_computers=self.lacks_other_computers(record),
-            parity=self.parity.status(record.id) if not site.address.is_bucket else ParityStatus(),
+            is_out_of_reach=record.id in self.registry.out_of_reach and not site.is_present,
+            parity=self.parity.status(record.id) if site.address.kind.has_parity else ParityStatus(),
         )
 
     def lacks_other_computers(self, record: TargetRecord) -> bool:
@@ -293,6 +302,7 @@ class TargetKeeper(Component, TaskOwner):
             await self._repair_late_damage(site, progress)
         except AbsentError:
             site.is_present = False
+            await self._note_reach(site, is_absent=True)
             raise
         except CapsaError as error:
             await self._note_failure(site.id, _naming(error, name).message)
@@ -305,7 +315,7 @@ class TargetKeeper(Component, TaskOwner):
         finally:
             site.was_ahead = progress.was_ahead
             site.rests_until = loop_time() + REST_SECONDS_MAX
-        if not (site.address.is_bucket or progress.lacking):
+        if not (site.address.kind.uses_network or progress.lacking):
             site.rests_until = loop_time() + site.rest_s
         site.has_read_error = False
         self.stream.note_updated(site.id)
@@ -428,6 +438,7 @@ class TargetKeeper(Component, TaskOwner):
         await self.parity.note_removed(site.id)
         await site.forget()
         del self._sites[site.id]
+        await self.places.close_idle(0)
 
     async def recover_other_store(self, address: TargetAddress, progress: Progress) -> None:
         """Take in the owner's data from another node's data directory or bucket."""
@@ -464,15 +475,16 @@ class TargetKeeper(Component, TaskOwner):
                 self._catching_up[record.id] = self.spawn(self._catch_up(site))
             if not site.turn.locked():
                 await site.close_idle()
+        await self.places.close_idle(_CONNECTION_IDLE_SECONDS)
 
     async def _catch_up(self, site: Site) -> None:
         """Update a target that is behind: at once if its disk was just plugged in, else after a rest."""
-        if site.address.is_bucket and self._pause.reason is not None:  # a disk may be plugged in for minutes only
-            return
+        if site.address.kind.uses_network and self._pause.reason is not None:
+            return  # a disk is updated all the same, because it may be plugged in for minutes only
         with suppress(CapsaError):  # the status shows it
             record = self.registry.get(site.id)
             is_daily = not 0 <= self._clock.now() - record.upkeep < UPKEEP_SECONDS
-            if not site.address.is_bucket:
+            if site.address.kind.is_removable:
                 await site.locate()
                 if not site.are_states_followed:  # it may have been emptied while it was away
                     async with site.turn:
@@ -482,7 +494,7 @@ class TargetKeeper(Component, TaskOwner):
                 return
             site.rest_s = next_rest(site.rest_s, loop_time() - site.rests_until)
             await self.work(Task.UPDATE, site.id, Progress())
-            if is_daily and not site.address.is_bucket and await self.is_current(self.registry.get(site.id)):
+            if is_daily and not site.address.kind.uses_network and await self.is_current(self.registry.get(site.id)):
                 await self._scrub(site)
 
     async def _scrub(self, site: Site) -> None:
@@ -514,7 +526,9 @@ class TargetKeeper(Component, TaskOwner):
 
     async def _read_relied_on(self, block: BlockId, having: Collection[str]) -> Buffer:
         """Return a block from any target. Raises `DiskError` if one of those `having` it cannot be read now."""
-        records = sorted(self.registry.records.values(), key=lambda one: (one.id not in having, one.address.is_bucket))
+        records = sorted(
+            self.registry.records.values(), key=lambda one: (one.id not in having, one.address.kind.uses_network)
+        )
         unread = list[CapsaError]()
         for record in records:
             try:

@@ -53,7 +53,7 @@ class OtherStoreRecovery(Component):
 
     async def _recover(self, address: TargetAddress, borrowed: Borrowed, progress: Progress) -> None:
         owner, old_heads = self._config.owner, list[tuple[int, bytes]]()
-        bucket = self._places.open(address) if address.is_bucket else None
+        bucket = None if address.kind.is_path else self._places.open(address)
         if bucket is not None:
             state = await read_network_state(Requests(bucket, self._clock, self._entropy), self._secrets.held)
         else:

@@ -18,6 +18,8 @@ from capsa.errors import NotFoundError, RefusedError
 from capsa.node.context import Component, NodeContext
 
 _TARGETS: Final = "targets"
+_OUT_OF_REACH: Final = "targets out of reach"
+"""A separate value, because an earlier release drops the whole list of targets if a record has a further field."""
 _EARLIER_MAX: Final = 8
 _TARGETS_SIZE_MAX: Final = 64 * 1024 * 1024
 
@@ -110,6 +112,10 @@ class _Stored(Struct, frozen=True, array_like=True):
     records: tuple[TargetRecord, ...]
 
 
+class _OutOfReach(Struct, frozen=True, array_like=True):
+    ids: tuple[str, ...]
+
+
 class TargetRegistry(Component):
     """The targets of this computer. Each change is durable before it shows."""
 
@@ -118,11 +124,15 @@ class TargetRegistry(Component):
         self.records: dict[str, TargetRecord] = {}
         self.key = b""
         """The owner's `state_key`; empty before the first target."""
+        self.out_of_reach = frozenset[str]()
+        """The ids of the targets on servers that were absent at the last attempt. Unlike disks, they are not polled."""
         self._saving = asyncio.Lock()
 
     async def open(self) -> None:
         if stored := await self._load_value(_TARGETS, _Stored, size_max=_TARGETS_SIZE_MAX):
             self.key, self.records = stored.key, {record.id: record for record in stored.records}
+        if absent := await self._load_value(_OUT_OF_REACH, _OutOfReach, size_max=_TARGETS_SIZE_MAX):
+            self.out_of_reach = frozenset(absent.ids)
 
     def get(self, target: str) -> TargetRecord:
         if target not in self.records:
@@ -144,6 +154,14 @@ class TargetRegistry(Component):
         """Do as `change`, in one transaction with what `write` writes to `state.db`."""
         async with self._saving:
             await self._save(self.records | {target: replace(self.get(target), **fields)}, self.key, write)
+
+    async def note_reach(self, target: str, *, is_out_of_reach: bool) -> None:
+        """Add a target to `out_of_reach`, or take it out."""
+        if is_out_of_reach != (target in self.out_of_reach):
+            async with self._saving:
+                ids = self.out_of_reach | {target} if is_out_of_reach else self.out_of_reach - {target}
+                await self._save_value(_OUT_OF_REACH, _OutOfReach(tuple(sorted(ids.intersection(self.records)))))
+                self.out_of_reach = ids
 
     async def move(self, target: str, address: TargetAddress) -> None:
         """Note where a target is now."""

@@ -27,7 +27,7 @@ from capsa.runtime import concurrently, loop_time
 from capsa.stores.bucket.base import BucketError, BucketRefusedError
 from capsa.stores.bucket.requests import Requests
 from capsa.stores.targets.contents import Places, Subfolder, read_descriptor
-from capsa.stores.targets.directory import AbsentError
+from capsa.stores.targets.directory import AbsentError, absence_of
 from capsa.stores.targets.states import StateCache, StateListing, list_states
 from capsa.stores.targets.store import DiskFolder, TargetStore, remove_local_files
 
@@ -127,7 +127,7 @@ class Site(Component):
     @property
     def writes_parity(self) -> bool:
         """Whether new objects get parity. The owner can change that while a store is open."""
-        return not self.address.is_bucket and self.parity is not None and self.parity.status(self.id).is_on
+        return self.address.kind.has_parity and self.parity is not None and self.parity.status(self.id).is_on
 
     @property
     def requests(self) -> Requests:
@@ -144,11 +144,11 @@ class Site(Component):
 
     async def locate(self) -> Descriptor:
         """Find the target, wherever it is mounted; raises `AbsentError`, or why its usual place cannot be read."""
-        failure: CapsaError = AbsentError()
+        failure: CapsaError = absence_of(self.address.kind)
         found = None
         try:
             found = await read_descriptor(self._places, self.address)
-            if self.address.is_bucket and (found is None or found.id != self.id):
+            if not self.address.kind.may_be_absent and (found is None or found.id != self.id):
                 failure = EmptiedError() if found is None else _replaced()
                 if self.losses is not None:
                     await self.losses.note_emptied(self.id)
@@ -160,7 +160,7 @@ class Site(Component):
                 if found is not None and found.id == self.id:
                     self.move_to(address)
                     break
-        is_quick = isinstance(failure, AbsentError)
+        is_quick = isinstance(failure, AbsentError) and not self.address.kind.uses_network
         self._absent_until = loop_time() + (_LOOK_AGAIN_SECONDS if is_quick else _TRY_AGAIN_SECONDS)
         self._prefixes, self._struck = None, set()
         was_present, self.is_present = self.is_present, found is not None and found.id == self.id
@@ -302,7 +302,7 @@ class Site(Component):
         """
         if not self.is_present:
             if loop_time() < self._absent_until:
-                raise AbsentError
+                raise absence_of(self.address.kind)
             await self.locate()
         try:
             data = await self._search(block, own_prefix)
@@ -384,7 +384,7 @@ class Site(Component):
     async def _is_emptied_bucket(self) -> bool:
         """Whether a bucket has lost the whole target. The status looks at disks itself, but asks no bucket."""
         with suppress(CapsaError):  # a failed request is no loss
-            return self.address.is_bucket and await read_descriptor(self._places, self.address) is None
+            return not self.address.kind.may_be_absent and await read_descriptor(self._places, self.address) is None
         return False
 
     def forget_reported(self) -> None:

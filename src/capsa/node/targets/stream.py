@@ -73,7 +73,7 @@ class TargetStream(Component):
 
     async def copy(self, claim: ClaimId, blocks: BlockBatch) -> None:
         """Take blocks that the home's store has, for the disks and shares that are present."""
-        if any(not site.address.is_bucket for site in self._usable_sites()):
+        if any(not site.address.kind.uses_network for site in self._usable_sites()):
             async with self._lock:
                 await self._add(claim, blocks)
 
@@ -161,7 +161,7 @@ class TargetStream(Component):
     async def _write_to_all(self, blocks: Mapping[BlockId, PendingBlock]) -> None:
         sites = self._usable_sites()
         if self.unsettled.isdisjoint(blocks):  # mere copies must not make a snapshot wait for an upload or an update
-            sites = [site for site in sites if not (site.address.is_bucket or site.turn.locked())]
+            sites = [site for site in sites if not (site.address.kind.uses_network or site.turn.locked())]
         await concurrently(self._write(site, blocks) for site in sites)
         self._in_flight = {}
 

@@ -125,7 +125,8 @@ class TargetWrites(Component):
             raise NoTargetError(f"{names} {verb} on the same disk as your files.", _ADD_HINT)
 
         def rank(one: TargetRecord) -> tuple[bool, bool, bool, int]:
-            return not self._keeper.site(one.id).is_present, bool(one.failure), one.address.is_bucket, -one.updated
+            is_present = self._keeper.site(one.id).is_present
+            return not is_present, bool(one.failure), one.address.kind.uses_network, -one.updated
 
         return sorted(independent, key=rank)
 
@@ -145,7 +146,7 @@ class TargetWrites(Component):
     # --- one target
 
     async def _stage(self, claim: ClaimId, blocks: Sequence[BlockId], site: Site) -> None:
-        if not (site.address.is_bucket and site.is_present):  # a look at a bucket is a paid request
+        if not (site.address.kind.uses_network and site.is_present):  # a look may be a paid request
             await site.locate()
         if not blocks:
             return

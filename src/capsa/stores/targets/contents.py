@@ -57,6 +57,14 @@ class Places(Protocol):
         """Return a view of the data directory at an address, which stays unchanged; for a bucket, an empty disk."""
         ...
 
+    async def close_idle(self, seconds: float) -> None:
+        """Close the connections that no request has used for at least this long. Their buckets stay usable."""
+        ...
+
+    async def aclose(self) -> None:
+        """Close all connections, and wait until their processes have ended."""
+        ...
+
 
 class Subfolder:
     """The objects below a folder of a `Bucket`, as a `Bucket`."""

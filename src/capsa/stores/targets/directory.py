@@ -20,6 +20,7 @@ from pathlib import Path
 from threading import BoundedSemaphore, Thread
 from typing import Final, TypeVar
 
+from capsa.core.target_kinds import TargetKind
 from capsa.core.targets.layout import DESCRIPTOR, DESCRIPTOR_COPY, FOLDER, README_NAME
 from capsa.core.targets.layout import UNFINISHED as UNFINISHED  # noqa: PLC0414 - for other kinds of drives
 from capsa.errors import CapsaError, NoSpaceError, reason_of
@@ -43,6 +44,8 @@ from capsa.stores.disk import HELD_HINT
 R = TypeVar("R")
 
 _ABSENT_HINT: Final = "Plug in its disk, or mount its share."
+_REMOTE_ABSENT_HINT: Final = "Check that its server can be reached, and that its folder is still there and mounted."
+_OUT_OF_REACH_HINT: Final = "Check the address, the network, and that the server is switched on."
 _THREADS_MAX: Final = 64
 _SLOW_SECONDS: Final = 5.0
 """A read that fails after so long is not repeated: the drive has tried it many times already."""
@@ -60,13 +63,40 @@ class AbsentError(BucketRefusedError):
         super().__init__(message, hint)
 
 
+class RemoteAbsentError(AbsentError):
+    """The target's folder is not on its server, for example because a volume is not mounted there."""
+
+    def __init__(self, message: str = "The target is not there.", hint: str = _REMOTE_ABSENT_HINT) -> None:
+        super().__init__(message, hint)
+
+
+class OutOfReachError(AbsentError):
+    """No connection to the target's server can be made. That is normal for a NAS at home while a laptop travels.
+
+    A server that answers and then refuses the user, or whose identity is wrong, is never reported with this class.
+    """
+
+    def __init__(self, message: str = "The target is out of reach.", hint: str = _OUT_OF_REACH_HINT) -> None:
+        super().__init__(message, hint)
+
+
+def absence_of(kind: TargetKind) -> AbsentError:
+    """Return the error for a target that is not at its location, with the advice that suits its kind."""
+    return AbsentError() if kind.is_removable else RemoteAbsentError()
+
+
 class DriveError(BucketRefusedError):
     """The drive has reported an I/O error, and nothing shows that this concerns only one file."""
 
 
 def is_absence(error: CapsaError) -> bool:
     """Whether an error is an `AbsentError`, or was one before it came from the node."""
-    return error.hint == _ABSENT_HINT
+    return is_missing_folder(error) or error.hint == _OUT_OF_REACH_HINT
+
+
+def is_missing_folder(error: CapsaError) -> bool:
+    """Whether an error `is_absence` for another reason than a server that is out of reach."""
+    return error.hint in (_ABSENT_HINT, _REMOTE_ABSENT_HINT)
 
 
 class DirectoryBucket:

@@ -66,7 +66,7 @@ class SimPlaces:
     def __init__(self) -> None:
         self.mounted: dict[str, SimDrive] = {}
         self.buckets: dict[str, Bucket] = {}
-        """The buckets that this computer can reach, by their `s3://` locations."""
+        """The buckets that this computer can reach, by their locations, which may be of any kind but a folder."""
         self.on_request: Callable[[str, str], None] = lambda method, name: None
         """Is called as each request begins, and may pull the drive or cut the power."""
 
@@ -80,13 +80,19 @@ class SimPlaces:
         self.mounted = {mount: one for mount, one in self.mounted.items() if one is not drive}
 
     def open(self, address: TargetAddress, folder: str = "") -> Bucket:
-        if address.is_bucket:
+        if not address.kind.is_path:
             bucket = self.buckets[address.location.decode()]
             return Subfolder(bucket, folder) if folder else bucket
         return _Folder(self, address.location.decode(), folder)
 
     async def elsewhere(self, address: TargetAddress) -> Sequence[TargetAddress]:
-        return [other for other in map(address_of, self.mounted) if other != address and not address.is_bucket]
+        return [other for other in map(address_of, self.mounted) if other != address and address.kind.is_path]
+
+    async def close_idle(self, seconds: float) -> None:
+        """Do nothing, because simulated targets have no connections."""
+
+    async def aclose(self) -> None:
+        """Do nothing, as in `close_idle`."""
 
     def borrow(self, address: TargetAddress) -> AbstractAsyncContextManager[Borrowed]:
         raise NotFoundError("A simulated drive has no data directory.")
