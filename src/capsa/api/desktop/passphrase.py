@@ -9,7 +9,8 @@ from typing import Final, Literal, TypeAlias
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.folder import Home
 from capsa.api.keystore.keychain import forget_keys, recall_keys, system_keychain
-from capsa.api.keystore.new_passphrase import read_own_words, set_passphrase
+from capsa.api.keystore.kit import read_own_words
+from capsa.api.keystore.new_passphrase import set_passphrase
 from capsa.api.keystore.unattended import (
     choose_passphrase_file,
     does_file_unlock,

@@ -13,7 +13,7 @@ from datetime import datetime
 from pathlib import Path
 from typing import Final
 
-from capsa.advice import advise
+from capsa.advice import Hint, advise
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.folder import SHOWN, WORDS_FILE, Home, read_note
 from capsa.api.home.recovery_phrase import phrase_of, read_phrase
@@ -30,6 +30,7 @@ from capsa.errors import UnknownKindError, UsageError
 from capsa.runtime import Clock, Lane, in_parallel
 from capsa.stores.ownership import write_file
 
+_USE_OWN_WORDS: Final = "Nothing was changed. Use the words with which capsa was set up on this computer."
 _TRIED_FILE: Final = "recovery.tried"
 _CARD_FILE: Final = "kit.card"
 
@@ -72,10 +73,20 @@ async def try_printed_card(connection: HomeConnection) -> str:
     return "reachable" if any(one.outcome == "expected" for one in found) else "unreachable"
 
 
+def read_own_words(home: Home, text: str, hint: Hint = _USE_OWN_WORDS) -> bytes:
+    """Return the owner's entropy from a text with the recovery words, such as a recovery kit.
+
+    Raises `UsageError` if the words are mistyped. For the words of another owner, that error has the given `hint`.
+    """
+    entropy = read_phrase(text)
+    if OwnerKeys.from_entropy(entropy).owner != home.owner:
+        raise UsageError("These recovery words belong to another owner.", hint)
+    return entropy
+
+
 def check_words(home: Home, text: str, clock: Clock) -> None:
     """Note that the owner has the recovery words; `UsageError` if those in a text are mistyped, or another owner's."""
-    if OwnerKeys.from_entropy(read_phrase(text)).owner != home.owner:
-        raise UsageError("These recovery words belong to another owner.", advise("Print your own with `capsa kit`."))
+    read_own_words(home, text, advise("Print your own with `capsa kit`."))
     with suppress(OSError):
         note_tried(home.root, clock)
 

@@ -6,7 +6,6 @@ from contextlib import closing
 
 from capsa.advice import Advice, advise
 from capsa.api.home.folder import Home
-from capsa.api.home.recovery_phrase import read_phrase
 from capsa.api.home.settings import settings_or_defaults
 from capsa.api.keystore.unattended import (
     CREDENTIAL,
@@ -18,23 +17,8 @@ from capsa.api.keystore.unattended import (
 )
 from capsa.api.keystore.unlock import VARIABLE, change_passphrase, unlock_with
 from capsa.api.runtime import ThreadWorkers
-from capsa.core.keys import OwnerKeys
 from capsa.core.keystore.key_file import Keystore, check_new_passphrase
-from capsa.errors import CapsaError, HomeError, LockedError, UsageError
-
-
-def read_own_words(home: Home, text: str) -> bytes:
-    """Return the owner's entropy from a text with the recovery words, such as a recovery kit.
-
-    Raises `UsageError` if the words are mistyped, or are those of another owner.
-    """
-    entropy = read_phrase(text)
-    if OwnerKeys.from_entropy(entropy).owner != home.owner:
-        raise UsageError(
-            "These recovery words belong to another owner, so nothing was changed.",
-            "Use the words with which capsa was set up on this computer.",
-        )
-    return entropy
+from capsa.errors import CapsaError, HomeError, LockedError
 
 
 async def set_passphrase(home: Home, before: Keystore | None, entropy: bytes, passphrase: str | None) -> Advice:

@@ -8,7 +8,8 @@ from typing import Final
 
 from capsa.advice import at_terminal
 from capsa.api.home.folder import Home, note_words_shown
-from capsa.api.keystore.new_passphrase import read_own_words, set_passphrase
+from capsa.api.keystore.kit import read_own_words
+from capsa.api.keystore.new_passphrase import set_passphrase
 from capsa.api.runtime import ThreadWorkers
 from capsa.core.keystore.key_file import check_new_passphrase
 from capsa.errors import UsageError
