@@ -304,7 +304,7 @@ def test_another_computer_of_the_owner_drills_and_keeps_nothing(family):
         done = await family.drill("laptop")
         assert (done.outcome, done.files, done.snapshots) == (PASSED, 4, 1)
         assert disks() == before
-        assert [file.name for file in family.root.iterdir()] == ["drill.json"]
+        assert {file.name for file in family.root.iterdir()} == {"checksums", "drill.json"}
 
     family.play(story)
 
@@ -471,7 +471,7 @@ def test_the_node_drills_once_a_month(family):
             outcomes.append((done := await family.look()) and done.outcome)
         assert outcomes == [PASSED, None, None, PASSED, None]
         assert set(family.gave.values()) == {2}
-        assert [file.name for file in family.root.iterdir()] == ["drill.json"]
+        assert {file.name for file in family.root.iterdir()} == {"checksums", "drill.json"}
 
     family.play(story)
 

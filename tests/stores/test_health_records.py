@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import errno
 import itertools
+import os
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 
@@ -14,6 +15,7 @@ from msgspec.structs import replace
 from capsa.errors import CapsaError
 from capsa.stores import health_records
 from capsa.stores.health_records import RecordKind, as_json, as_msgpack
+from capsa.stores.ownership import write_file
 
 
 class Count(Struct, frozen=True):
@@ -55,6 +57,30 @@ def test_damage_outlasts_writes_until_it_is_discarded(tmp_path, data, successor)
     with ONE.discarding(tmp_path):
         assert unreadable(ONE, tmp_path)
     assert not unreadable(ONE, tmp_path) and ONE.get(tmp_path) == successor
+
+
+@pytest.mark.parametrize(("kind", "name", "record"), [(ONE, "", Count(8)), (MANY, "a", [8, 300])])
+def test_every_flipped_bit_is_reported_even_if_the_record_still_parses(tmp_path, kind, name, record):
+    kind.put(tmp_path, record, name)
+    path = tmp_path / kind.file.replace("*", name)
+    intact, written = path.read_bytes(), path.stat().st_mtime_ns
+    for bit in range(8 * len(intact)):
+        path.write_bytes((int.from_bytes(intact) ^ 1 << bit).to_bytes(len(intact)))
+        os.utime(path, ns=(written, written))
+        assert unreadable(kind, tmp_path), path.read_bytes()
+
+
+def test_a_record_that_an_earlier_release_has_replaced_is_no_damage(tmp_path):
+    ONE.put(tmp_path, Count(8))
+    write_file(tmp_path / ONE.file, b'{"hit":9}')
+    assert ONE.read(tmp_path).records == {"": Count(9)}
+
+
+@pytest.mark.parametrize("size", [0, 16, 20])
+def test_a_checksum_that_a_crash_has_cut_short_is_no_damage(tmp_path, size):
+    ONE.put(tmp_path, Count(8))
+    os.truncate(tmp_path / "checksums" / ONE.file, size)
+    assert ONE.read(tmp_path).records == {"": Count(8)}
 
 
 def test_a_cache_is_unreadable_until_it_is_computed_again(tmp_path):

@@ -34,6 +34,7 @@ from capsa.errors import from_os_error, reason_of
 from capsa.platform.durable_files import remove_file, replace_file, retry_while_held, sync_folder
 from capsa.platform.files import open_file
 from capsa.platform.locks import folder_locked
+from capsa.stores.checksums import fails_checksum, remove_checksum, write_checksum
 from capsa.stores.ownership import make_folder, write_file
 
 T = TypeVar("T")
@@ -111,7 +112,7 @@ class RecordKind(Struct, Generic[T], frozen=True):
             for name in self._list(root):
                 path = self._path(root, name)
                 try:
-                    if (record := self._load(path)) is not None:
+                    if (record := self._load(root, path)) is not None:
                         records[name] = record
                 except _DamagedError:
                     reasons[path] = _DAMAGED
@@ -130,7 +131,7 @@ class RecordKind(Struct, Generic[T], frozen=True):
     def get(self, root: Path, name: str = "") -> T | None:
         """Return one record; None if it is missing or unreadable. Use `read` to decide whether data may be deleted."""
         with suppress(OSError, _DamagedError):
-            return self._load(self._path(root, name))
+            return self._load(root, self._path(root, name))
         return None
 
     def put(self, root: Path, record: T | None, name: str = "") -> None:
@@ -145,21 +146,25 @@ class RecordKind(Struct, Generic[T], frozen=True):
         """
         path, before = self._path(root, name), None
         with suppress(OSError, _DamagedError):  # most calls change nothing, and need not wait for the lock
-            if change(stored := self._load(path)) == stored:
+            if change(stored := self._load(root, path)) == stored:
                 return stored
         with _writing(root, path):
             try:
-                before = self._load(path)
+                before = self._load(root, path)
             except _DamagedError:
                 if not self.is_cache:
                     _set_aside(path)
             except OSError as error:
                 raise from_os_error(error, f"{path} cannot be read", DISCARD_ADVICE) from None
             if (after := change(before)) is None:
+                remove_checksum(root, path)
                 _delete(path)
             elif after != before:
                 make_folder(path.parent, parents=False)
-                write_file(path, self.codec.encode(after))
+                content = self.codec.encode(after)
+                remove_checksum(root, path)
+                write_file(path, content)
+                write_checksum(root, path, content)
             return after
 
     @contextmanager
@@ -195,7 +200,7 @@ class RecordKind(Struct, Generic[T], frozen=True):
             return []
         return sorted(path.stem.removeprefix(start) for path in paths if path.suffix == suffix)
 
-    def _load(self, path: Path) -> T | None:
+    def _load(self, root: Path, path: Path) -> T | None:
         """Return the record in a file; None if there is no file. Raises `_DamagedError` or `OSError`."""
         try:
             status = path.stat()
@@ -205,6 +210,9 @@ class RecordKind(Struct, Generic[T], frozen=True):
                 raise _DamagedError
             with os.fdopen(retry_while_held(lambda: open_file(path)), "rb") as file:
                 data = file.read()
+                # While the file is open, no newer version can be given its inode number.
+                if fails_checksum(root, path, os.fstat(file.fileno()), data):
+                    raise _DamagedError
         except FileNotFoundError:
             return None
         if (record := self.parse(data)) is None:
@@ -213,7 +221,7 @@ class RecordKind(Struct, Generic[T], frozen=True):
 
 
 class _DamagedError(Exception):
-    """A file was read, but its content is no record."""
+    """A file was read, but its content is no record, or not the one that was written."""
 
 
 @contextmanager

@@ -45,4 +45,4 @@ def test_a_drill_that_passes_ends_that_of_the_node(tmp_path):
     change_drills(tmp_path, lambda _: HISTORY)
     write_proven(tmp_path, SEED, {BLOCK})
     change_drills(tmp_path, lambda old: old.after(Drill(Outcome.PASSED), {}, 1800000000))
-    assert [file.name for file in tmp_path.iterdir()] == ["drill.json"]
+    assert {file.name for file in tmp_path.iterdir()} == {"checksums", "drill.json"}

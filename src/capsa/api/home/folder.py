@@ -13,6 +13,7 @@
     kept.json        when folders that the node keeps by itself were stored
     invited.until    when the last invite that was made here expires
     drill.json       what became of the last drills
+    checksums/       the checksums of the records of warnings
     http.token       the secret of programs that use HTTP, and http.address, where the node answers
 
 Everything secret has mode 0600 in folders of mode 0700.
