@@ -252,6 +252,7 @@ class TargetUpdater(Component):
                 _note_unknown_parts(self._revoked_heads() or heads, copy, progress)
             await self._check_catalog(store, heads)
             await store.flush()
+            await store.wait_until_listed()
             state = self._state_with(heads, copy, unasked if unproven else ())
             state = replace(state, acknowledged=(await self._last_count.recall()).acknowledged)
             following = states.next_name(now, self._recorded_state(site))
@@ -567,7 +568,7 @@ class TargetUpdater(Component):
     async def _write_state(self, site: Site, store: TargetStore, state: TargetState, name: StateName) -> None:
         await store.hold()
         sealed = seal_state(state, self._registry.key, name, self._entropy.take(NONCE_SIZE))
-        await site.requests.put(str(name), [sealed], len(sealed) / _UPLOAD_RATE_MIN)
+        await site.requests.publish(str(name), [sealed], len(sealed) / _UPLOAD_RATE_MIN)
 
     async def unlist_spent_parts(self, site: Site, store: TargetStore, states: States) -> None:
         """Write the newest state again without the parts that compaction may drop: a recovery would miss them."""

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from contextlib import suppress
 from typing import Final
 
-from capsa.core.bucket.objects import record_cuts
+from capsa.core.bucket.objects import OBJECTS, record_cuts
 from capsa.core.ids import BlockId
 from capsa.core.store.compaction import WORTH_SHARE, choose_objects
 from capsa.core.store.segments import SEGMENT_HEADER_SIZE, RecordKind
@@ -108,6 +108,7 @@ class ObjectCompaction:
                 await self._uploader.flush(self._context.disk.spooled)
         await self._lease.renew()
         unneeded, sought = await self._context.run(Lane.DISK, self._sort, [stored.number for stored, _ in emptied])
+        await self._requests.wait_until_listed(OBJECTS)  # a new computer must find the records that were carried
         freed = 0
         for stored, gain in emptied:
             await self._lease.renew(unless_fresh=True)

@@ -17,6 +17,7 @@ from capsa.runtime import Lane, loop_time
 from capsa.stores.bucket.alarm import LossAlarm
 from capsa.stores.bucket.base import BucketError, BucketRefusedError, ObjectInfo, fresh, silence
 from capsa.stores.bucket.context import BucketContext
+from capsa.stores.bucket.lag import LAG_SECONDS_MAX
 
 RENEW_SECONDS: Final = 20.0
 """Between renewals while the store is busy. Nothing is confirmed, written or deleted on an older renewal."""
@@ -49,6 +50,8 @@ class Lease:
         self._own: Writer | None = None
         self._former = set[Writer]()
         """Markers that were there at the start, until they are deleted."""
+        self._deleted = set[Writer]()
+        """Markers that this process has deleted. One that returns belongs to a process that still runs."""
         self._watched: Writer | None = None
         """The marker that is read between listings, each of which costs as much as twelve reads."""
         self._list_at = -math.inf
@@ -146,7 +149,8 @@ class Lease:
                 raise fresh(self._stopped)
             if unless_fresh and self._is_fresh:
                 return
-            patience = asyncio.get_running_loop().call_later(_SILENT_SECONDS, self._begin_outage, silence())
+            silent_s = _SILENT_SECONDS + (2 * LAG_SECONDS_MAX if self._requests.may_lag else 0)  # a put and a deletion
+            patience = asyncio.get_running_loop().call_later(silent_s, self._begin_outage, silence())
             try:
                 if self.ignores_markers:
                     await self._requests.page(OBJECTS, after=f"{OBJECTS}/~")  # the cheapest page, behind all objects
@@ -191,7 +195,7 @@ class Lease:
         await self._yield(own, writers)
         if own not in writers:
             try:
-                await self._requests.put(str(own), [_MARKER])
+                await self._requests.publish(str(own), [_MARKER])
             except (BucketError, NoSpaceError) as error:
                 self._watch(ruling(writers), fresh(error))
                 return
@@ -202,6 +206,7 @@ class Lease:
             for other in sorted(writers - {own}):
                 await self._requests.delete(str(other))
                 self._former.discard(other)
+                self._deleted.add(other)
 
     def _watch(self, marker: Writer | None, refusal: CapsaError | None) -> None:
         """Note the outcome of a listing: the own marker is there, or another one and a `refusal`.
@@ -221,6 +226,8 @@ class Lease:
 
     async def _yield(self, own: Writer, writers: Set[Writer]) -> None:
         for other in sorted(writers - self._former - {own}):
+            if self._requests.may_lag and other not in self._deleted and await self._context.is_ours(other.node):
+                continue  # a process that has ended may have left it, hidden until now
             if must_yield(own, other) and await self._requests.look_up(str(other)):  # a listing may be out of date
                 if other.node != own.node:
                     raise _taken(other.node)

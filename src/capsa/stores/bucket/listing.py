@@ -107,7 +107,9 @@ class Listing:
                 self.suspects[stored.number] = info
             elif info is not None and info.stamp != stored.stamp:
                 stamps[stored.number] = info.stamp
-            if info is not None and info.written_at < self._old_before:
+            if info is None:
+                context.requests.note_unlisted(str(stored.name))
+            elif info.written_at < self._old_before:
                 self.old.add(stored.number)
         if stamps:
             await context.run(Lane.DISK, context.table.set_stamps, stamps)
@@ -150,6 +152,10 @@ class Listing:
         if (found := await context.requests.salvage(str(name), sector_cuts(name))) is None:
             return None
         records, wrong = await context.run(Lane.CARE, find_records, name, found.data)
+        if context.requests.may_lag and found.info.size < name.size:
+            # This is usually an interrupted upload, which nothing relies on. If a state needs a block that is cut off,
+            # that block is reported as missing.
+            return Found(name, found.info.stamp, [one for one in records if one.offset not in wrong])
         if not (found.is_whole and is_summary(name, found.data[name.segment_size :])) or wrong:
             context.damaged_objects.add(str(name))
         records = [one for one in records if is_new or one.offset not in wrong]

@@ -1,16 +1,18 @@
-"""The one place where requests to a bucket are counted, limited in time, and repeated."""
+"""The one place where requests to a bucket are counted, limited in time, repeated, and confirmed."""
 
 from __future__ import annotations
 
 import asyncio
+import math
 from collections.abc import Awaitable, Callable, Sequence
+from functools import partial
 from itertools import pairwise
 from typing import Final, TypeVar
 
 from msgspec import Struct
 
 from capsa.core.bucket.budget import Usage, month_of
-from capsa.runtime import Clock, Entropy
+from capsa.runtime import Clock, Entropy, flat_task_group, loop_time
 from capsa.stores.bucket.base import (
     Bucket,
     BucketError,
@@ -20,6 +22,7 @@ from capsa.stores.bucket.base import (
     drive_seconds_of,
     silence,
 )
+from capsa.stores.bucket.lag import ABSENCE_SECONDS, may_lag, poll, wait_until_shown
 
 R = TypeVar("R")
 
@@ -27,6 +30,10 @@ AT_ONCE: Final = 32
 """Small reads that one caller has under way: a thousand proofs are due within ten seconds."""
 _ANSWER_SECONDS: Final = (6.0, 12.0, 24.0, 30.0)
 """How long each attempt may wait for an answer, besides the time for its size."""
+_LAGGING_FACTOR: Final = 5
+"""A bucket that may lag has so many times as long. Its client waits out rate limits within a request."""
+_TAIL_SIZE: Final = 4096
+"""The bytes that are read back from the end of a new object, to tell it from a truncated or an earlier one."""
 _PAGE_SECONDS: Final = 2.0
 _DOWNLOAD_RATE: Final = 200_000
 """Bytes a second that a first attempt must reach. Each further one has twice the time."""
@@ -51,12 +58,19 @@ class Requests:
 
     A read from a drive has one long attempt instead. The drive repeats it by itself, and further attempts would only
     wait behind the first one.
+
+    For a bucket that may lag, `put`, `get` and `delete` follow the rules in `capsa.stores.bucket.lag`.
     """
 
     def __init__(self, bucket: Bucket, clock: Clock, entropy: Entropy) -> None:
         self._bucket = bucket
         self._clock = clock
         self._entropy = entropy
+        self._missing_since: dict[str, float] = {}
+        """The time of the loop at which each object was first missed. Only used if the bucket may lag."""
+        self._unlisted = set[str]()
+        """The names of the objects that should exist, and that no listing has shown since they were noted."""
+        self.may_lag = may_lag(bucket)
         self.months: dict[str, Usage] = {}
         """All are kept, so that a clock that jumps there and back renews no budget."""
         self.is_versioned: bool | None = None
@@ -69,7 +83,21 @@ class Requests:
         return self.months.setdefault(month, Usage(month))
 
     async def put(self, name: str, pieces: Sequence[bytes], seconds: float = 0.0) -> str:
-        """Write an object; the first attempt has so many `seconds` to send it."""
+        """Write an object, and wait until it can be read. The first attempt has so many `seconds` to send it."""
+        etag = await self.send(name, pieces, seconds)
+        await self.wait_until_readable(name, pieces)
+        return etag
+
+    async def publish(self, name: str, pieces: Sequence[bytes], seconds: float = 0.0) -> None:
+        """Do as `put`, and also wait until the object is listed. This is for objects in small folders."""
+        await self.send(name, pieces, seconds)
+        if self.may_lag:
+            async with flat_task_group() as group:
+                group.create_task(self.wait_until_readable(name, pieces))
+                group.create_task(self.wait_until_listed(name.rpartition("/")[0]))
+
+    async def send(self, name: str, pieces: Sequence[bytes], seconds: float = 0.0) -> str:
+        """Do as `put`, but return as soon as the bucket has accepted the object."""
 
         async def attempt() -> str:
             self.usage.puts += 1
@@ -77,9 +105,59 @@ class Requests:
 
         etag = await self._repeat(attempt, seconds)
         self.usage.uploaded_bytes += sum(map(len, pieces))
+        if self.may_lag:
+            self._unlisted.add(name)
         return etag
 
+    async def wait_until_readable(self, name: str, pieces: Sequence[bytes]) -> None:
+        """Wait until a read shows an object that was sent with this content."""
+        if not self.may_lag:
+            return
+        size, tail = sum(map(len, pieces)), _tail_of(pieces)
+
+        async def is_readable() -> bool:
+            found = await self._get(name, size - len(tail), size)
+            return found is not None and (found[0], found[1].size) == (tail, size)
+
+        await wait_until_shown(is_readable)
+
+    async def wait_until_listed(self, folder: str) -> None:
+        """Wait until a folder's listing has shown all objects that were sent there, or given to `note_unlisted`.
+
+        Only then can another computer find them. A listing of a large folder is slow, so many objects share one.
+        """
+        awaited = {name for name in self._unlisted if name.startswith(f"{folder}/")}
+
+        async def are_listed() -> bool:
+            page = list[ObjectInfo]()
+            while not awaited.isdisjoint(self._unlisted):
+                if not (page := await self.page(folder, page)):
+                    return False
+            return True
+
+        await wait_until_shown(are_listed)
+
+    def note_unlisted(self, name: str) -> None:
+        """Note that a listing has left out an object that should exist. It is either delayed or lost.
+
+        Its absence counts from now, so that the loss of many objects does not cost `get` a wait for each of them.
+        """
+        if self.may_lag:
+            self._unlisted.add(name)
+            self._missing_since[name] = loop_time()
+
     async def get(self, name: str, start: int, stop: int) -> tuple[bytes, ObjectInfo] | None:
+        """Read a range of an object that should exist, as `Bucket.get` does."""
+        read = partial(self._get, name, start, stop)
+        if (found := await read()) or not self.may_lag:
+            return found
+        seconds_left = self._missing_since.setdefault(name, loop_time()) + ABSENCE_SECONDS - loop_time()
+        if seconds_left > 0 and (found := await poll(read, seconds_left)):
+            return found
+        self._unlisted.discard(name)
+        return None
+
+    async def _get(self, name: str, start: int, stop: int) -> tuple[bytes, ObjectInfo] | None:
         async def attempt() -> tuple[bytes, ObjectInfo] | None:
             self.usage.gets += 1
             return await self._bucket.get(name, start, stop)
@@ -87,6 +165,7 @@ class Requests:
         seconds, drive_s = (stop - start) / _DOWNLOAD_RATE, drive_seconds_of(self._bucket)
         found = await (_within(attempt, drive_s + seconds) if drive_s else self._repeat(attempt, seconds))
         if found:
+            self._missing_since.pop(name, None)
             self.usage.downloaded_bytes += len(found[0])
             self.is_versioned = self.is_versioned or found[1].is_versioned
         return found
@@ -140,25 +219,45 @@ class Requests:
         page = [] if 0 < len(last) < self._bucket.page_size else await self._repeat(attempt, _PAGE_SECONDS)
         if page and page[-1].name <= after:
             raise BucketRefusedError("The bucket does not list its objects in order.", "Use an ordinary bucket.")
+        self._unlisted.difference_update(one.name for one in page)
         return page
 
     async def delete(self, name: str) -> None:
+        """Delete an object, and wait until it cannot be read any more. Listings may show it for longer."""
+
         async def attempt() -> None:
             self.usage.deletes += 1
             await self._bucket.delete(name)
 
-        await self._repeat(attempt, 0.0)
+        async def delete_and_check() -> bool:
+            await self._repeat(attempt, 0.0)  # each time, because a service may have several files of one name
+            return not self.may_lag or await self._get(name, 0, 1) is None
+
+        await wait_until_shown(delete_and_check)
+        if self.may_lag:
+            self._unlisted.discard(name)
+            self._missing_since[name] = -math.inf
 
     async def _repeat(self, attempt: Callable[[], Awaitable[R]], seconds: float) -> R:
+        factor = _LAGGING_FACTOR if self.may_lag else 1
         for answer_s, pause in zip(_ANSWER_SECONDS[:-1], _PAUSES, strict=True):
             try:
-                return await _within(attempt, answer_s + seconds)
+                return await _within(attempt, factor * answer_s + seconds)
             except BucketRefusedError:
                 raise
             except BucketError:
                 await asyncio.sleep(pause * (0.5 + self._entropy.take(1)[0] / 512))
             seconds *= 2
-        return await _within(attempt, _ANSWER_SECONDS[-1] + seconds)
+        return await _within(attempt, factor * _ANSWER_SECONDS[-1] + seconds)
+
+
+def _tail_of(pieces: Sequence[bytes]) -> bytes:
+    """Return the last `_TAIL_SIZE` bytes of some pieces, without joining all of them."""
+    tail = b""
+    for piece in reversed(pieces):
+        if len(tail := bytes(piece[len(tail) - _TAIL_SIZE :]) + tail) == _TAIL_SIZE:
+            break
+    return tail
 
 
 async def _within(attempt: Callable[[], Awaitable[R]], seconds: float) -> R:

@@ -210,12 +210,13 @@ class Uploader:
         """Write an object, and return its stamp. Learn how fast the line is; from a failure, how fast at most."""
         began, most = loop_time(), self._rate
         try:
-            etag = await self._context.requests.put(str(name), pieces, _SPOOL_SECONDS + 4 * name.size / self._rate)
+            etag = await self._context.requests.send(str(name), pieces, _SPOOL_SECONDS + 4 * name.size / self._rate)
             most = math.inf
-            return etag and ObjectInfo(str(name), name.size, etag).stamp
         finally:
             if 2 * name.size >= _SPOOL_SIZE_MIN:
                 self._rate = max(_RATE_MIN, min(most, name.size / max(loop_time() - began, 0.001)))
+        await self._context.requests.wait_until_readable(str(name), pieces)  # this wait says nothing about the rate
+        return etag and ObjectInfo(str(name), name.size, etag).stamp
 
     def _read(self, state: SegmentState) -> tuple[ObjectName, list[bytes], list[Record]]:
         """Return the object for a segment's records up to the first damaged one, and its summary."""

@@ -31,10 +31,11 @@ async def fill_reserve(requests: Requests, prefix: str, size: int) -> None:
         while lacking >= piece_size >= _PIECE_SIZE_MIN:
             noise = blake3((name := next(names)).encode()).digest(piece_size)  # a file system may compress zeros
             try:
-                await requests.put(name, [noise], piece_size / _UPLOAD_RATE_MIN)
+                await requests.send(name, [noise], piece_size / _UPLOAD_RATE_MIN)
                 lacking -= piece_size
             except NoSpaceError:  # take the rest, or each use would leave a whole piece to new content
                 piece_size //= 4
+        await requests.wait_until_listed(folder)  # or the next call would write the same pieces again
 
 
 async def free_reserve(requests: Requests, prefix: str) -> None:

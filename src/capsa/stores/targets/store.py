@@ -14,7 +14,7 @@ from typing import Final
 import apsw
 
 from capsa.core.bucket.budget import Budget
-from capsa.core.bucket.objects import SEGMENT_SIZE, PendingBlock
+from capsa.core.bucket.objects import OBJECTS, SEGMENT_SIZE, PendingBlock
 from capsa.core.claims import ClaimPart
 from capsa.core.ids import BlockId, Buffer, NodeId, OwnerId
 from capsa.errors import NotFoundError
@@ -213,6 +213,10 @@ class TargetStore(BucketStore):
     async def flush(self) -> None:
         """Wait until the target has all that was written; raises `BucketError` or `NoSpaceError`."""
         await self._uploader.flush(self._spool.spooled)
+
+    async def wait_until_listed(self) -> None:
+        """Wait until a reader without this index can find all objects, also those that an earlier process wrote."""
+        await self.requests.wait_until_listed(OBJECTS)
 
     async def hold(self) -> None:
         """Raise unless this process may write to the prefix."""
