@@ -54,6 +54,7 @@ PUBLIC = {
     "capsa.testing.sessions": "SESSION_CHECKS",
     "capsa.testing.store_care": "CARE_CHECKS",
     "capsa.testing.stores": "STORE_CHECKS",
+    "capsa.testing.targets": "TARGET_CHECKS",
     "capsa.testing.transports": "TRANSPORT_CHECKS",
     "capsa.testing.world": "",
 }

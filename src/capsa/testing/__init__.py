@@ -1,1 +1,1 @@
-"""Public conformance suites for stores, transports and sessions, and the simulated world."""
+"""Public conformance suites for stores, targets, transports and sessions, and the simulated world."""
