@@ -84,12 +84,9 @@ def find_program(name: str) -> str | None:
 
     Windows itself would also search the current folder, and run batch files, whose arguments cmd.exe interprets.
     """
-    folders = os.get_exec_path()
     if sys.platform == "win32":
         name = f"{name.removesuffix('.exe')}.exe"
-    elif sys.platform == "darwin":
-        folders += ["/opt/homebrew/bin", "/usr/local/bin"]  # launchd leaves these out of a service's PATH
-    paths = (Path(folder, name) for folder in folders)
+    paths = (Path(folder, name) for folder in os.get_exec_path())
     return next((str(path) for path in paths if path.is_absolute() and shutil.which(str(path))), None)
 
 
