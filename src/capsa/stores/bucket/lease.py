@@ -259,7 +259,8 @@ class Lease:
                 stranger = name.node
         if stranger:
             raise _taken(stranger)
-        if await self._context.run(Lane.READ, self._context.table.highest):
+        # The empty listing of a bucket that may lag proves nothing. The alarm has each object looked up instead.
+        if not self._requests.may_lag and await self._context.run(Lane.READ, self._context.table.highest):
             raise BucketRefusedError(
                 "The bucket has none of this node's objects.",
                 advise(

@@ -77,6 +77,11 @@ class Requests:
         """Whether any object that was read had a version id; None until one was read."""
 
     @property
+    def bucket(self) -> Bucket:
+        """Return the bucket itself, for a caller with its own time limits."""
+        return self._bucket
+
+    @property
     def usage(self) -> Usage:
         """Return that of this month."""
         month = month_of(self._clock.now())

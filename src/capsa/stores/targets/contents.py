@@ -23,6 +23,7 @@ from capsa.core.targets.layout import (
 )
 from capsa.errors import CapsaError, FormatError, HomeError
 from capsa.stores.bucket.base import Bucket, BucketError, ObjectInfo, UnreadableError, drive_seconds_of, silence
+from capsa.stores.bucket.lag import may_lag
 from capsa.stores.bucket.requests import Requests
 from capsa.stores.disk import Disk
 from capsa.stores.targets.directory import DriveError
@@ -74,6 +75,7 @@ class Subfolder:
         self.page_size = bucket.page_size
         self.billed_days_min = bucket.billed_days_min
         self.drive_seconds = drive_seconds_of(bucket)
+        self.may_lag = may_lag(bucket)
         self._bucket = bucket
         self._prefix = f"{folder}/"
 
@@ -95,8 +97,8 @@ class Subfolder:
 async def read_descriptor(places: Places, address: TargetAddress, *, is_glance: bool = False) -> Descriptor | None:
     """Return which target is at an address, or None; raises `BucketError`, and as `Descriptor.parse`.
 
-    If the descriptor is damaged, unreadable or missing, its copy is looked for. The same holds if a drive does not
-    deliver it in time, unless this `is_glance` at a place where no target is expected.
+    If the descriptor is damaged, unreadable or missing, its copy is looked for. The same holds if a drive, or a bucket
+    that may lag, does not deliver it in time, unless this `is_glance` at a place where no target is expected.
     """
     try:
         return await _read_descriptor(places.open(address), is_glance=is_glance)
@@ -108,14 +110,15 @@ async def read_descriptor(places: Places, address: TargetAddress, *, is_glance: 
 
 async def _read_descriptor(bucket: Bucket, *, is_glance: bool) -> Descriptor | None:
     failure: CapsaError | None = None
-    is_patient = bool(drive_seconds_of(bucket)) and not is_glance
+    is_patient = bool(drive_seconds_of(bucket) or may_lag(bucket)) and not is_glance
     for name, seconds in (
         (DESCRIPTOR, _LOOK_SECONDS),
         (DESCRIPTOR_COPY, _COPY_SECONDS if is_patient else _LOOK_SECONDS),
     ):
         try:
             async with asyncio.timeout(seconds):
-                if found := await _get_descriptor(bucket, name):
+                found = await _get_descriptor(bucket, name)
+                if found and not _is_unfinished_copy(bucket, name, found[0]):
                     return Descriptor.parse(found[0])
         except TimeoutError:
             if not is_patient:
@@ -130,6 +133,11 @@ async def _read_descriptor(bucket: Bucket, *, is_glance: bool) -> Descriptor | N
     return None
 
 
+def _is_unfinished_copy(bucket: Bucket, name: str, data: bytes) -> bool:
+    """Whether an interrupted upload has left this file. The copy is written first, so it alone makes no target."""
+    return may_lag(bucket) and name == DESCRIPTOR_COPY and not data.endswith(b"}\n")
+
+
 async def _get_descriptor(bucket: Bucket, name: str) -> tuple[bytes, ObjectInfo] | None:
     try:
         return await bucket.get(name, 0, DESCRIPTOR_SIZE_MAX)
@@ -142,9 +150,14 @@ async def _get_descriptor(bucket: Bucket, name: str) -> tuple[bytes, ObjectInfo]
 
 
 async def create_target(requests: Requests, descriptor: Descriptor) -> None:
-    """Create a target among the objects at an address. It exists once its descriptor does, which comes last."""
+    """Create a target among the objects at an address. It exists once its descriptor does, which comes last.
+
+    If a bucket that may lag shows another target meanwhile, that one stays. So read the descriptor afterwards.
+    """
     await requests.put(f"{descriptor.folder}/{README_NAME}", [README])
     for name in (DESCRIPTOR_COPY, DESCRIPTOR):
+        if requests.may_lag and await _read_descriptor(requests.bucket, is_glance=False) not in (None, descriptor):
+            return
         await requests.put(name, [descriptor.encode()])
 
 

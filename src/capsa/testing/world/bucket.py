@@ -1,18 +1,25 @@
-"""A simulated bucket, which is slow, hangs, refuses or loses answers when it is told to."""
+"""Simulated buckets: one that fails when it is told to, and the eventually consistent service behind a remote."""
 
 from __future__ import annotations
 
 import asyncio
 import math
+import random
 from collections import Counter
-from collections.abc import AsyncIterator, Callable, Sequence
+from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from contextlib import asynccontextmanager
 from enum import Enum, auto
+from typing import Final
 
 from blake3 import blake3
+from msgspec import Struct
 
 from capsa.errors import NoSpaceError
+from capsa.runtime import loop_time
 from capsa.stores.bucket.base import BucketError, BucketRefusedError, ObjectInfo
+
+_THROTTLED_SECONDS: Final = 15.0
+"""How long a request waits after it has hit a rate limit."""
 
 
 class Trouble(Enum):
@@ -88,3 +95,124 @@ class SimBucket:
             await asyncio.Event().wait()
         yield
         await (asyncio.Event().wait() if trouble is Trouble.UNANSWERED else asyncio.sleep(self.latency_s / 2))
+
+
+class _Change(Struct, frozen=True):
+    """A write or a deletion that a service has carried out, and may not show yet."""
+
+    before: bytes | None
+    """What the service shows in the meantime; None for no object."""
+    read_at: float
+    """The time of the loop from which reads show the change."""
+    listed_at: float
+    """The same for listings."""
+
+
+class SimService:
+    """How a cloud drive behaves towards all of its clients. A new one is consistent, and never fails."""
+
+    def __init__(self, chance: random.Random) -> None:
+        self.chance = chance
+        self.latency_s = 0.05
+        self.lag: Callable[[str], tuple[float, float]] = lambda name: (0.0, 0.0)
+        """Returns for how many seconds a change to an object stays hidden from reads, and from listings."""
+        self.fault_share = 0.0
+        """The share of the requests that are throttled, are dropped or hang, before or after they are carried out."""
+        self.changes: dict[str, _Change] = {}
+        """The last change of each object, by its name."""
+
+    def hide(self, name: str, before: bytes | None, read_s: float, listed_s: float) -> None:
+        """Show other content for an object, or no object, in reads and in listings for so many seconds."""
+        self.changes[name] = _Change(before, loop_time() + read_s, loop_time() + listed_s)
+
+    def shown(self, objects: Mapping[str, bytes]) -> dict[str, bytes]:
+        """Return what a new client can count on now: the objects that it finds in a listing, and can read."""
+        shown = dict[str, bytes | None](objects)
+        for name, change in self.changes.items():
+            is_found_by_name = name.count("/") < 2  # the descriptor of a target is never listed
+            if loop_time() < change.read_at:
+                shown[name] = change.before
+            elif loop_time() < change.listed_at and change.before is None and not is_found_by_name:
+                shown[name] = None
+        return {name: data for name, data in shown.items() if data is not None}
+
+
+class SimRemote:
+    """One client's `Bucket` at a `SimService`, which keeps its objects and its quota in a `storage`.
+
+    There are no etags. An upload overwrites the object in place, so an interrupted one leaves a truncated object.
+    """
+
+    location = "simulated remote"
+    page_size = SimBucket.page_size
+    billed_days_min = 0
+    may_lag = True
+
+    def __init__(self, service: SimService, storage: SimBucket) -> None:
+        self._service = service
+        self._storage = storage
+        self.on_request: Callable[[str, str], None] = lambda method, name: None
+        """Is called as each request begins, and in the middle of each upload. It may raise, or cut the power."""
+
+    async def put(self, name: str, pieces: Sequence[bytes]) -> str:
+        data = b"".join(pieces)
+        async with self._request("put", name):
+            self._note_change(name)
+            await self._storage.put(name, [data[: self._service.chance.randrange(len(data))]])
+            self.on_request("upload", name)
+            await self._travel()
+            self._note_change(name)
+            await self._storage.put(name, [data])
+            return ""
+
+    async def get(self, name: str, start: int, stop: int) -> tuple[bytes, ObjectInfo] | None:
+        async with self._request("get", name):
+            found, change = await self._storage.get(name, start, stop), self._service.changes.get(name)
+            if change is None or loop_time() >= change.read_at:
+                return found
+            data = change.before
+            return None if data is None else (data[start:stop], ObjectInfo(name, len(data), ""))
+
+    async def page(self, folder: str, after: str) -> list[ObjectInfo]:
+        async with self._request("list", folder):
+            sizes = dict[str, int]()
+            while page := await self._storage.page(folder, max(sizes, default=after)):
+                sizes |= {one.name: one.size for one in page}
+            for name, change in self._service.changes.items():
+                if loop_time() < change.listed_at and name.startswith(f"{folder}/") and name > after:
+                    sizes.pop(name, None)
+                    if change.before is not None:
+                        sizes[name] = len(change.before)
+            return [ObjectInfo(name, sizes[name], "") for name in sorted(sizes)[: self.page_size]]
+
+    async def delete(self, name: str) -> None:
+        async with self._request("delete", name):
+            if name in self._storage.objects:
+                self._note_change(name)
+            await self._storage.delete(name)
+
+    def _note_change(self, name: str) -> None:
+        service, before = self._service, self._storage.objects.get(name)
+        if (last := service.changes.get(name)) and loop_time() < max(last.read_at, last.listed_at):
+            before = last.before
+        service.hide(name, before, *service.lag(name))
+
+    @asynccontextmanager
+    async def _request(self, method: str, name: str) -> AsyncIterator[None]:
+        self.on_request(method, name)
+        await self._travel()
+        yield
+        await self._travel()
+
+    async def _travel(self) -> None:
+        """Carry a request or an answer over the network."""
+        service = self._service
+        await asyncio.sleep(service.latency_s / 2)
+        if service.chance.random() < service.fault_share / 2:
+            match service.chance.choice(("throttled", "dropped", "dropped", "hangs")):
+                case "throttled":
+                    await asyncio.sleep(_THROTTLED_SECONDS)
+                case "dropped":
+                    raise BucketError("The target has closed the connection.")
+                case _:
+                    await asyncio.Event().wait()
