@@ -13,8 +13,8 @@ build/program/venv/bin/pip install --quiet --disable-pip-version-check '.[cloud,
 build/program/venv/bin/pip install --quiet --disable-pip-version-check --force-reinstall --no-deps . # the newest source
 build/program/venv/bin/pyinstaller --noconfirm --log-level ERROR \
     --distpath build/program --workpath build/program/work packages/program/capsa.spec
-# Nothing but the program's own start reads these.
-find build/program/capsa -name '*.so*' -exec strip --strip-unneeded {} + 2>/dev/null || true
+# Nothing but the program's own start reads these. numpy's libraries cannot be loaded once they have been stripped.
+find build/program/capsa -name '*.so*' -type f ! -path '*/numpy.libs/*' -exec strip --strip-unneeded {} + 2>/dev/null || true
 # Libraries of the system come with the licences of their packages.
 licences=build/program/capsa/_internal/licences
 mkdir -p "$licences"

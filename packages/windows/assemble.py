@@ -45,6 +45,7 @@ _UNUSED_MODULES: Final = shutil.ignore_patterns(
 )
 _UNUSED_OF_WHEELS: Final = (
     *("bin", "examples", "share", "*.pdb", "apsw/tests", "apsw/sqlite_extra_binaries"),
+    *("numpy/tests", "numpy/*/tests", "numpy-*.whl"),
     "*.dist-info/direct_url.json",  # it names a folder of the computer that builds
 )
 _LAUNCHED: Final = "import sys\nfrom capsa.__main__ import main\nsys.exit(main())\n"
