@@ -25,7 +25,7 @@ PUBLIC = {
         Computer Replacement
         Backup Backups OtherTarget Restoration Resumption
         ArchiveArguments BackupArguments BackupSummary RestoreArguments RestoreSummary
-        AddedTarget BucketArguments ImportedTarget Target TargetUpdate
+        AddedTarget BucketArguments ImportedTarget Target TargetFigures TargetUpdate
         LocalCluster local_cluster
     """,
     "capsa.core.claims": "ClaimPart ReleaseNote",

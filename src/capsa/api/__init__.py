@@ -49,7 +49,7 @@ if TYPE_CHECKING:
     from capsa.api.files.bin import EmptiedBin
     from capsa.api.files.open_file import AsyncStoredFile
     from capsa.api.files.put import NewFile, PutArguments
-    from capsa.api.health.figures import Figures, Flow, NodeFigures
+    from capsa.api.health.figures import Figures, Flow, NodeFigures, TargetFigures
     from capsa.api.health.status import BucketUsage, JoinedCopies, PeerCounts, RepairWork, SlowedMember, Status
     from capsa.api.health.verdict import Health
     from capsa.api.home.create import create_home, join
@@ -196,6 +196,7 @@ __all__ = [
     "Status",
     "StoredFile",
     "Target",
+    "TargetFigures",
     "TargetUpdate",
     "TrashEntry",
     "UsedFolder",

@@ -490,6 +490,10 @@ class AsyncClient(OpenHome):
         """Discard the health records that cannot be read, and return their paths within the data directory."""
         return (await acknowledge(await self._unlocked(), topics=(Topic.UNREADABLE_RECORDS,))).unreadable_records
 
+    async def acknowledge_bad_sectors(self) -> list[str]:
+        """End the warnings about the sectors that parity has corrected, and return the names of their targets."""
+        return (await acknowledge(await self._unlocked(), topics=(Topic.BAD_SECTORS,))).bad_sectors
+
     async def meant(self, folder: str = "") -> int:
         """Call `acknowledge`, which had this name in earlier releases."""
         return await self.acknowledge(folder)
@@ -653,13 +657,15 @@ class AsyncClient(OpenHome):
         *,
         name: str = "",
         bin_days: int | None = None,
+        parity: bool | None = None,
         **service: Unpack[BucketArguments],
     ) -> AddedTarget:
         """Use an existing folder or `s3://BUCKET/PREFIX` as a target; `sync_targets` or the next backup fills it.
 
         A new target keeps removed files for `bin_days`. Raises `RefusedError` if somebody else's target is there.
+        `parity` switches parity on or off for a folder, also if it is a target already. A new target has it by default.
         """
-        return await use_target(await self._unlocked(), place, service, name=name, bin_days=bin_days)
+        return await use_target(await self._unlocked(), place, service, name=name, bin_days=bin_days, parity=parity)
 
     async def sync_targets(
         self, *names: str, check: bool = False, drop_removed: bool = False, progress: Progress = ignore_progress

@@ -163,6 +163,7 @@ class Client:
     restore_removed = _each_of(AsyncClient.restore_removed)
     restore_at = _each_of(AsyncClient.restore_at)
     acknowledge = _waits_for(AsyncClient.acknowledge)
+    acknowledge_bad_sectors = _waits_for(AsyncClient.acknowledge_bad_sectors)
     acknowledge_lost_catalogs = _waits_for(AsyncClient.acknowledge_lost_catalogs)
     acknowledge_unreadable_records = _waits_for(AsyncClient.acknowledge_unreadable_records)
     meant = _waits_for(AsyncClient.meant)

@@ -314,6 +314,7 @@ def walk_the_bin(walk: Walk, out: Path) -> None:
     assert walk("ann", "acknowledge", "drafts") == [{"left": 0}]
     assert walk("ann", "acknowledge", "--lost-catalogs") == [{"lost_catalogs": []}]
     assert walk("ann", "acknowledge", "--unreadable-records", "--yes") == [{"unreadable_records": []}]
+    assert walk("ann", "acknowledge", "--bad-sectors") == [{"bad_sectors": []}]
 
 
 def walk_the_backups(walk: Walk, out: Path) -> None:
@@ -482,7 +483,7 @@ def walk_the_targets(walk, opened):
     usb.mkdir()
     key = walk.write("key", "".join(f"{name.lower()} = {value}\n" for name, value in KEY.items()))
     phrase = walk.write("words", walk("dora", "init", *opened)[0]["phrase"])
-    walk("dora", "target", "add", str(usb), "--name", "USB", "--bin-days", "7", "--yes", *opened)
+    walk("dora", "target", "add", str(usb), "--name", "USB", "--bin-days", "7", "--parity", "on", "--yes", *opened)
     walk("dora", "target", "add", str(usb), "--no-passphrase", code=9)
     with s3_service() as service:
         bucket = ("s3://pool/dora", "--endpoint", service.url, "--region", "here", "--credentials", key)

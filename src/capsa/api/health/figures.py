@@ -11,6 +11,7 @@ from msgspec import Struct
 from capsa.api.health.verdict import assess
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.node_status import ask_peers, ask_status, ask_transfers, ask_unfinished
+from capsa.api.targets.listing import ask_targets
 from capsa.core.control.status import Examine, Examined, NodeTransfers, PeerLine, StatusReply
 from capsa.core.copies.grades import ShortLine
 from capsa.core.health.files import Safety
@@ -40,6 +41,15 @@ class NodeFigures(Struct, frozen=True):
     received: int
 
 
+class TargetFigures(Struct, frozen=True):
+    """A target that can have parity. The fields mean the same as those of `Target`."""
+
+    id: str
+    name: str
+    corrected_sectors: int
+    objects_without_parity: int
+
+
 class Figures(Struct, frozen=True):
     """This computer's node. `failure` says how its disk failed, if it did; `full`: the disk takes nothing new.
 
@@ -61,6 +71,7 @@ class Figures(Struct, frozen=True):
     disk_free: int
     nodes: tuple[NodeFigures, ...]
     safety: Safety
+    targets: tuple[TargetFigures, ...] = ()
 
 
 class Flow(Struct, frozen=True):
@@ -174,6 +185,11 @@ async def ask_figures(connection: HomeConnection) -> Figures:
         disk_free=sample.disk_free,
         nodes=tuple(_figures_of(peer, sample.of(peer.node)) for peer in sample.peers if peer.node != sample.node),
         safety=sample.verdict.safety,
+        targets=tuple(
+            TargetFigures(line.id, line.name, line.parity.corrected, line.parity.unprotected)
+            for line in await ask_targets(connection)
+            if line.address.kind.has_parity
+        ),
     )
 
 

@@ -27,12 +27,15 @@ from capsa.api.snapshots.file_warnings import FILE_WARNINGS, FileWarnings
 from capsa.api.snapshots.late import LINEAGE, acknowledge_late_backups, check_late_backups, find_late_backups
 from capsa.api.snapshots.listing import find_snapshots
 from capsa.api.snapshots.restores import RESTORES, check_restores
+from capsa.api.targets.disks import acknowledge_bad_sectors
+from capsa.api.targets.listing import ask_targets
 from capsa.core.files.names import lies_in
 from capsa.core.files.restore_paths import Selection
 from capsa.core.health.backups import check_drills
 from capsa.core.health.diagnosis.findings import Finding
 from capsa.core.health.lost_catalogs import describe_lost_catalogs
 from capsa.core.health.mass_changes import FolderChange
+from capsa.core.health.parity import check_corrections
 from capsa.core.health.records import UnreadableRecord
 from capsa.core.snapshots.selector import ID_SHOWN
 from capsa.core.text.quantities import count_of
@@ -47,6 +50,7 @@ class Topic(Enum):
     CONFLICTS = auto()
     LOST_CATALOGS = auto()
     UNREADABLE_RECORDS = auto()
+    BAD_SECTORS = auto()
 
 
 class Acknowledged(Struct):
@@ -60,6 +64,8 @@ class Acknowledged(Struct):
     """The names of the computers whose catalogs were accepted as lost."""
     unreadable_records: list[str] = []
     """The paths of the discarded records, within the data directory."""
+    bad_sectors: list[str] = []
+    """The names of the targets whose corrected sectors were acknowledged."""
 
 
 class WarningKind:
@@ -211,6 +217,18 @@ class _LostCatalogs(WarningKind):
         outcome.lost_catalogs = await acknowledge_lost_catalogs(connection)
 
 
+class _BadSectors(WarningKind):
+    """Warnings that parity has corrected sectors of a target. The node stores them, because its reads find them."""
+
+    topic = Topic.BAD_SECTORS
+
+    async def describe(self, connection: HomeConnection, folder: str) -> list[str]:
+        return [finding.message for finding in check_corrections(await ask_targets(connection))]
+
+    async def acknowledge(self, connection: HomeConnection, folder: str, outcome: Acknowledged) -> None:
+        outcome.bad_sectors = await acknowledge_bad_sectors(connection)
+
+
 class _UnreadableRecords(WarningKind):
     """The records of all other kinds that cannot be read. Acknowledging discards them, and ends their precautions."""
 
@@ -253,5 +271,6 @@ KINDS: Final[tuple[WarningKind, ...]] = (
     _OtherBackups(OTHER_BACKUPS),
     _Conflicts(),
     _LostCatalogs(),
+    _BadSectors(),
 )
 """All kinds of warnings, in the order in which they are reported and acknowledged."""

@@ -130,6 +130,8 @@ class RestoreSummary(Struct):
     """The existing folders that keep their own modes, and admit users whom they kept out in the backup."""
     would_restore: int = 0
     """The number of files that a dry run expects to be written. `failed` counts those that it expects to fail."""
+    warnings: tuple[str, ...] = ()
+    """A warning for each target with bad sectors that parity has corrected, unless they are acknowledged."""
 
     @property
     def complete(self) -> bool:

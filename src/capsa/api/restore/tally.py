@@ -12,6 +12,7 @@ from capsa.api.restore.choice import describe_readable, find_readable
 from capsa.api.restore.plan import RestorePlan
 from capsa.api.results import FailedFile
 from capsa.api.snapshots.listing import Snapshot
+from capsa.api.targets.listing import warn_of_bad_sectors
 from capsa.errors import CapsaError, IntegrityError, LostConnectionError, NotFoundError, UnreachableError
 
 Report: TypeAlias = Callable[[FetchedDetails | FailedFile], None]
@@ -44,6 +45,8 @@ class RestoreTally:
             self.fail(done.key, CapsaError(backup.damage, at_terminal("`capsa verify` names what is lost.")))
         if self._plan.filter.is_estimate and error is None and not done.failed:
             done.files = done.restored + done.unchanged
+        if error is None:
+            done.warnings = await warn_of_bad_sectors(self._connection)
 
     def add(self, file: FetchedDetails) -> None:
         """Count a file that was restored, or was there already."""

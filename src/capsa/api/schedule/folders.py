@@ -171,8 +171,10 @@ async def backup(
     order = BackupOrder(rule, report=report, progress=progress, begin=begin, on_copying=on_copying, **flags)
     if "time" in options:
         async with snapshots_turn(root, lock_of(key)):  # a put of the same keys would take its claims for stale
-            time, order = _past_time(options["time"], began), await _with_target(connection, order, options, on_target)
+            time = _past_time(options["time"], began)
+            order, target_warnings = await _with_target(connection, order, options, on_target)
             done = await import_folder(connection, order, time)
+            done.warnings += target_warnings
             await update_targets_after(connection, order, done)
             return done
     if not rule.before and not rule.stdin_from and (is_scheduled or not rule.after):
@@ -190,7 +192,7 @@ async def backup(
             rule = replace(rule, forget=KEEP_EVERYTHING)
         elif preview.warning:
             warnings.append(preview.warning)
-    order = await _with_target(connection, order, options, on_target)
+    order, target_warnings = await _with_target(connection, order, options, on_target)
     if is_scheduled and not dry_run:
         await save_schedule(connection, rule, is_new=kept is None)
     elif kept and (is_moved or not kept.movable) and not dry_run:
@@ -205,7 +207,7 @@ async def backup(
     if options.get("local_copy") == "auto" and not dry_run:
         note_choice(root, key, "auto")
     done = await back_up(connection, replace(order, rule=rule))
-    done.warnings += (*warnings, *_warn_if_named(path, options))
+    done.warnings += (*warnings, *target_warnings, *_warn_if_named(path, options))
     if dropped := [one for name in _EXCLUSIONS for one in getattr(kept, name, ()) if one not in getattr(rule, name)]:
         done.warnings += (f"The new exclusions of {key} replace these, which no longer apply: {', '.join(dropped)}",)
     if "local_copy" in options and not dry_run:  # only now, since a full disk could not have recorded it before
@@ -228,16 +230,16 @@ async def backup(
 
 async def _with_target(
     connection: HomeConnection, order: BackupOrder, options: BackupArguments, on_target: Callable[[AddedTarget], None]
-) -> BackupOrder:
-    """Add the target that the options name, unless this is a dry run, and return the order with it."""
+) -> tuple[BackupOrder, tuple[str, ...]]:
+    """Add the target that the options name, unless this is a dry run; return the order with it, and its warnings."""
     service = cast(BucketArguments, {name: value for name, value in options.items() if name in _SERVICE})
     if "to" not in options and service:
         raise UsageError("--endpoint, --region and --credentials go with --to s3://BUCKET/PREFIX.")
     if "to" not in options or order.dry_run:
-        return order
+        return order, ()
     source = connection.home.root if order.rule.stdin_from else Path(order.rule.folder)
     on_target(added := await use_target(connection, options["to"], service, source=source))
-    return replace(order, target=added.target.id)
+    return replace(order, target=added.target.id), added.warnings
 
 
 def _check_conflicts(options: BackupArguments) -> None:

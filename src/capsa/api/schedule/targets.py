@@ -31,6 +31,7 @@ async def use_target(
     *,
     name: str = "",
     bin_days: int | None = None,
+    parity: bool | None = None,
     source: Path | None = None,
 ) -> AddedTarget:
     """Do as `add_target`, and record the target for the owner's other computers.
@@ -39,7 +40,7 @@ async def use_target(
     """
     if left := _left_behind(connection):
         await _check_is_plugged_in(connection, place, service, left)
-    added = await add_target(connection, place, service, name=name, bin_days=bin_days, source=source)
+    added = await add_target(connection, place, service, name=name, bin_days=bin_days, parity=parity, source=source)
     with suppress(CapsaError):  # the next backup tries again
         await store_targets(connection)
         if left:

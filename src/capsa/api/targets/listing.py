@@ -16,6 +16,7 @@ from capsa.api.results import OtherTarget, moment_if
 from capsa.client.copies.replication import glance_at_summary
 from capsa.core.control.targets import Condition, ListTargets, TargetLine, Targets
 from capsa.core.copies.grades import GradeSummary, TargetCoverage
+from capsa.core.health.parity import advise_on_missing_parity, warn_of_corrections
 from capsa.core.health.targets import OVERDUE_DAYS, check_overdue, describe_target, find_places, is_overdue, protecting
 from capsa.core.snapshots.selector import ID_SHOWN
 from capsa.core.text.times import moment
@@ -62,6 +63,14 @@ class Target(Struct, frozen=True):
     """How many of the owner's current files it has; None if they were not counted since the last change."""
     condition: str = Condition.ABSENT.value
     """How it was found last: `present`, `absent`, `unreadable`, `damaged` or `emptied`."""
+    parity: bool = False
+    """Whether this computer writes parity to it, with which reads correct bad sectors."""
+    corrected_sectors: int = 0
+    """How many bad sectors of 4 KiB this computer has corrected on it, including the acknowledged ones."""
+    objects_without_parity: int = 0
+    """How many of this computer's objects on it lacked parity after its last update; 0 if parity is off."""
+    parity_advice: str = ""
+    """How to add the missing parity; empty if none is missing."""
 
     @classmethod
     def of_other(cls, other: OtherTarget) -> Target:
@@ -144,6 +153,10 @@ async def describe_targets(
                 line.may_lack_inherited,
                 place.files,
                 line.condition.value,
+                parity=line.parity.is_on,
+                corrected_sectors=line.parity.corrected,
+                objects_without_parity=line.parity.unprotected,
+                parity_advice=advise_on_missing_parity(line).text,
             )
         )
     return targets
@@ -173,6 +186,16 @@ async def warn_of_overdue_targets(connection: HomeConnection) -> list[str]:
     now, days = moment(connection.clock.now()).astimezone(), overdue_days(connection)
     findings = (check_overdue(line, now, days) for line in await ask_targets(connection))
     return [f"{finding.message} {finding.remedy}" for finding in findings if finding]
+
+
+async def warn_of_bad_sectors(connection: HomeConnection) -> tuple[str, ...]:
+    """Return a warning with advice for each target whose corrected sectors are not acknowledged.
+
+    Without an answer from the node there are none, so that a command which has done its work does not fail here.
+    """
+    with suppress(CapsaError):
+        return warn_of_corrections(await ask_targets(connection))
+    return ()
 
 
 def overdue_days(connection: HomeConnection) -> int:

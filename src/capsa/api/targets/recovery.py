@@ -13,9 +13,11 @@ from capsa.api.home.create import SourceReport
 from capsa.api.home.target_places import SystemPlaces
 from capsa.api.runtime import SystemClock, SystemEntropy
 from capsa.api.targets.addresses import is_on_same_disk
+from capsa.api.targets.listing import ask_targets
 from capsa.api.targets.tasks import run_task
 from capsa.client.scan.jobs import Progress, ignore_progress
 from capsa.core.control.targets import AddTarget, TargetAdded, TargetAddress, Task
+from capsa.core.health.parity import check_corrections
 from capsa.core.keys import OwnerKeys
 from capsa.core.members.cards import ContactCard, make_card
 from capsa.core.signatures import decode_signed
@@ -55,6 +57,8 @@ class TargetSource:
         else:
             notes = [f"{line.name} was last updated on {show_moment(done.as_of)}, {age} ago; it has nothing newer."]
         notes += describe_skipped(done, line.name)
+        for finding in check_corrections(one for one in await ask_targets(connection) if one.id == line.id):
+            notes.append(f"{finding.message} Restore your files soon, and then replace the disk.")
         if done.lacking:
             notes.append(f"It lacks {count_of(done.lacking, 'block')}." + _TRY_ANOTHER)
         if done.lacking and done.complete_as_of:

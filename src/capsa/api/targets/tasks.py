@@ -15,6 +15,7 @@ from msgspec.structs import replace
 from capsa.advice import Advice, advise, at_terminal
 from capsa.api.home.connection import HomeConnection
 from capsa.api.targets.addresses import BucketArguments, is_on_same_disk, parse_address, with_known_service
+from capsa.api.targets.disks import check_parity_choice, warn_of_file_system
 from capsa.api.targets.inheritance import count_carried, count_inherited
 from capsa.api.targets.listing import Target, ask_targets, describe_targets, find_target, named_target
 from capsa.api.targets.sole_copies import describe_sole_copies
@@ -31,6 +32,7 @@ from capsa.core.control.targets import (
     Task,
     WorkOnTarget,
 )
+from capsa.core.health.parity import advise_on_missing_parity, warn_of_corrections
 from capsa.core.ids import CLAIM_ID_SIZE
 from capsa.core.targets.layout import NAME_SIZE_MAX
 from capsa.core.targets.skipped import describe_skipped
@@ -61,6 +63,8 @@ class AddedTarget(Struct, frozen=True):
     """Whether it was unknown to this computer."""
     size: int
     """The bytes that this computer has stored so far, all of which go to a `new` target."""
+    warnings: tuple[str, ...] = ()
+    """What the owner should know before the target is filled, such as the limit of a FAT32 disk."""
 
 
 class TargetUpdate(Struct, frozen=True):
@@ -91,6 +95,10 @@ class TargetUpdate(Struct, frozen=True):
     """What the update found to be wrong with it, even if that is repaired now."""
     full_advice: Advice = Advice()
     """The `advice` as data, with its remedies."""
+    corrected_sectors: int = 0
+    """How many bad sectors this update was the first to find, and has corrected with parity."""
+    parity_advice: str = ""
+    """As in `Target`."""
 
     def with_failure(self, failure: str, advice: Advice) -> TargetUpdate:
         """Return this outcome, with why the update failed and what to do about it."""
@@ -101,7 +109,10 @@ class TargetUpdate(Struct, frozen=True):
         same = [self, *(one for one in earlier if one.id == self.id)]
         copied, repaired = sum(one.copied for one in same), sum(one.repaired for one in same)
         warnings = tuple(dict.fromkeys(warning for one in reversed(same) for warning in one.warnings))
-        return replace(self, copied=copied, repaired=repaired, freed=sum(one.freed for one in same), warnings=warnings)
+        freed, sectors = sum(one.freed for one in same), sum(one.corrected_sectors for one in same)
+        return replace(
+            self, copied=copied, repaired=repaired, freed=freed, warnings=warnings, corrected_sectors=sectors
+        )
 
 
 class ImportedTarget(Struct, frozen=True):
@@ -124,12 +135,15 @@ async def add_target(
     *,
     name: str = "",
     bin_days: int | None = None,
+    parity: bool | None = None,
     source: Path | None = None,
 ) -> AddedTarget:
     """Use the target in a folder or a bucket from now on, and create it if there is none. Nothing is copied yet.
 
     For the backup of a `source`, `place` may also be a target's name, and no second target is created where one is
     expected: its disk is not plugged in. Raises `RefusedError` if the target is somebody else's.
+
+    `parity` switches parity on or off, also for a known target. With None, the last choice stays.
     """
     if len(name) > NAME_SIZE_MAX - 3 or not name.isprintable() or "/" in name:
         raise UsageError(f"A target's name has up to {NAME_SIZE_MAX - 3} printable characters, and no slash.")
@@ -139,8 +153,11 @@ async def add_target(
     if source is not None and (known := find_target(lines, os.fspath(place))):
         return AddedTarget((await describe_targets(connection, [known]))[0], new=False, size=0)
     address = with_known_service(await parse_address(place, service), [line.address for line in lines])
+    await check_parity_choice(connection, address, parity)
     shares_disk = await is_on_same_disk(address, source or connection.home.root)
-    request = AddTarget(address, state_key(connection.keys), name.strip(), bin_days or 0, shares_disk, source is None)
+    request = AddTarget(
+        address, state_key(connection.keys), name.strip(), bin_days or 0, shares_disk, source is None, parity
+    )
     try:
         added = await connection.link.ask(request, TargetAdded)
     except CapsaError as error:
@@ -161,7 +178,8 @@ async def add_target(
             f"{added.line.name} is used, but it keeps removed files for {added.line.bin_days} days, not {bin_days}.",
             "That period is set when a target is created. For another one, create a target in another folder.",
         )
-    return AddedTarget((await describe_targets(connection, [added.line]))[0], added.is_new, added.size)
+    warnings = await warn_of_file_system(added.line, added.size) if added.is_new or source is None else ()
+    return AddedTarget((await describe_targets(connection, [added.line]))[0], added.is_new, added.size, warnings)
 
 
 async def update_targets(
@@ -192,10 +210,10 @@ async def update_targets(
         return updates
     # A target may have brought files that this computer did not know. That count and the earlier targets lack them.
     await count_inherited(connection)
-    behind = {line.id for line in await ask_targets(connection) if not (line.is_current or line.failure)}
+    behind = {line.id: line for line in await ask_targets(connection) if not (line.is_current or line.failure)}
     for place, first in enumerate(updates):
         if first.id in behind and first.state != "absent":
-            again = await _update(connection, chosen[first.id], Task.UPDATE, None, progress, drop_removed=False)
+            again = await _update(connection, behind[first.id], Task.UPDATE, None, progress, drop_removed=False)
             updates[place] = again.after([first])
     return updates
 
@@ -237,8 +255,14 @@ async def _update(
             web="To use a new disk in its place, add it under Backups.",
         )
         return outcome("absent").with_failure(error.message, advice)
-    outcome = partial(outcome, warnings=_warn_of_findings(line.name, done))
+    corrected_before = line.parity.corrected
     [line] = [one for one in await ask_targets(connection) if one.id == line.id] or [line]
+    outcome = partial(
+        outcome,
+        warnings=_warn_of_findings(line.name, done) + warn_of_corrections([line]),
+        corrected_sectors=max(0, line.parity.corrected - corrected_before),
+        parity_advice=advise_on_missing_parity(line).text,
+    )
     if done.lacks_claims:
         failure = f"{line.name} may lack files of your revoked computers, because this computer does not have them."
         advice = advise(

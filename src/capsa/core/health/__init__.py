@@ -1,7 +1,8 @@
 """Health: the one `verdict`, on an owner's `files` and the `diagnosis` of the node; `alarms`; the `event_log`.
 
 `files` decides how safe the files are, `targets` what each target has of them, and `sentences` words the result.
-`totals` adds up the figures of the owner's computers.
+`totals` adds up the figures of the owner's computers. `parity` reports the bad sectors of targets, and `fat32` the
+limit of that file system.
 
 May use, of the packages beside it: `catalog`, `control`, `copies`, `files`, `keystore`, `peers`, `snapshots`,
 `store`, `text`.

@@ -9,10 +9,12 @@ from typing import Final
 
 from msgspec import Struct
 
-from capsa.advice import Hint, advise
+from capsa.advice import Advice, Hint, advise
 from capsa.core.control.targets import Condition, TargetLine
 from capsa.core.copies.grades import Grade, GradeSummary, weigh
 from capsa.core.health.diagnosis.findings import Finding, Level
+from capsa.core.health.fat32 import FOLDER_IS_FULL, USE_EXFAT
+from capsa.core.health.parity import check_corrections, describe_parity
 from capsa.core.health.space import SEE_USAGE, is_out_of_space
 from capsa.core.snapshots.selector import ID_SHOWN
 from capsa.core.text.quantities import count_of, join
@@ -158,6 +160,7 @@ def describe_target(place: Place, lacks: Sequence[str], now: datetime) -> str:
         parts.append(f"lacks {'snapshot' if len(lacks) == 1 else 'snapshots'} {join([*named, *earlier])}")
     elif line.updated and line.listed is not None and not (line.is_current or line.failure or line.fault):
         parts.append("lacks the changes since")
+    parts += describe_parity(line)
     if line.is_busy:
         parts.append("being updated")
     elif line.condition is Condition.UNREADABLE:
@@ -194,8 +197,9 @@ def _describe_extent(place: Place, lacks_snapshots: bool, now: datetime) -> str:
 
 
 def check_targets(lines: Sequence[TargetLine], now: datetime, days: int) -> list[Finding]:
-    """Return a finding for each target whose last update failed, that has a fault, or that is overdue."""
-    return [finding for line in lines if (finding := _check_fault(line) or check_overdue(line, now, days))]
+    """Return findings on the targets whose last update failed, that have a fault or bad sectors, or are overdue."""
+    findings = [finding for line in lines if (finding := _check_fault(line) or check_overdue(line, now, days))]
+    return findings + check_corrections(lines)
 
 
 def _check_fault(line: TargetLine) -> Finding | None:
@@ -203,6 +207,8 @@ def _check_fault(line: TargetLine) -> Finding | None:
     ask_why = advise("Run `capsa target sync` for advice.", web="Update it for advice.")
     if is_out_of_space(line.name, line.failure):
         message, remedy = line.failure, "Free some space on it, or use a larger one." + SEE_USAGE
+    elif line.failure.endswith(FOLDER_IS_FULL):
+        message, remedy = line.failure, Advice.of(USE_EXFAT)
     elif line.failure:
         message, remedy = line.failure, ask_why
     elif line.condition is Condition.EMPTIED:

@@ -36,6 +36,8 @@ def show_added(added: AddedTarget, screen: Screen) -> None:
             safe_line(f"All backups of this computer go to the target {target.name} from now on, encrypted.{so_far}")
         )
         screen.document({"target": target})
+    for warning in added.warnings:
+        screen.warn(warning)
     if target.same_disk and target.present:
         screen.warn(f"{target.name} is on the same disk as your files, so it does not protect them if that disk fails.")
 
@@ -48,9 +50,12 @@ def show_updates(updates: Sequence[TargetUpdate], wanted: Collection[str], scree
         if one.state == "current":
             facts = [f"{show_size(one.copied)} written"]
             facts += [f"{count_of(one.repaired, 'damaged block')} replaced"] * bool(one.repaired)
+            facts += [f"{count_of(one.corrected_sectors, 'bad sector')} corrected"] * bool(one.corrected_sectors)
             facts += [f"{show_size(one.freed)} freed"] * bool(one.freed)
             unplug = " It can be unplugged." if one.is_disk and not one.same_disk else ""
             screen.say(safe_line(f"{one.name} has {_what_it_has(one)}: {', '.join(facts)}.{unplug}"))
+            if one.parity_advice:
+                screen.say(safe_line(one.parity_advice))
         elif one.state == "absent" and one.id not in wanted:
             screen.say(safe_line(f"{one.name} is not plugged in; the next backup or sync that finds it updates it."))
         else:

@@ -45,5 +45,7 @@ def buttons_of(advice: Advice, *, may_act: bool) -> tuple[Button, ...]:
         if link := LINKS.get(remedy.action):
             buttons.setdefault(link.link, link)
         elif may_act and remedy.action in DIRECT_LABELS:
-            buttons.setdefault(remedy.action, Button(DIRECT_LABELS[remedy.action], remedy=remedy))
+            is_check = remedy.action == "target sync" and "--check" in remedy.words
+            label = "Check the disks" if is_check else DIRECT_LABELS[remedy.action]
+            buttons.setdefault(remedy.action, Button(label, remedy=remedy))
     return tuple(buttons.values())

@@ -46,7 +46,7 @@ from capsa.node.targets.writes import TargetWrites
 from capsa.runtime import TaskOwner, concurrently, loop_time
 from capsa.stores.bucket.requests import Requests
 from capsa.stores.targets.contents import Places, create_target, read_descriptor, repair_descriptor
-from capsa.stores.targets.directory import AbsentError
+from capsa.stores.targets.directory import AbsentError, FolderFullError
 
 LOOK_SECONDS: Final = 15.0
 """Between looks for disks that were plugged in."""
@@ -551,5 +551,5 @@ def _naming(error: CapsaError, name: str) -> CapsaError:
         return NoSpaceError("This computer's disk is full.", "Free some space on this computer." + SEE_USAGE)
     for subject in ("The target", "The bucket"):
         message = message.replace(subject, name, 1) if message.startswith(subject) else message
-    hint = _FULL_HINT if isinstance(error, NoSpaceError) else error.advice
+    hint = _FULL_HINT if isinstance(error, NoSpaceError) and not isinstance(error, FolderFullError) else error.advice
     return type(error)(message, hint) if message != error.message else error

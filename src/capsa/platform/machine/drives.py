@@ -10,6 +10,8 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
+from capsa.platform.machine.mounts import read_mounts, real_path
+
 if sys.platform == "win32":
     from capsa.platform.windows.machine import drives as windows
 
@@ -23,6 +25,8 @@ _WINDOWS_MEDIA_ERRORS: Final = frozenset({23, 27, 30, 483, 1117, 1392})
 """ERROR_CRC, SECTOR_NOT_FOUND, READ_FAULT, DEVICE_HARDWARE_ERROR, IO_DEVICE and FILE_CORRUPT."""
 _MEDIA_ERRORS: Final = frozenset({"EIO", "ENODATA", "EILSEQ", "EBADMSG", "EUCLEAN", "EBADE"})
 """Errors of the device, and those by which file systems report a wrong checksum. Not every system has all of them."""
+_FAT_NAMES: Final = frozenset({"vfat", "msdos", "FAT", "FAT32"})
+"""What Linux, macOS and Windows call FAT32 and its predecessors."""
 _NO_DISKS: Final = re.compile(
     rb"(/proc|/sys|/dev|/snap|/run/(?!media/)|/var/lib/(docker|containers|snapd))(/|$|(?<=/))"
 )
@@ -69,6 +73,16 @@ def mount_of(path: bytes) -> bytes:
     else:
         around = (mount for mount in mount_points() if (path + b"/").startswith(mount.rstrip(b"/") + b"/"))
         return max(around, key=len, default=b"/")
+
+
+def is_on_fat(folder: Path) -> bool:
+    """Whether a folder is known to be on FAT32 or an older FAT. exFAT does not count, and a share hides its format."""
+    path = real_path(os.fspath(folder))
+    if sys.platform == "win32":
+        return windows.file_system_of(path) in _FAT_NAMES
+    else:
+        around = {one.point: one.kind for one in read_mounts() if Path(path).is_relative_to(one.point)}
+        return bool(around) and around[max(around, key=len)] in _FAT_NAMES
 
 
 def other_mounts(mount: bytes) -> list[bytes]:

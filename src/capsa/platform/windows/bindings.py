@@ -31,6 +31,7 @@ _ERRNOS: Final = {
     23: errno.EIO,  # ERROR_CRC
     39: errno.ENOSPC,  # ERROR_HANDLE_DISK_FULL
     50: errno.ENOTSUP,  # ERROR_NOT_SUPPORTED
+    82: errno.ENOSPC,  # ERROR_CANNOT_MAKE: a folder on FAT has no space for another name
     206: errno.ENAMETOOLONG,  # ERROR_FILENAME_EXCED_RANGE
     223: errno.EFBIG,  # ERROR_FILE_TOO_LARGE
     303: errno.ENOENT,  # ERROR_DELETE_PENDING: removed, but still open somewhere

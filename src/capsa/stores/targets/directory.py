@@ -20,6 +20,7 @@ from pathlib import Path
 from threading import BoundedSemaphore, Thread
 from typing import Final, TypeVar
 
+from capsa.core.health.fat32 import FOLDER_IS_FULL, USE_EXFAT
 from capsa.core.target_kinds import TargetKind
 from capsa.core.targets.layout import DESCRIPTOR, DESCRIPTOR_COPY, FOLDER, README_NAME
 from capsa.core.targets.layout import UNFINISHED as UNFINISHED  # noqa: PLC0414 - for other kinds of drives
@@ -36,7 +37,8 @@ from capsa.platform.durable_files import (
 )
 from capsa.platform.files import long_path, open_file, open_folder, open_regular_file
 from capsa.platform.folders import Entry, list_folder, make_folder, remove
-from capsa.platform.machine.drives import is_drive_missing, may_be_media_error
+from capsa.platform.machine.drives import is_drive_missing, is_on_fat, may_be_media_error
+from capsa.platform.space import disk_space
 from capsa.platform.status import read_status
 from capsa.stores.bucket.base import BucketRefusedError, ObjectInfo, UnreadableError, silence
 from capsa.stores.disk import HELD_HINT
@@ -52,6 +54,8 @@ _SLOW_SECONDS: Final = 5.0
 _PROBE_SIZE: Final = 4096
 """One sector. No file system keeps a file that is larger among its metadata."""
 _PROBES_MAX: Final = 4
+_AMPLE_SPACE: Final = 256 * 1024 * 1024
+"""More free bytes than the files that have just failed to fit can have given back."""
 _UNFINISHED_TRIES: Final = 100
 """How many names are tried for an unfinished file. An earlier process with the same id may have left some."""
 
@@ -87,6 +91,10 @@ def absence_of(kind: TargetKind) -> AbsentError:
 
 class DriveError(BucketRefusedError):
     """The drive has reported an I/O error, and nothing shows that this concerns only one file."""
+
+
+class FolderFullError(NoSpaceError):
+    """A folder on FAT32 accepts no further name. Deleting files in other folders does not help."""
 
 
 def is_absence(error: CapsaError) -> bool:
@@ -288,11 +296,18 @@ class DirectoryBucket:
             try:
                 return job()
             except OSError as error:
+                if error.errno == errno.ENOSPC and self._is_fat_with_free_space():
+                    raise FolderFullError(f"The target {FOLDER_IS_FULL}", USE_EXFAT) from None
                 raise _explain(error) from None
             finally:
                 self._threads.release()
 
         return await in_own_thread(explained)
+
+    def _is_fat_with_free_space(self) -> bool:
+        with suppress(OSError):
+            return is_on_fat(self._place / FOLDER) and disk_space(self._place / FOLDER).free > _AMPLE_SPACE
+        return False
 
 
 def _open_subfolder(path: Sequence[str], parent: int, *, create: bool) -> int:

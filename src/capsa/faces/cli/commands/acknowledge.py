@@ -13,7 +13,7 @@ from capsa.api.home.connection import HomeConnection
 from capsa.api.members.lost_catalogs import find_lost_catalogs
 from capsa.api.snapshots.late import find_late_backups
 from capsa.api.snapshots.listing import find_snapshots, list_snapshots
-from capsa.api.targets.listing import ask_targets
+from capsa.api.targets.listing import ask_targets, warn_of_bad_sectors
 from capsa.core.health.lost_catalogs import warn_of_lost_catalogs
 from capsa.core.ids import format_id
 from capsa.core.snapshots.selector import ID_SHOWN
@@ -44,6 +44,8 @@ EXPLANATION: Final = (
     "If a file in which this computer records warnings cannot be read, 'capsa status' reports a risk, and capsa "
     "deletes nothing that such a warning would protect. --unreadable-records discards those files, and acknowledges "
     "nothing else.\n\n"
+    "If parity has corrected bad sectors on a target, 'capsa status' advises you to replace its disk. --bad-sectors "
+    "ends that warning until further bad sectors are found, and acknowledges nothing else.\n\n"
     "At a terminal, the command lists the warnings that it would end, and asks first."
 )
 EXAMPLES: Final = (
@@ -58,16 +60,19 @@ def add_options(parser: ArgumentParser) -> None:
     instead = parser.add_mutually_exclusive_group().add_argument
     instead("--lost-catalogs", action="store_true", help="accept that revoked computers' catalogs are lost")
     instead("--unreadable-records", action="store_true", help="discard the records of warnings that cannot be read")
+    instead("--bad-sectors", action="store_true", help="keep using targets on which parity has corrected bad sectors")
     parser.add_argument("--yes", action="store_true", help="do not ask for confirmation")
     add_keys(parser)
 
 
 async def main(options: Namespace, screen: Screen) -> None:
-    """Accept the lost catalogs, the unreadable records, or the removals and changes so far."""
+    """Accept the lost catalogs, the unreadable records, the bad sectors, or the removals and changes so far."""
     if options.lost_catalogs:
         await _accept_lost_catalogs(options, screen)
     elif options.unreadable_records:
         await _discard_records(options, screen)
+    elif options.bad_sectors:
+        await _accept_bad_sectors(options, screen)
     else:
         await _accept_changes(options, screen)
 
@@ -99,6 +104,19 @@ async def _discard_records(options: Namespace, screen: Screen) -> None:
         screen.say("There is no unreadable record to discard.")
 
 
+async def _accept_bad_sectors(options: Namespace, screen: Screen) -> None:
+    if options.prefix:
+        hint = at_terminal("Give --bad-sectors without FOLDER.")
+        raise UsageError("The bad sectors of all targets are acknowledged together.", hint)
+    async with at_home(options, keys=True) as connection:
+        names = (await _acknowledge(connection, options, screen, Topic.BAD_SECTORS)).bad_sectors
+    screen.document({"bad_sectors": names})
+    if names:
+        screen.say(f"The bad sectors of {one_line(join(names))} are acknowledged. Further ones will be reported.")
+    else:
+        screen.say("There is no bad sector to acknowledge.")
+
+
 async def _accept_lost_catalogs(options: Namespace, screen: Screen) -> None:
     if options.prefix:
         raise UsageError("A catalog belongs to a computer, not to a folder.", "Give --lost-catalogs without FOLDER.")
@@ -121,7 +139,7 @@ async def _accept_changes(options: Namespace, screen: Screen) -> None:
         outcome = await _acknowledge(connection, options, screen, Topic.CHANGES, Topic.CONFLICTS)
         left, conflicts = outcome.left, outcome.conflicts
         pinned = [one for one in await list_snapshots(connection) if one.pinned]
-        lost = await find_lost_catalogs(connection)
+        lost, bad_sectors = await find_lost_catalogs(connection), await warn_of_bad_sectors(connection)
         late = await find_late_backups(connection, await find_snapshots(connection))
     theirs = [one for one in pinned if one.device != format_id(connection.home.node)]
     screen.document({"left": left, **({"conflicts": conflicts} if conflicts else {})})
@@ -135,7 +153,7 @@ async def _accept_changes(options: Namespace, screen: Screen) -> None:
     for folder in dict.fromkeys(one.prefix for one in late):
         command = advise("`capsa acknowledge {folder}`", folder=folder)
         screen.note(one_line(f"{folder} has a late backup, which only this command acknowledges: {command}"))
-    for warning in warn_of_lost_catalogs(lost):
+    for warning in (*warn_of_lost_catalogs(lost), *bad_sectors):
         screen.note(one_line(warning))
     for record in find_unreadable_records(connection.home.root):
         finding = record.finding()

@@ -211,6 +211,8 @@ async def _write_tar(what: ArchiveArguments, options: Namespace, screen: Screen)
 
 
 def _conclude(done: RestoreSummary, screen: Screen) -> Exit:
+    for warning in done.warnings:
+        screen.warn(warning)
     if done.readable:
         screen.warn(describe_readable(done.key, done.readable).text)
     return Exit.DONE if done.complete else Exit.FAILED

@@ -23,6 +23,7 @@ from capsa.api.schedule.resume import (
     restore_backup,
     resume_backup,
 )
+from capsa.api.targets.listing import warn_of_bad_sectors
 from capsa.core.backups import advise_restore, describe_pinned
 from capsa.core.text.quantities import count_of, show_size
 from capsa.core.text.times import show_moment
@@ -244,6 +245,8 @@ async def _restore(connection: HomeConnection, backup: Backup, options: Namespac
     screen.say(safe_line(f"{done.folder}: restored {files}, {show_size(done.size)}{made}"))
     for note in done.notes:
         screen.warn(note)
+    for warning in await warn_of_bad_sectors(connection):
+        screen.warn(warning)
     return done
 
 

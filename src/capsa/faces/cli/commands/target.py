@@ -13,7 +13,7 @@ from capsa.api.health.backups import targets_left_behind
 from capsa.api.home.connection import HomeConnection
 from capsa.api.keystore.unlock import only_unlocked, unlock_with
 from capsa.api.schedule.targets import find_left_behind, stop_using_target, use_target
-from capsa.api.targets.listing import ask_targets, list_targets
+from capsa.api.targets.listing import ask_targets, list_targets, warn_of_bad_sectors
 from capsa.api.targets.tasks import import_target
 from capsa.core.health.space import is_out_of_space
 from capsa.core.text.quantities import count_of, show_size
@@ -83,6 +83,11 @@ def _add_add(parser: ArgumentParser) -> None:
         "--name", default="", metavar="NAME", help="a name for the target (default: the name of its folder)"
     )
     parser.add_argument("--bin-days", metavar="N", help="days for which a new target keeps removed files (default: 30)")
+    parser.add_argument(
+        "--parity",
+        choices=("on", "off"),
+        help="whether a folder gets parity against bad sectors (default: on, or your last choice)",
+    )
     parser.add_argument("--yes", action="store_true", help="do not ask before using the target of a lost computer")
     add_keys(parser)
 
@@ -114,9 +119,14 @@ async def main(options: Namespace, screen: Screen) -> Exit | None:
     async with at_home(options, keys=needs_keys, members=options.action in ("add", "sync")) as connection:
         if options.action == "add":
             days = None if options.bin_days is None else whole_number(options.bin_days, "--bin-days")
+            parity = None if options.parity is None else options.parity == "on"
             await _confirm_inherited(connection, options, screen)
-            added = await use_target(connection, options.place, service_of(options), name=options.name, bin_days=days)
+            added = await use_target(
+                connection, options.place, service_of(options), name=options.name, bin_days=days, parity=parity
+            )
             show_added(added, screen)
+            if parity is not None:
+                screen.note(safe_line(f"Parity is {options.parity} for new data on {added.target.name}."))
             return await _sync(connection, [added.target.id], screen)
         if options.action == "sync":
             opened = connection if needs_keys else await _with_open_keys(connection)
@@ -172,6 +182,10 @@ async def _list(connection: HomeConnection, screen: Screen) -> None:
         screen.result(safe_line(f"{target.name}  {target.location}  {show_size(target.size)}{only}; {target.sentence}"))
         if target.failure:
             screen.warn(target.failure)
+        if target.parity_advice:
+            screen.note(safe_line(target.parity_advice))
+    for warning in await warn_of_bad_sectors(connection):
+        screen.warn(warning)
     for other in targets_left_behind(connection.home.root, await ask_targets(connection)):
         screen.warn(f"{other.sentence} {other.advice}")
     if not targets:

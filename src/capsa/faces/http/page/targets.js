@@ -14,6 +14,7 @@ export async function addTarget() {
     h("p", {}, "Every folder that you back up is copied there, encrypted: now, and with every backup."),
     place.element, field("name", "Name (optional)", { placeholder: "By default, the name of the folder", maxlength: 60 }));
   if (added?.new && added.size) notify(`The ${size(added.size)} that are stored already are copied to ${added.target.name} now.`);
+  for (const warning of added?.warnings ?? []) notify(warning, { kind: "bad", seconds: 600 });
 }
 
 function importTarget() {
@@ -56,10 +57,16 @@ function spaceLine({ space, condition }) {
   return h("p", { class: "row" }, h("span", { class: "gauge" }, used), `${size(space.free)} free of ${size(space.size)}`);
 }
 
+function parityLine({ parity, objects_without_parity: lacking }) {
+  return parity && h("p", { class: "note" }, lacking
+    ? "Some of its data has no parity against bad sectors. Check and repair adds the parity, which needs about 5 % more space."
+    : "Its data is stored with parity, which corrects bad sectors.");
+}
+
 function card(target, job) {
   const act = (label, work, options) => button(label, doing(work), { "aria-label": `${label}: ${target.name}`, disabled: job?.state === "running", ...options });
   const sync = (check) => () => call("POST", `${TARGETS}/sync`, { name: target.id, check });
-  return sheet("disk", target.name, h("p", { class: "quiet" }, target.location), targetLines(target, job), spaceLine(target),
+  return sheet("disk", target.name, h("p", { class: "quiet" }, target.location), targetLines(target, job), spaceLine(target), parityLine(target),
     h("p", { class: "note" }, `This computer's backups take ${size(target.size)} on it. Deleted files stay on it for ${count(target.bin_days, "day")} longer.`),
     h("p", { class: "actions" }, act("Update now", sync(false), { picture: "upload" }), act("Check and repair", sync(true)), act("Remove …", () => removeTarget(target), { look: "plain" })));
 }

@@ -76,6 +76,11 @@ def write_metrics(figures: Figures) -> str:
     add("node_silence_seconds", "Seconds since a node last answered.", *silent)
     add("sent_bytes_total", "Bytes of blocks sent to a node.", *((labels, node.sent) for labels, node in nodes))
     add("received_bytes_total", "Bytes of blocks from a node.", *((labels, node.received) for labels, node in nodes))
+    targets = [({"target": target.id, "name": target.name}, target) for target in figures.targets]
+    corrected = ((labels, target.corrected_sectors) for labels, target in targets)
+    add("target_corrected_sectors_total", "Bad sectors that parity has corrected on a target.", *corrected)
+    unprotected = ((labels, target.objects_without_parity) for labels, target in targets)
+    add("target_objects_without_parity", "Objects on a target that should have parity, and have none.", *unprotected)
     return "\n".join(lines) + "\n"
 
 

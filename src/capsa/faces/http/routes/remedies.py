@@ -21,7 +21,11 @@ from capsa.faces.http.buttons import Button, buttons_of
 from capsa.faces.http.operations import Call, Routes
 from capsa.faces.http.routes.targets import begin_sync
 
-_TOPICS: Final = {"--lost-catalogs": Topic.LOST_CATALOGS, "--unreadable-records": Topic.UNREADABLE_RECORDS}
+_TOPICS: Final = {
+    "--lost-catalogs": Topic.LOST_CATALOGS,
+    "--unreadable-records": Topic.UNREADABLE_RECORDS,
+    "--bad-sectors": Topic.BAD_SECTORS,
+}
 
 routes = Routes()
 
@@ -82,7 +86,9 @@ async def follow_remedy(call: Call, body: ChosenRemedy) -> RemedyOutcome:
         case ["acknowledge", folder] if folder in body.remedy.placeholders:
             return await _acknowledge_late_backups(call, body.confirmed)
         case ["target", "sync"]:
-            return await _sync_targets(call)
+            return await _sync_targets(call, check=False)
+        case ["target", "sync", "--check"]:
+            return await _sync_targets(call, check=True)
         case ["acknowledge"]:
             return await _acknowledge(call, Topic.CHANGES, "", body.confirmed)
         case ["acknowledge", option] if option in _TOPICS:
@@ -92,14 +98,14 @@ async def follow_remedy(call: Call, body: ChosenRemedy) -> RemedyOutcome:
     raise UsageError("The web UI cannot carry out this remedy.")
 
 
-async def _sync_targets(call: Call) -> RemedyOutcome:
-    """Begin to update every target that is not unplugged."""
+async def _sync_targets(call: Call, *, check: bool) -> RemedyOutcome:
+    """Begin to update every target that is not unplugged; with `check`, read all of it first."""
     targets = await ask_targets(await call.connection(keys=False), look=True)
     if not (available := [target for target in targets if not target.is_unplugged]):
         raise RefusedError("No backup disk is plugged in.", "Plug one in, and try again.")
     for target in available:
         with suppress(BusyError):  # it is being updated already
-            begin_sync(call, target.id, check=False)
+            begin_sync(call, target.id, check=check)
     return RemedyOutcome(link="#/backups/")
 
 

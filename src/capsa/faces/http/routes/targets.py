@@ -45,6 +45,8 @@ class NewTarget(TargetPlace, frozen=True):
 
     name: str = ""
     bin_days: int | None = None
+    parity: bool | None = None
+    """Whether a folder gets parity. By default a new target does, and a known one keeps its setting."""
 
 
 class TargetToSync(Struct, frozen=True):
@@ -105,7 +107,7 @@ async def get_targets(call: Call) -> TargetList:
 async def add_target(call: Call, body: NewTarget) -> AddedTarget:
     """Use a folder or a bucket as a target, and begin to fill it."""
     place, service = body.read()
-    added = await call.client.add_target(place, name=body.name, bin_days=body.bin_days, **service)
+    added = await call.client.add_target(place, name=body.name, bin_days=body.bin_days, parity=body.parity, **service)
     with suppress(BusyError):  # it was added before
         begin_sync(call, added.target.id, check=False)
     return added
@@ -171,6 +173,10 @@ def begin_sync(call: Call, target: str, *, check: bool) -> TargetJob:
             raise RefusedError(update.failure, update.full_advice)
         if update.repaired:
             return f"{update.name} was repaired: {count_of(update.repaired, 'damaged block')} replaced."
+        if update.corrected_sectors:
+            return f"{update.name} was repaired: {count_of(update.corrected_sectors, 'bad sector')} corrected."
+        if check and update.warnings:
+            return f"{update.name} was checked, and no further damage was found."
         return f"{update.name} was checked, and no damage was found." if check else f"{update.name} was updated."
 
     return _jobs_of(call).begin(target, "check" if check else "sync", work)

@@ -21,10 +21,15 @@ LOCAL: Final = frozenset({2, 3})  # DRIVE_REMOVABLE, and DRIVE_FIXED, which incl
 REMOTE: Final = frozenset({4})
 _IOCTL_STORAGE_GET_DEVICE_NUMBER: Final = 0x2D1080
 _SHARE_READ_WRITE: Final = 3
+_MAX_PATH: Final = 260
 
 _BUFFER: Final = (wintypes.LPVOID, wintypes.DWORD)
 _GetLogicalDrives = declare(kernel32, "GetLogicalDrives", wintypes.DWORD)
 _GetDriveTypeW = declare(kernel32, "GetDriveTypeW", wintypes.UINT, wintypes.LPCWSTR)
+_GetVolumePathNameW = declare(kernel32, "GetVolumePathNameW", wintypes.BOOL, wintypes.LPCWSTR, *_BUFFER)
+_GetVolumeInformationW = declare(
+    kernel32, "GetVolumeInformationW", wintypes.BOOL, wintypes.LPCWSTR, *_BUFFER, *[wintypes.LPVOID] * 3, *_BUFFER
+)
 _DeviceIoControl = declare(
     kernel32, "DeviceIoControl", wintypes.BOOL, wintypes.HANDLE, wintypes.DWORD, *_BUFFER * 2, *[wintypes.LPVOID] * 2
 )
@@ -66,3 +71,11 @@ def disk_number(drive: str) -> int | None:
         finally:
             close_handle(volume)
     return None
+
+
+def file_system_of(path: str) -> str:
+    """Return the name of the file system with an absolute path, such as `NTFS` or `FAT32`; empty if it is unknown."""
+    root, name = ctypes.create_unicode_buffer(len(path) + _MAX_PATH), ctypes.create_unicode_buffer(_MAX_PATH + 1)
+    if not _GetVolumePathNameW(path, root, len(root)):
+        return ""
+    return name.value if _GetVolumeInformationW(root, None, 0, None, None, None, name, len(name)) else ""

@@ -1,0 +1,63 @@
+"""Check a disk before it is used as a target, and acknowledge the bad sectors that parity has corrected on it."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+from contextlib import suppress
+from pathlib import Path
+from typing import Final
+
+from capsa.advice import advise, at_terminal
+from capsa.api.home.connection import HomeConnection
+from capsa.api.targets.listing import ask_targets
+from capsa.core.control.commands import Done
+from capsa.core.control.targets import AcknowledgeCorrections, TargetAddress, TargetLine
+from capsa.core.health.fat32 import warn_of_fat32
+from capsa.core.health.parity import check_corrections
+from capsa.core.targets.layout import FOLDER
+from capsa.errors import RefusedError, UnknownKindError, UsageError
+from capsa.platform.machine.drives import is_on_fat
+from capsa.platform.space import disk_space
+from capsa.stores.targets.directory import in_own_thread
+
+_ANSWER_SECONDS: Final = 20.0
+
+
+async def check_parity_choice(connection: HomeConnection, address: TargetAddress, parity: object) -> None:
+    """Raise unless the node can switch parity on or off for the target at an address. None stands for no choice."""
+    if parity is None:
+        return
+    if not isinstance(parity, bool):
+        raise UsageError("parity must be True, False or None.")
+    if not address.kind.has_parity:
+        raise UsageError("Only a target in a folder can have parity.", at_terminal("Leave out --parity."))
+    try:
+        await connection.link.ask(AcknowledgeCorrections(), Done)
+    except UnknownKindError:  # such a node would ignore the choice
+        raise RefusedError(
+            "The running node is an earlier version of capsa, which cannot switch parity on or off.",
+            advise("Run `capsa restart`, and try again."),
+        ) from None
+
+
+async def warn_of_file_system(line: TargetLine, stored: int) -> tuple[str, ...]:
+    """Warn if a target's file system keeps capsa from using the whole disk; `stored` bytes are to be copied there."""
+
+    def examine() -> tuple[str, ...]:
+        folder = Path(os.fsdecode(line.address.location), FOLDER)  # it may be a link to another disk
+        return warn_of_fat32(line.name, disk_size=disk_space(folder).size, stored=stored) if is_on_fat(folder) else ()
+
+    if line.address.kind.is_path:
+        with suppress(OSError, TimeoutError):
+            async with asyncio.timeout(_ANSWER_SECONDS):
+                return await in_own_thread(examine)
+    return ()
+
+
+async def acknowledge_bad_sectors(connection: HomeConnection) -> list[str]:
+    """End the warnings about the sectors that were corrected so far, and return the names of their targets."""
+    if lines := [line for line in await ask_targets(connection) if check_corrections([line])]:
+        counts = tuple((line.id, line.parity.corrected) for line in lines)
+        await connection.link.ask(AcknowledgeCorrections(counts), Done)
+    return [line.name for line in lines]

@@ -1,0 +1,59 @@
+"""Report the bad sectors that parity has corrected on a target, and the data there that has no parity."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from capsa.advice import Advice, advise, at_terminal
+from capsa.core.control.targets import TargetLine
+from capsa.core.health.diagnosis.findings import Finding, Level
+from capsa.core.text.quantities import count_of
+
+
+def check_corrections(lines: Iterable[TargetLine]) -> list[Finding]:
+    """Return a finding for each target with corrected sectors that the owner has not acknowledged."""
+    return [_report(line) for line in lines if line.parity.corrected > line.parity.acknowledged]
+
+
+def warn_of_corrections(lines: Iterable[TargetLine]) -> tuple[str, ...]:
+    """Return the findings of `check_corrections` as warnings for a terminal."""
+    return tuple(f"{finding.message} {finding.remedy}" for finding in check_corrections(lines))
+
+
+def _report(line: TargetLine) -> Finding:
+    parity = line.parity
+    sectors = count_of(parity.corrected - parity.acknowledged, "more " * bool(parity.acknowledged) + "bad sector")
+    advice = advise(
+        "Replace the disk: keep it plugged in, and add a new one with `capsa target add FOLDER`.",
+        web="Replace the disk: keep it plugged in, and add a new one under Backups.",
+    ) + advise(
+        "To keep using it, run `capsa target sync --check`, and then: `capsa acknowledge --bad-sectors`",
+        web="To keep using it, check it, and then acknowledge this warning.",
+    )
+    message = f"Parity has corrected {sectors} on {line.name}, so its disk may be failing."
+    return Finding("target", Level.WARNING, message, advice)
+
+
+def describe_parity(line: TargetLine) -> list[str]:
+    """Return the remarks on parity for the summary of a target; none if it is complete and was never needed."""
+    parity = line.parity
+    remarks = [f"{count_of(parity.corrected, 'bad sector')} corrected"] if parity.corrected else []
+    if parity.unprotected:
+        remarks.append("too full for complete parity" if parity.lacks_space else "parity is incomplete")
+    return remarks
+
+
+def advise_on_missing_parity(line: TargetLine) -> Advice:
+    """Say how to add the parity that a target lacks; the advice is empty if it lacks none.
+
+    This is not a finding, because no target has parity after an upgrade, and an upgrade must not change the health
+    status that scripts and monitors see.
+    """
+    if not line.parity.unprotected:
+        return Advice()
+    return at_terminal(
+        "Some data on {name} has no parity against bad sectors. To add it, {first}run: "
+        "`capsa target sync --check {name}`",
+        name=line.name,
+        first="free some space on it, and " if line.parity.lacks_space else "",
+    )
