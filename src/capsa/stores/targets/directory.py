@@ -166,7 +166,7 @@ class DirectoryBucket:
                 with suppress(OSError):
                     remove(unfinished, folder=folder)
                 if error.errno == errno.EISDIR:
-                    raise _in_the_way(path, "a folder, where capsa needs a file") from None
+                    raise in_the_way(path, "a folder, where capsa needs a file") from None
                 raise
             sync_open_folder(folder)
 
@@ -176,7 +176,7 @@ class DirectoryBucket:
             name = f"{path[-1]}.{os.getpid()}-{number}{UNFINISHED}"
             with suppress(FileExistsError):
                 return name, open_file(name, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o666, follow=False, folder=folder)
-        raise _in_the_way([*path[:-1], name], "one of many unfinished files")
+        raise in_the_way([*path[:-1], name], "one of many unfinished files")
 
     async def get(self, name: str, start: int, stop: int) -> tuple[bytes, ObjectInfo] | None:
         path, time = self._path(name), asyncio.get_running_loop().time
@@ -316,7 +316,7 @@ def _open_subfolder(path: Sequence[str], parent: int, *, create: bool) -> int:
         return open_folder(path[-1], follow=False, folder=parent)
     except OSError as error:
         if error.errno in (errno.ELOOP, errno.ENOTDIR):
-            raise _in_the_way(path, "a link or a file, where capsa needs a folder") from None
+            raise in_the_way(path, "a link or a file, where capsa needs a folder") from None
         if error.errno != errno.ENOENT or not create:
             raise
     with suppress(FileExistsError):
@@ -325,7 +325,8 @@ def _open_subfolder(path: Sequence[str], parent: int, *, create: bool) -> int:
     return _open_subfolder(path, parent, create=False)
 
 
-def _in_the_way(path: Sequence[str], what: str) -> BucketRefusedError:
+def in_the_way(path: Sequence[str], what: str) -> BucketRefusedError:
+    """Return the error for an entry of the wrong type, at a path below the place of a target."""
     return BucketRefusedError(
         f"The target cannot be used: {'/'.join(path)} is {what}.",
         f"Remove it, or put back what was there. capsa follows no links inside the folder {FOLDER}.",

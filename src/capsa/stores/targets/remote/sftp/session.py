@@ -1,0 +1,167 @@
+"""One SFTP session: an ssh process, and the requests that wait for its replies."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable
+from itertools import count
+from typing import Final, TypeAlias, TypeVar
+
+from capsa.core.targets.sftp_location import SftpLocation
+from capsa.errors import ProtocolError
+from capsa.runtime import loop_time, shielded
+from capsa.stores.bucket.base import BucketError, BucketRefusedError, fresh
+from capsa.stores.targets.remote.child import Child
+from capsa.stores.targets.remote.sftp.packets import INIT, Code, Decoder, Kind, Reply, Status, encode_request
+from capsa.stores.targets.remote.sftp.ssh import NETWORK_HINT, explain_failed_login, explain_lost_connection
+from capsa.stores.targets.remote.sftp.window import Window
+
+R = TypeVar("R", bound=Reply)
+Pending: TypeAlias = asyncio.Future[Reply | None]
+"""A reply that is yet to come, or None if the session ends first. It never holds an exception, so it may be ignored."""
+Starter: TypeAlias = Callable[[SftpLocation], Awaitable[Child]]
+
+SILENCE_SECONDS: Final = 40.0
+"""A session counts as hung if the server owes a reply, and sends nothing for so long. That is long enough for disks to
+spin up, and short enough for the last attempt of `Requests` to get a new session."""
+SERVER_HINT: Final = "Check the server's log, and that the program sftp works with this account."
+_CLOSE_SECONDS: Final = 2.0
+_READ_SIZE: Final = 1 << 20
+
+
+class StatusError(Exception):
+    """The server has answered a request with an error. The session is still usable."""
+
+    def __init__(self, status: Status) -> None:
+        super().__init__(status)
+        self.status = status
+
+
+class Session:
+    """Logs in at once, and serves until it is closed, or its connection is lost or hangs.
+
+    Sending never waits. So a cancelled caller cannot leave half a packet behind, and can still send the requests that
+    clean up after it. Callers limit their data with `uploads` and `downloads`.
+    """
+
+    def __init__(self, location: SftpLocation, start: Starter) -> None:
+        self.uploads = Window()
+        self.downloads = Window()
+        self.has_ended = False
+        self._location = location
+        self._loop = asyncio.get_running_loop()
+        self._decoder = Decoder()
+        self._numbers = count()
+        self._pending: dict[int, Pending] = {}
+        self._login: Pending = self._loop.create_future()
+        self._failure = BucketError("The target's connection was closed.", NETWORK_HINT)
+        self._child: Child | None = None
+        self._deadline = asyncio.timeout(SILENCE_SECONDS)
+        self._task = asyncio.create_task(self._run(start))
+        self._task.add_done_callback(self._fail_pending)
+
+    async def wait_for_login(self) -> None:
+        """Wait until requests can be sent; raises `BucketError`. The login goes on if the caller is cancelled."""
+        await self.reply(self._login)
+
+    def offers(self, extension: str) -> bool:
+        """Whether the server has announced an extension of the protocol."""
+        return extension in (self._decoder.extensions or ())
+
+    def send(self, kind: Kind, *fields: bytes | memoryview) -> Pending:
+        """Send a request. Its reply must be awaited only through `reply` or `expect`, which never cancel it."""
+        pending: Pending = self._loop.create_future()
+        if self._task.done():
+            pending.set_result(None)
+            return pending
+        number = next(self._numbers) % (1 << 32)
+        self._pending[number] = pending
+        if len(self._pending) == 1:
+            self._renew_deadline()
+        if self._child and not self._child.stdin.is_closing():
+            self._child.stdin.write(encode_request(kind, number, *fields))
+        return pending
+
+    async def reply(self, pending: Pending) -> Reply:
+        """Wait for any reply. Raises `BucketError` if the session ends first."""
+        if (reply := await shielded(pending)) is None:
+            raise fresh(self._failure)
+        return reply
+
+    async def expect(self, kind: type[R], pending: Pending) -> R:
+        """Wait for a successful reply of one type. Raises `StatusError` if the request has failed."""
+        reply = await self.reply(pending)
+        if isinstance(reply, Status) and reply.code != Code.OK:
+            raise StatusError(reply)
+        if not isinstance(reply, kind):
+            raise BucketRefusedError("The target's server has sent a reply that does not fit the request.", SERVER_HINT)
+        return reply
+
+    async def close(self) -> None:
+        """End the session and its process. The server gets a moment to remove the files of cancelled uploads."""
+        try:
+            if self._pending:
+                await asyncio.wait(self._pending.values(), timeout=_CLOSE_SECONDS)
+        finally:
+            if not self.has_ended:
+                self.has_ended = True
+                self._task.cancel()
+            await asyncio.wait([self._task])
+
+    @property
+    def _is_idle(self) -> bool:
+        return self._login.done() and not self._pending
+
+    def _renew_deadline(self) -> None:
+        if not self.has_ended and not self._deadline.expired():
+            self._deadline.reschedule(None if self._is_idle else loop_time() + SILENCE_SECONDS)
+
+    async def _run(self, start: Starter) -> None:
+        try:
+            async with self._deadline:
+                self._child = await start(self._location)
+                await self._receive(self._child)
+            self.has_ended = True
+            await self._child.close()  # only then is its stderr complete
+            self._failure = self._explain_end(self._child)
+        except TimeoutError:
+            self._failure = BucketError("The target's server does not answer.", NETWORK_HINT)
+        except ProtocolError as error:
+            self._failure = BucketRefusedError(error.message, SERVER_HINT)
+        except BucketError as error:
+            self._failure = error
+        finally:
+            self.has_ended = True
+            if self._child:
+                await self._child.close(_CLOSE_SECONDS if self._is_idle else 0)
+
+    async def _receive(self, child: Child) -> None:
+        """Pass each reply to its request, until ssh closes its stdout."""
+        child.stdin.write(INIT)
+        while data := await _read(child):
+            for number, reply in self._decoder.feed(data):
+                if (pending := self._pending.pop(number, None)) is None:
+                    raise ProtocolError("The target's server has answered a request that was not made.")
+                pending.set_result(reply)
+            if self._decoder.extensions is not None:
+                if not self._login.done():
+                    self._login.set_result(Status(Code.OK))
+                self._renew_deadline()
+
+    def _explain_end(self, child: Child) -> BucketError:
+        if self._login.done():
+            return explain_lost_connection(child.stderr_lines)
+        return explain_failed_login(self._location, child.stderr_lines, self._decoder.greeting)
+
+    def _fail_pending(self, _: object) -> None:
+        for pending in (self._login, *self._pending.values()):
+            if not pending.done():
+                pending.set_result(None)
+        self._pending.clear()
+
+
+async def _read(child: Child) -> bytes:
+    try:
+        return await child.stdout.read(_READ_SIZE)
+    except OSError:  # a broken pipe is one more way for ssh to end
+        return b""

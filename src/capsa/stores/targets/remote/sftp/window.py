@@ -1,0 +1,45 @@
+"""Flow control: how much file data may be under way in one direction of a connection."""
+
+from __future__ import annotations
+
+import asyncio
+from typing import Any, Final
+
+from capsa.runtime import Signal, loop_time
+
+_DELAY_SECONDS: Final = 1.0
+_SIZE_MIN: Final = 128 * 1024
+_SIZE_MAX: Final = 4 * 1024 * 1024
+"""Twice the window of an OpenSSH channel, so that ssh never waits for capsa."""
+
+
+class Window:
+    """Admits as much data as the connection carries in about a second.
+
+    All requests share one stream. With a fixed window that is large enough for a fast connection, a small request on a
+    slow connection would wait behind megabytes of an upload, and exceed its time limit.
+    """
+
+    def __init__(self) -> None:
+        self._size: float = _SIZE_MIN
+        self._used = 0
+        self._freed = Signal()
+
+    async def wait_for_room(self, previous: asyncio.Future[Any]) -> None:
+        """Wait for room, or for the reply to the caller's `previous` request, so that no transfer starves."""
+        await self._freed.until(lambda: self._used < self._size or previous.done())
+
+    def occupy(self, size: int, reply: asyncio.Future[Any]) -> None:
+        """Count `size` bytes until the reply to their request has come, and learn from how long that takes."""
+        self._used += size
+        queued, sent_at = self._used, loop_time()
+
+        def release(_: object) -> None:
+            seconds = max(loop_time() - sent_at, 0.001)
+            fitting = min(max(queued * _DELAY_SECONDS / seconds, _SIZE_MIN), _SIZE_MAX)
+            # A quick reply gives only a lower bound, because the connection may have been nearly idle.
+            self._size = max(self._size, fitting) if seconds < _DELAY_SECONDS else fitting
+            self._used -= size
+            self._freed.fire()
+
+        reply.add_done_callback(release)
