@@ -14,7 +14,7 @@ from msgspec.structs import replace
 from capsa.api.home.bucket_settings import read_authorities, read_credentials, region_of
 from capsa.api.home.other_home import borrow_home
 from capsa.core.control.targets import TargetAddress
-from capsa.core.target_kinds import FOLDER_KIND, S3_KIND, TargetKind
+from capsa.core.target_kinds import FOLDER_KIND, RCLONE_KIND, S3_KIND, TargetKind
 from capsa.platform.machine.drives import other_mounts, suppress_drive_dialogs
 from capsa.runtime import concurrently
 from capsa.stores.bucket.base import Bucket, BucketRefusedError
@@ -24,7 +24,14 @@ from capsa.stores.targets.directory import DirectoryBucket
 
 _MOUNTS_MAX: Final = 256
 
-_REMOTES: Final[Mapping[TargetKind, Callable[[str], Remote]]] = {}
+
+def _rclone_remote(location: str) -> Remote:
+    from capsa.stores.targets.remote.rclone import RcloneRemote  # here, since few users need its HTTP/2 library
+
+    return RcloneRemote(location)
+
+
+_REMOTES: Final[Mapping[TargetKind, Callable[[str], Remote]]] = {RCLONE_KIND: _rclone_remote}
 """For each kind that needs a connection, the function that makes its adapter from a location."""
 
 

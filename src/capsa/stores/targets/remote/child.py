@@ -6,7 +6,7 @@ import asyncio
 import errno
 import os
 from asyncio.subprocess import PIPE, Process
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from typing import Final
 
@@ -14,6 +14,8 @@ from capsa.platform.processes import close_pipes, find_program, kill_group, star
 from capsa.runtime import shielded
 
 STDERR_SIZE_MAX: Final = 8192
+_LINE_SIZE_MAX: Final = 1 << 20
+"""A line can quote the whole error page of a web server."""
 _BUFFER_SIZE: Final = 1 << 20
 _END_SECONDS: Final = 2.0
 _OWN_VARIABLES: Final = ("CAPSA_", "NOTIFY_SOCKET")
@@ -26,22 +28,29 @@ class Child:
     Whoever starts a child must `close` it. If capsa is killed instead, the program sees the end of its stdin.
     """
 
-    def __init__(self, process: Process) -> None:
+    def __init__(self, process: Process, on_stderr_line: Callable[[bytes], None] | None = None) -> None:
         assert process.stdin and process.stdout and process.stderr
         self.stdin: asyncio.StreamWriter = process.stdin
         self.stdout: asyncio.StreamReader = process.stdout
         self._process = process
         self._is_killed = False
         self._stderr = b""
+        self._on_stderr_line = on_stderr_line
         self._stderr_reader = asyncio.create_task(self._read_stderr(process.stderr))
 
     @classmethod
-    async def start(cls, words: Sequence[str], environment: Mapping[str, str | None] | None = None) -> Child:
+    async def start(
+        cls,
+        words: Sequence[str],
+        environment: Mapping[str, str | None] | None = None,
+        on_stderr_line: Callable[[bytes], None] | None = None,
+    ) -> Child:
         """Start a program from `PATH` with its arguments, and without a shell.
 
         The program inherits our environment without capsa's own variables. `environment` sets further variables, or
         removes those whose value is None. Raises `FileNotFoundError` if the program is not installed, and another
-        `OSError` if it cannot be started.
+        `OSError` if it cannot be started. `on_stderr_line` is called with each line of stderr as it arrives. Of a
+        longer line, it gets the first `_LINE_SIZE_MAX` bytes.
         """
         if (program := find_program(words[0])) is None:
             raise FileNotFoundError(errno.ENOENT, os.strerror(errno.ENOENT), words[0])
@@ -50,7 +59,8 @@ class Child:
         return cls(
             await start_group(
                 program, *words[1:], stdin=PIPE, stdout=PIPE, stderr=PIPE, env=variables, limit=_BUFFER_SIZE
-            )
+            ),
+            on_stderr_line,
         )
 
     @property
@@ -66,9 +76,14 @@ class Child:
         return [line for line in printable if line]
 
     async def _read_stderr(self, stderr: asyncio.StreamReader) -> None:
+        unfinished = b""
         with suppress(OSError):
             while more := await stderr.read(_BUFFER_SIZE):
                 self._stderr = (self._stderr + more)[-STDERR_SIZE_MAX:]
+                if self._on_stderr_line:
+                    *lines, unfinished = (line[:_LINE_SIZE_MAX] for line in (unfinished + more).split(b"\n"))
+                    for line in lines:
+                        self._on_stderr_line(line)
 
     def kill(self) -> None:
         """End the program and its descendants at once. `stdout` ends, and `stdin.drain` stops waiting."""
