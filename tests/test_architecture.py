@@ -37,7 +37,7 @@ PURE = {
         "capsa.shell",
         "capsa.runtime",
     ),
-    *("array", "backports.zstd", "compression.zstd", "pyfastcdc", "pyexpat", "xml.parsers", "xml.etree"),
+    *("array", "backports.zstd", "compression.zstd", "numpy", "pyfastcdc", "pyexpat", "xml.parsers", "xml.etree"),
 }
 """What `core` may import, with what lies below."""
 OF_OTHER_PYTHONS = "backports" if sys.version_info >= (3, 14) else "compression"

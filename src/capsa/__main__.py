@@ -17,6 +17,9 @@ _OBJECTS_BETWEEN_COLLECTIONS = 50_000
 def main() -> int:
     """Run what was typed; the exit code."""
     gc.set_threshold(_OBJECTS_BETWEEN_COLLECTIONS)
+    # numpy would start a busy thread on each core for linear algebra, which parity does not use. `putenv` leaves
+    # `os.environ` as it is, so the user's hooks do not inherit this limit.
+    os.putenv("OPENBLAS_NUM_THREADS", "1")
     if signal.getsignal(signal.SIGINT) is signal.default_int_handler:  # it may be ignored, as under nohup(1)
         signal.signal(signal.SIGINT, _interrupt)
     from capsa.platform.limits import allow_open_files

@@ -149,6 +149,18 @@ def decode_summary(name: ObjectName, summary: bytes) -> list[Record]:
     return records
 
 
+def is_intact_object(name: ObjectName, data: bytes) -> bool:
+    """Whether every byte of an object is right, by the summary's hash in its name and the ids of its records."""
+    try:
+        summary = decode_summary(name, data[name.segment_size :])
+    except FormatError:
+        return False
+    records = [Record(one.offset, one.header, data[one.start : one.stop]) for one in summary]
+    if not all(one.matches(one.payload) for one in records):
+        return False
+    return b"".join(encode_object(name.number, name.node, records)[1]) == data
+
+
 def salvage_records(name: ObjectName, data: bytes) -> tuple[list[Record], int]:
     """Return the summary of the first records in a damaged object's bytes, and the offset at which they end.
 

@@ -5,6 +5,7 @@ go. `removals` finds what other computers have removed from the catalog that goe
 the owner's other computers which targets a computer uses. `skipped` words which of a target's files could not be used.
 `pacing` decides how often a node updates a target.
 `write_states` thins the states that the writes of programs leave.
+`sidecars` is the format of parity, and `raid6` its arithmetic.
 
 May use, of the packages beside it: `bucket`, `catalog`, `control`, `files`, `text`.
 """

@@ -2,7 +2,9 @@
 
     capsa-target/target.json                    the descriptor
     capsa-target/ID/states/PREFIX-NUMBER-TIME   a state: the newest one of a prefix is its last finished update
+    capsa-target/ID/spare-states/               a copy of each state, under the same name
     capsa-target/ID/PREFIX/                     one computer's store, as in a bucket
+    capsa-target/ID/PREFIX/parity/              a sidecar for each object, under the same name
     capsa-target/ID/PREFIX/reserve/             space that is given up when the target is full
 
 All but the descriptor is below the target's id. So nothing is ever written to another disk that takes its place.
@@ -19,7 +21,7 @@ from blake3 import blake3
 from msgspec import Meta, Struct
 from msgspec.structs import replace
 
-from capsa.core.bucket.objects import parse_name
+from capsa.core.bucket.objects import OBJECTS, ObjectName, parse_name
 from capsa.core.bucket.writers import parse_writer
 from capsa.errors import FormatError, HomeError
 
@@ -28,6 +30,8 @@ DESCRIPTOR: Final = f"{FOLDER}/target.json"
 DESCRIPTOR_COPY: Final = f"{DESCRIPTOR}.copy"
 DESCRIPTOR_SIZE_MAX: Final = 4096
 STATES: Final = "states"
+SPARES: Final = "spare-states"
+SIDECARS: Final = "parity"
 RESERVE: Final = "reserve"
 VERSION: Final = 1
 ID_SIZE: Final = 8
@@ -138,6 +142,26 @@ def next_state_name(prefix: str, last: StateName | None, taken: Container[int], 
     return StateName(prefix, number, now)
 
 
+def parse_object_path(path: str) -> ObjectName | None:
+    """Return the name of the object at a path below a target's id; None for any other file."""
+    return parse_name(path.partition("/")[2])
+
+
+def parity_path(path: str) -> str:
+    """Return the path of an object's sidecar, or of a state's spare. Paths are relative to the target's id."""
+    first, *_, name = path.split("/")
+    return f"{SPARES}/{name}" if first == STATES else f"{first}/{SIDECARS}/{name}"
+
+
+def protected_path(path: str) -> str | None:
+    """Return the path whose `parity_path` this is; None if it is not in a folder of sidecars or spare states."""
+    folder, _, name = path.rpartition("/")
+    prefix, _, subfolder = folder.partition("/")
+    if folder == SPARES:
+        return f"{STATES}/{name}"
+    return f"{prefix}/{OBJECTS}/{name}" if subfolder == SIDECARS else None
+
+
 def prefix_of(name: str) -> str | None:
     """Return the prefix to which a file below a target's id belongs; None if capsa writes no such name there.
 
@@ -145,6 +169,7 @@ def prefix_of(name: str) -> str | None:
     """
     if unfinished := _UNFINISHED_NAME.fullmatch(name):
         name = unfinished[1]
+    name = protected_path(name) or name
     if state := parse_state_name(name):
         return state.prefix
     prefix, _, rest = name.partition("/")

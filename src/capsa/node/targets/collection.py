@@ -26,7 +26,7 @@ from capsa.core.messages import LIST_MAX
 from capsa.core.schedule import DAY
 from capsa.core.store.collection import Allowance, ClockHistory, is_upkeep_due
 from capsa.core.targets.deletion import find_never_listed
-from capsa.core.targets.layout import FOLDER, RESERVE, STATES, UNFINISHED, prefix_of
+from capsa.core.targets.layout import FOLDER, RESERVE, SIDECARS, SPARES, STATES, UNFINISHED, prefix_of, protected_path
 from capsa.errors import CapsaError, IntegrityError, NoSpaceError, NotFoundError, RefusedError
 from capsa.node.context import Component, NodeContext
 from capsa.node.peer_stack import PeerStack
@@ -35,7 +35,8 @@ from capsa.node.targets.registry import TargetRegistry
 from capsa.node.targets.site import Site
 from capsa.node.targets.update import TargetUpdater
 from capsa.stores.base import PENDING_SECONDS
-from capsa.stores.targets.contents import delete_files
+from capsa.stores.bucket.base import BucketRefusedError
+from capsa.stores.targets.contents import delete_files, list_sizes
 from capsa.stores.targets.reserve import free_reserve
 from capsa.stores.targets.states import States
 from capsa.stores.targets.store import TargetStore
@@ -311,6 +312,7 @@ class TargetCollector(Component):
             for name in await states.outdated(now=now, ripe=binned_before):
                 await site.requests.delete(str(name))
             await self._delete_unfinished(site, prefix)
+            await self._delete_orphaned_parity(site, prefix)
             await self._registry.change(site.id, last_collection=int(now), size=await store.size())
         if progress.is_finished:
             await self._delete_unused_prefixes(site, prefix, ripe)
@@ -364,6 +366,19 @@ class TargetCollector(Component):
                 site.requests, folder, lambda name: name.endswith(UNFINISHED) and prefix_of(name) == prefix
             )
 
+    async def _delete_orphaned_parity(self, site: Site, prefix: str) -> None:
+        """Delete the sidecars and spare states that are unfinished, or whose files are gone."""
+        if not site.address.kind.has_parity:
+            return
+        requests = site.requests
+        for folder, originals in ((f"{prefix}/{SIDECARS}", f"{prefix}/{OBJECTS}"), (SPARES, STATES)):
+            with suppress(BucketRefusedError):  # trouble with parity never fails a backup
+                # In this order, because a parity file is written after the file that it protects.
+                parity, existing = await list_sizes(requests, folder), await list_sizes(requests, originals)
+                for path in parity:
+                    if prefix_of(path) == prefix and protected_path(path) not in existing:
+                        await requests.delete(path)
+
     async def _delete_unused_prefixes(self, site: Site, used: str, ripe: float) -> None:
         """Delete the other prefixes of this computer and those that it replaces: the one in use has all their data."""
         if not (others := self._updater.own_prefixes() - {used}):
@@ -380,6 +395,7 @@ class TargetCollector(Component):
                     await delete_files(site.requests, f"{prefix}/{folder}")
                 for name in states.up_to_newest():
                     await site.requests.delete(str(name))
+                await self._delete_orphaned_parity(site, prefix)
                 await site.forget([prefix])
 
 

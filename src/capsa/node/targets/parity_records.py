@@ -15,7 +15,8 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from capsa.core.control.targets import ParityStatus
-from capsa.core.targets.corrections import Corrections
+from capsa.core.targets.corrections import UNREPAIRED_MAX, Corrections
+from capsa.core.targets.layout import prefix_of
 from capsa.errors import DiskError, NoSpaceError
 from capsa.node.context import Component, NodeContext
 
@@ -31,6 +32,10 @@ class _Record(Struct, frozen=True, array_like=True):
     corrections: Corrections = Corrections()
     unprotected: int = 0
     lacks_space: bool = False
+    prefix: str = ""
+    """The prefix that this computer writes to, and the only one whose files it rewrites. Empty before an update."""
+    beyond_repair: tuple[str, ...] = ()
+    """The objects that fail their own hashes even with parity, and so cannot get a sidecar."""
 
 
 class _Stored(Struct, frozen=True, array_like=True):
@@ -58,13 +63,16 @@ class ParityRecords(Component):
         """Return what commands are told of a target's parity."""
         record = self._get(target)
         found, unprotected = record.corrections, record.unprotected if record.is_on else 0
-        return ParityStatus(
-            record.is_on, found.sectors, found.acknowledged, len(found.unrepaired), unprotected, record.lacks_space
-        )
+        own = [one for one in found.unrepaired if record.prefix in ("", prefix_of(one.path))]
+        return ParityStatus(record.is_on, found.sectors, found.acknowledged, len(own), unprotected, record.lacks_space)
 
     def unrepaired(self, target: str) -> list[str]:
         """Return the files that a read has corrected, and that were not rewritten since."""
         return [one.path for one in self._get(target).corrections.unrepaired]
+
+    def beyond_repair(self, target: str) -> set[str]:
+        """Return the objects that were damaged beyond their parity when they were last examined."""
+        return set(self._get(target).beyond_repair)
 
     async def switch(self, target: str, *, is_on: bool) -> None:
         """Record durably whether parity is written to a target."""
@@ -87,6 +95,18 @@ class ParityRecords(Component):
         """Note that some files were rewritten or deleted."""
         async with self._saving:
             await self._note(self._changed(target, corrections=self._get(target).corrections.without(paths)))
+
+    async def note_examined(self, target: str, path: str, *, is_beyond_repair: bool) -> None:
+        """Note whether an object is damaged beyond its parity, so that not every update tries its bad sectors."""
+        async with self._saving:
+            others = tuple(one for one in self._get(target).beyond_repair if one != path)
+            paths = (*others, path) if is_beyond_repair else others
+            await self._note(self._changed(target, beyond_repair=paths[-UNREPAIRED_MAX:]))
+
+    async def note_prefix(self, target: str, prefix: str) -> None:
+        """Note the prefix that this computer writes to."""
+        async with self._saving:
+            await self._note(self._changed(target, prefix=prefix))
 
     async def note_unprotected(self, target: str, count: int, *, lacks_space: bool) -> None:
         """Note how many of this computer's objects have no parity now, and whether the target is too full for it."""

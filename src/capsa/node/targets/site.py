@@ -5,9 +5,9 @@ from __future__ import annotations
 import asyncio
 import logging
 import math
-from collections.abc import AsyncIterator, Callable, Collection, Container, Coroutine, Sequence
+from collections.abc import AsyncIterator, Collection, Container, Sequence
 from contextlib import asynccontextmanager, suppress
-from typing import Any, Final, Protocol
+from typing import Final, Protocol
 
 from msgspec import Struct
 
@@ -24,14 +24,14 @@ from capsa.errors import CapsaError, NotFoundError
 from capsa.node.context import Component, NodeContext
 from capsa.node.targets.parity_records import ParityRecords
 from capsa.runtime import concurrently, loop_time
-from capsa.stores.bucket.base import BucketError, BucketRefusedError
+from capsa.stores.bucket.base import Bucket, BucketError, BucketRefusedError
 from capsa.stores.bucket.requests import Requests
 from capsa.stores.targets.contents import Places, Subfolder, read_descriptor
+from capsa.stores.targets.correction import Spawn
 from capsa.stores.targets.directory import AbsentError, absence_of
+from capsa.stores.targets.parity import ParityBucket, ParityContext
 from capsa.stores.targets.states import StateCache, StateListing, list_states
 from capsa.stores.targets.store import DiskFolder, TargetStore, remove_local_files
-
-Spawn = Callable[[Coroutine[Any, Any, None]], asyncio.Task[None]]
 
 _LOOK_AGAIN_SECONDS: Final = 2.0
 """For how long readers believe that a target is absent: each block of a restore would look for it."""
@@ -60,6 +60,8 @@ class _OpenStore(Struct):
     store: TargetStore
     running: asyncio.Task[None]
     predecessors: Collection[NodeId] | None
+    bucket: Bucket
+    """The folder of the target's id, through which the store reads and writes."""
     users: int = 0
     is_used: bool = True
     """Whether it was used since the last `close_idle`."""
@@ -113,6 +115,15 @@ class Site(Component):
         self._state_cache = StateCache()
         self._places = places
         self._spawn = spawn
+        self._parity_context = ParityContext(
+            self._workers,
+            self._clock,
+            self._entropy,
+            spawn,
+            is_on=lambda: self.writes_parity,
+            note_corrected=self._note_corrected,
+            unrepaired=lambda: self.parity.unrepaired(self.id) if self.parity else (),
+        )
         self._open: dict[str, _OpenStore] = {}
         self._opening = asyncio.Lock()
         self._unused = asyncio.Event()
@@ -132,15 +143,32 @@ class Site(Component):
     @property
     def requests(self) -> Requests:
         """Return the way to its states and stores."""
-        return Requests(self._places.open(self.address, f"{FOLDER}/{self.id}"), self._clock, self._entropy)
+        return Requests(self._open_bucket(), self._clock, self._entropy)
+
+    def _open_bucket(self) -> Bucket:
+        bucket = self._places.open(self.address, f"{FOLDER}/{self.id}")
+        return ParityBucket(bucket, self._parity_context) if self.address.kind.has_parity else bucket
+
+    def parity_bucket(self, prefix: str) -> ParityBucket | None:
+        """Return the bucket of a store that is in use; None if this kind of target has no parity."""
+        bucket = self._open[prefix].bucket
+        return bucket if isinstance(bucket, ParityBucket) else None
+
+    async def _note_corrected(self, path: str, sectors: Collection[int]) -> None:
+        if self.parity is not None:
+            await self.parity.note_corrected(self.id, path, sectors)
 
     async def states(
         self, among: Container[str] | None = None, *, use_cache: bool = False, salvaging: bool = False
     ) -> StateListing:
         """List and authenticate its states now, with the arguments of `list_states`."""
-        return await list_states(
+        listing = await list_states(
             self.requests, self._key, among, salvaging=salvaging, cache=self._state_cache, use_cache=use_cache
         )
+        for states in listing.authentic.values():
+            for name in sorted(states.corrected):
+                await self._note_corrected(str(name), [0])
+        return listing
 
     async def locate(self) -> Descriptor:
         """Find the target, wherever it is mounted; raises `AbsentError`, or why its usual place cannot be read."""
@@ -213,7 +241,7 @@ class Site(Component):
         self, prefix: str, predecessors: Collection[NodeId] | None, doubted_at: int | None = None
     ) -> _OpenStore:
         config, disk = self._config, self._disk_of(prefix)
-        bucket = Subfolder(self._places.open(self.address, f"{FOLDER}/{self.id}"), prefix)
+        bucket = Subfolder(whole_target := self._open_bucket(), prefix)
         bucket.location = self.id  # its index holds wherever it is mounted
         if not await Requests(bucket, self._clock, self._entropy).page(OBJECTS):
             await self._on_disk(remove_local_files, disk)  # unlike an empty bucket, this cannot be a wrong address
@@ -234,7 +262,7 @@ class Site(Component):
         except BaseException:
             await store.close()
             raise
-        one = self._open[prefix] = _OpenStore(store, self._spawn(self._serve(store)), predecessors)
+        one = self._open[prefix] = _OpenStore(store, self._spawn(self._serve(store)), predecessors, whole_target)
         try:
             await store.compare()
         except BaseException:

@@ -27,9 +27,10 @@ from capsa.node.targets.eviction import find_intact
 from capsa.node.targets.progress import Progress
 from capsa.node.targets.recovery import live_blocks
 from capsa.node.targets.registry import TargetRegistry
-from capsa.node.targets.site import Site, Spawn
+from capsa.node.targets.site import Site
 from capsa.node.targets.update import TargetUpdater
 from capsa.runtime import concurrently, loop_time
+from capsa.stores.targets.correction import Spawn
 from capsa.stores.targets.store import TargetStore
 from capsa.stores.wrappers.verify import check
 

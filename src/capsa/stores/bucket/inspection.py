@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import AsyncIterator, Container, Iterable, Sequence
+from collections.abc import AsyncIterator, Callable, Container, Iterable, Sequence
 from contextlib import asynccontextmanager, suppress
 from typing import Final
 
@@ -180,12 +180,15 @@ class Inspection:
                 async with self.noting_failure(number, 0, stored.name.size):
                     await self.check(stored, by_sectors=True)
 
-    async def check(self, stored: StoredObject, *, by_sectors: bool = False) -> list[BlockId]:
+    async def check(
+        self, stored: StoredObject, *, by_sectors: bool = False, must_move: Callable[[Record], bool] | None = None
+    ) -> list[BlockId]:
         """Read an object whole; return its damaged blocks, which are out of service then.
 
         The table has its claims and releases: after any damage they are written again. Blocks that count as
         damaged, and are right here, return to service. Intact records that the table lacks are taken in. Only with
         `by_sectors` are these also searched for between bad sectors, which can take thousands of requests.
+        The intact blocks for which `must_move` holds are written again, too.
         """
         context = self._context
         async with self._checking:
@@ -205,6 +208,10 @@ class Inspection:
             contents = await self._upkeep.contents(stored)
             damaged = await context.run(Lane.CARE, _find_damage, contents, memoryview(found.data))
             lost = list[BlockId]()
+            if must_move is not None:
+                moving = [one for one in contents.blocks if must_move(one) and one not in (damaged or ())]
+                await self._upkeep.carry(contents, moving, found.data, 0)
+                damaged = damaged or []
             if damaged is not None:
                 _log.warning("object %s in the bucket was changed: %d blocks are damaged", stored.name, len(damaged))
                 # Carrying drops the claim parts that keep nothing. A reader needs these, since a state may list them.

@@ -180,10 +180,11 @@ class Requests:
         try:
             found = await self.get(name, 0, 1)
         except UnreadableError:
-            return await self._find_listed(name)
+            return await self.find_listed(name)
         return found[1] if found else None
 
-    async def _find_listed(self, name: str) -> ObjectInfo | None:
+    async def find_listed(self, name: str) -> ObjectInfo | None:
+        """Return an object as its folder lists it, without reading any of its bytes."""
         page = await self.page(name.rpartition("/")[0], after=name[:-1])
         return next((one for one in page if one.name == name), None)
 
@@ -196,7 +197,7 @@ class Requests:
         try:
             found = await self.get(name, cuts[0], cuts[-1])
         except UnreadableError:
-            data, info = await self._read_around_errors(name, cuts), await self._find_listed(name)
+            data, info = await self._read_around_errors(name, cuts), await self.find_listed(name)
             return Salvaged(data, info, is_whole=False) if info else None
         return Salvaged(*found, is_whole=True) if found else None
 

@@ -183,6 +183,14 @@ async def list_folder(requests: Requests, folder: str) -> AsyncIterator[str]:
             yield one.name
 
 
+async def list_sizes(requests: Requests, folder: str) -> dict[str, int]:
+    """Return the sizes of those files in a folder that have names which capsa writes, by these names."""
+    sizes, page = dict[str, int](), list[ObjectInfo]()
+    while page := await requests.page(folder, page):
+        sizes |= {one.name: one.size for one in page if prefix_of(one.name)}
+    return sizes
+
+
 async def delete_files(requests: Requests, folder: str, is_wanted: Callable[[str], bool] = lambda _: True) -> None:
     """Delete the files of a folder for which `is_wanted` holds. A name that capsa does not write is never deleted."""
     async for name in list_folder(requests, folder):

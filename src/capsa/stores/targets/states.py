@@ -14,7 +14,7 @@ from typing import Final, NamedTuple
 from msgspec import Struct
 
 from capsa.core.targets.deletion import SPARE_STATES, binning_time, outdated_states
-from capsa.core.targets.layout import README_NAME, STATES, StateName, next_state_name, parse_state_names
+from capsa.core.targets.layout import README_NAME, STATES, StateName, next_state_name, parity_path, parse_state_names
 from capsa.core.targets.state import STATE_SIZE_MAX, TargetState, open_state
 from capsa.errors import IntegrityError
 from capsa.stores.bucket.base import BucketError, BucketRefusedError, UnreadableError
@@ -55,6 +55,8 @@ class States:
         self._rejected = set[StateName]()
         self._unreadable = set[StateName]()
         """Those of the rejected names whose files could not be read. They may be intact, and be readable later."""
+        self.corrected = set[StateName]()
+        """The states whose files are damaged, and that were read from their spares."""
         self.prefix = prefix
         self.newest: AuthenticState | None = None
         """The last authentic state, or None if the prefix has none."""
@@ -144,24 +146,70 @@ class States:
             return self.newest.state
         if name in self._rejected:
             return None
+        found = await self._fetch(name)
+        return found[0] if found else None
+
+    async def read_sealed(self, name: StateName) -> bytes | None:
+        """Read a state again, and return the bytes that its file should have; None if no authentic ones are found."""
+        found = await self._fetch(name)
+        return found[1] if found else None
+
+    async def _fetch(self, name: StateName) -> tuple[TargetState, bytes] | None:
+        """Return a state and its sealed bytes. Its spare counts only while its own file exists and is damaged."""
+        sealed = None
+        self.corrected.discard(name)
         try:
-            found = await self._requests.get(str(name), 0, _FIRST_READ_SIZE)
-            if found and _FIRST_READ_SIZE < found[1].size <= STATE_SIZE_MAX:
-                found = await self._requests.get(str(name), 0, found[1].size)
+            if (sealed := await self._download(str(name))) is None:
+                self._names = [one for one in self._names if one != name]
+                return None
+            return self._authenticate(name, sealed)
+        except IntegrityError:
+            is_damaged = True
         except BucketError as error:
             if not await self._concerns_one_file(error):
                 raise
-            self._unreadable.add(name)
-        else:
-            if found is None:
-                self._names = [one for one in self._names if one != name]
-                return None
+            is_damaged = isinstance(error, UnreadableError)
+        if is_damaged and (spare := await self._read_spare(name, sealed)):
             with suppress(IntegrityError):
-                state = open_state(found[0], self._key, name)
-                self._authentic.add(name)
-                return state
+                found = self._authenticate(name, spare)
+                self.corrected.add(name)
+                return found
+        if sealed is None:
+            self._unreadable.add(name)
         self._rejected.add(name)
         return None
+
+    async def _read_spare(self, name: StateName, damaged: bytes | None) -> bytes | None:
+        """Return the spare of a state whose file has these `damaged` bytes, or is unreadable.
+
+        A writer without parity may have used the name again, and left the spare of a deleted state. So a spare must
+        have the size of the file, or begin with what is left of a truncated file.
+        """
+        requests, path = self._requests, str(name)
+        try:
+            if requests.may_lag and not await requests.find_listed(parity_path(path)):  # a read would wait for it
+                return None
+            if (spare := await self._download(parity_path(path))) is None:
+                return None
+            if damaged is not None:
+                return spare if len(damaged) == len(spare) or spare.startswith(damaged) else None
+            listed = await requests.find_listed(path)
+        except BucketError as error:
+            if not await self._concerns_one_file(error):
+                raise
+            return None
+        return spare if listed and listed.size in (0, len(spare)) else None  # an unreadable inode is listed as empty
+
+    async def _download(self, path: str) -> bytes | None:
+        found = await self._requests.get(path, 0, _FIRST_READ_SIZE)
+        if found and _FIRST_READ_SIZE < found[1].size <= STATE_SIZE_MAX:
+            found = await self._requests.get(path, 0, found[1].size)
+        return found[0] if found else None
+
+    def _authenticate(self, name: StateName, sealed: bytes) -> tuple[TargetState, bytes]:
+        state = open_state(sealed, self._key, name)
+        self._authentic.add(name)
+        return state, sealed
 
     async def _concerns_one_file(self, error: BucketError) -> bool:
         """Whether a state can be skipped after this error. Raises `BucketError` if another file fails, too."""

@@ -7,6 +7,7 @@ and `flush` before it counts on what it wrote. Index, table and spool are in a f
 from __future__ import annotations
 
 import math
+import sys
 from collections.abc import Callable, Collection, Sequence
 from contextlib import suppress
 from typing import Final
@@ -14,7 +15,7 @@ from typing import Final
 import apsw
 
 from capsa.core.bucket.budget import Budget
-from capsa.core.bucket.objects import OBJECTS, SEGMENT_SIZE, PendingBlock
+from capsa.core.bucket.objects import OBJECTS, SEGMENT_SIZE, ObjectName, PendingBlock, Record
 from capsa.core.claims import ClaimPart
 from capsa.core.ids import BlockId, Buffer, NodeId, OwnerId
 from capsa.errors import NotFoundError
@@ -240,6 +241,18 @@ class TargetStore(BucketStore):
             return [str(one.name) for one in map(self._table.find, sorted(self._table.partial_objects())) if one]
 
         return await self._context.run(Lane.CARE, find)
+
+    async def object_names(self, position: int = 0, following: int = 0) -> list[ObjectName]:
+        """Return the objects from one position of a scrub up to the `following` one. As there, 0 is either end."""
+        count = following - position if following else sys.maxsize
+        objects = await self._context.run(Lane.CARE, self._table.starting_at, position, count)
+        return [one.name for one in objects if not following or one.number < following]
+
+    async def check_object(self, name: ObjectName, must_move: Callable[[Record], bool]) -> None:
+        """Give up the damaged blocks of an object, and write its claims and the blocks that `must_move` again."""
+        for stored in await self._context.run(Lane.CARE, self._table.between, str(name)[:-1], str(name)):
+            await self._inspection.check(stored, must_move=must_move)
+        await self.flush()
 
     async def finish_scrub(self) -> None:
         """Check the objects that a scrub had to leave out, and raise if a request for one fails again.

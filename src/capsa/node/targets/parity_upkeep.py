@@ -1,0 +1,245 @@
+"""Rewrite the files of a target that parity has corrected, verify parity files, and add the missing ones.
+
+An object is rewritten, or gets a sidecar, only from bytes that have passed its own hashes, and a state only from bytes
+that have been authenticated. Otherwise one faulty read could become permanent.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from typing import Final
+
+from capsa.core.bucket.objects import ObjectName
+from capsa.core.targets.layout import (
+    RESERVE,
+    SIDECARS,
+    SPARES,
+    StateName,
+    parity_path,
+    parse_state_name,
+    prefix_of,
+    protected_path,
+)
+from capsa.core.targets.sidecars import SHARD_SIZE, Geometry, is_intact_sidecar, shards_in
+from capsa.errors import NoSpaceError
+from capsa.node.targets.parity_records import ParityRecords
+from capsa.node.targets.site import Site
+from capsa.stores.bucket.base import BucketError, BucketRefusedError, UnreadableError
+from capsa.stores.targets.contents import list_sizes
+from capsa.stores.targets.directory import AbsentError
+from capsa.stores.targets.parity import ParityBucket
+from capsa.stores.targets.reserve import fill_reserve, free_reserve
+from capsa.stores.targets.states import States
+from capsa.stores.targets.store import TargetStore
+
+_CATCH_UP_SIZE: Final = 64 * 1024 * 1024
+"""An update adds the missing sidecars if it must read no more than this for them, as after an interruption."""
+_UPLOAD_RATE_MIN: Final = 50_000
+
+_log = logging.getLogger(__name__)
+
+
+class ParityUpkeep:
+    """Looks after the parity of this computer's store and states on a target. Callers hold the site's `turn`.
+
+    No method fails for a full target or a failed request. What is left undone stays in the `ParityRecords`.
+    """
+
+    def __init__(
+        self, target: str, records: ParityRecords, bucket: ParityBucket, store: TargetStore, states: States
+    ) -> None:
+        self._target = target
+        self._records = records
+        self._bucket = bucket
+        self._plain = bucket.plain
+        self._context = bucket.context
+        self._store = store
+        self._states = states
+        self._prefix = states.prefix
+        self._is_full = False
+        """Whether a parity file did not fit. Then no further object is read only to give it a sidecar."""
+
+    @staticmethod
+    def of(site: Site, store: TargetStore, states: States) -> ParityUpkeep | None:
+        """Return the upkeep for a store that is in use for writing; None if its kind of target has no parity."""
+        bucket = site.parity_bucket(states.prefix)
+        return ParityUpkeep(site.id, site.parity, bucket, store, states) if site.parity and bucket else None
+
+    async def rewrite_corrected(self) -> None:
+        """Rewrite this computer's files that a read has corrected, in this process or an earlier one."""
+        await self._records.note_prefix(self._target, self._prefix)
+        damaged = [path for path in self._context.unrepaired() if prefix_of(path) == self._prefix]
+        objects = await self._objects() if damaged else {}
+        with _postponing():
+            for path in dict.fromkeys(protected_path(one) or one for one in damaged):
+                if state := parse_state_name(path):
+                    await self._repair_state(state)
+                elif path in objects:
+                    await self._repair_object(path, objects[path])
+                else:
+                    await self._note_settled(path, parity_path(path))
+
+    async def verify_objects(self, position: int, following: int) -> None:
+        """Verify and add the sidecars of the objects that a scrub has just read, between two of its positions.
+
+        The scrub has compared these objects with their sidecars' checksums, so only the sidecars are left to read.
+        """
+        with _postponing():
+            for path, name in (await self._objects(position, following)).items():
+                if self._bucket.reader.has_met_mismatch(path) or await self._needs_sidecar(path, name):
+                    await self._repair_object(path, name)
+
+    async def verify_states(self) -> None:
+        """Compare all states with their spares, and rewrite whichever is damaged, stale or missing."""
+        with _postponing():
+            async for name, _ in self._states.oldest_first():
+                await self._repair_state(name)
+
+    async def complete(self) -> None:
+        """Add the spare of the newest state and a few sidecars if they are missing, and record what still is."""
+        if not self._context.is_on():
+            return
+        with _postponing():
+            missing, newest = await self.count_missing(), self._states.newest
+            if newest and parity_path(str(newest.name)) not in await list_sizes(self._plain, SPARES):
+                await self._repair_state(newest.name)
+            if missing and sum(name.size for name in missing.values()) <= _CATCH_UP_SIZE:
+                for path, name in missing.items():
+                    if not self._is_full:
+                        await self._repair_object(path, name)
+                await self.count_missing()
+
+    async def count_missing(self) -> Mapping[str, ObjectName]:
+        """Record and return the objects that have no sidecar, but could get one. This alone raises `BucketError`."""
+        sizes, beyond_repair = dict[str, int](), self._records.beyond_repair(self._target)
+        with _skipping_refused():
+            sizes = await list_sizes(self._plain, f"{self._prefix}/{SIDECARS}")
+        missing = {
+            path: name
+            for path, name in (await self._objects()).items()
+            if sizes.get(parity_path(path)) != Geometry.of(name).sidecar_size and path not in beyond_repair
+        }
+        lacks_space = self._context.lacks_space or self._records.status(self._target).lacks_space
+        self._context.lacks_space = False
+        await self._records.note_unprotected(self._target, len(missing), lacks_space=lacks_space)
+        return missing
+
+    async def _objects(self, position: int = 0, following: int = 0) -> dict[str, ObjectName]:
+        return {f"{self._prefix}/{name}": name for name in await self._store.object_names(position, following)}
+
+    async def _needs_sidecar(self, path: str, name: ObjectName) -> bool:
+        if not self._context.is_on():
+            return False
+        if (stored := await self._read_parity(path, Geometry.of(name).sidecar_size)) is None:
+            return not self._is_full
+        return not is_intact_sidecar(name, stored)
+
+    async def _repair_object(self, path: str, name: ObjectName) -> None:
+        with _skipping_refused():
+            self._bucket.reader.forget(path)
+            examined = await self._bucket.reader.examine(path, name)
+            if examined.data is not None:
+                await self._repair_file(path, examined.data)
+                self._bucket.reader.forget(path)
+            else:
+                # It cannot be rewritten, so the blocks that only its sidecar keeps readable move to a new object.
+                recovered = examined.knowledge.patches.keys()
+                await self._store.check_object(
+                    name, lambda one: not recovered.isdisjoint(shards_in(one.offset, one.stop))
+                )
+                await self._note_settled(path, parity_path(path))
+            await self._records.note_examined(self._target, path, is_beyond_repair=examined.data is None)
+
+    async def _repair_state(self, name: StateName) -> None:
+        with _skipping_refused():
+            if (sealed := await self._states.read_sealed(name)) is None:
+                await self._note_settled(str(name), parity_path(str(name)))
+                return
+            if name in self._states.corrected:
+                await self._context.note_corrected(str(name), [0])
+            await self._repair_file(str(name), sealed)
+
+    async def _repair_file(self, path: str, data: bytes) -> None:
+        """Given the right bytes of a file, rewrite it if it was corrected, and its parity file if that differs."""
+        if path in self._context.unrepaired():
+            await self._replace(path, [data])
+            await self._note_settled(path)
+        if self._context.is_on() and (pieces := await self._bucket.encode_parity(path, [data])):
+            parity = b"".join(pieces)
+            if (stored := await self._read_parity(path, len(parity))) is None:
+                await self._add_parity(path, pieces)
+            elif stored != parity:
+                await self._context.note_corrected(parity_path(path), _find_rot(stored, parity))
+                await self._replace(parity_path(path), pieces)
+        await self._note_settled(parity_path(path))
+
+    async def _read_parity(self, path: str, size: int) -> bytes | None:
+        """Return the parity file of a file, up to one byte more than its right size; no bytes if it is unreadable."""
+        with _skipping_refused():
+            try:
+                found = await self._plain.get(parity_path(path), 0, size + 1)
+            except UnreadableError:
+                await self._context.note_corrected(parity_path(path), [0])
+                return b""
+            return found[0] if found else None
+        return None
+
+    async def _add_parity(self, path: str, pieces: Sequence[bytes]) -> None:
+        try:
+            await self._store.hold()
+            async with self._context.space:
+                await self._put(parity_path(path), pieces)
+        except NoSpaceError:
+            self._is_full = self._context.lacks_space = True
+
+    async def _replace(self, path: str, pieces: Sequence[bytes]) -> None:
+        """Replace a file, which for a moment needs space for both versions.
+
+        On a full target, that space is borrowed from the reserve, and not from the parity of a disk with bad sectors.
+        """
+        await self._store.hold()
+        try:
+            await self._put(path, pieces)
+        except NoSpaceError:
+            reserved = await list_sizes(self._plain, f"{self._prefix}/{RESERVE}")
+            await free_reserve(self._plain, self._prefix)
+            try:
+                await self._put(path, pieces)
+            except NoSpaceError:
+                await fill_reserve(self._plain, self._prefix, sum(reserved.values()))
+                raise
+            await fill_reserve(self._plain, self._prefix, sum(reserved.values()))
+
+    async def _put(self, path: str, pieces: Sequence[bytes]) -> None:
+        await self._plain.put(path, pieces, sum(map(len, pieces)) / _UPLOAD_RATE_MIN)
+
+    async def _note_settled(self, *paths: str) -> None:
+        await self._records.note_rewritten(self._target, paths)
+
+
+def _find_rot(stored: bytes, right: bytes) -> list[int]:
+    """Return the wrong sectors of a parity file. A file without any right sector may be stale, and proves none."""
+    sectors = {at // SHARD_SIZE: slice(at, at + SHARD_SIZE) for at in range(0, len(right), SHARD_SIZE)}
+    wrong = [number for number, sector in sectors.items() if stored[sector] != right[sector]]
+    return wrong if len(wrong) < len(sectors) else []
+
+
+@contextmanager
+def _skipping_refused() -> Iterator[None]:
+    """Go on with the next file if the target refuses one. After other errors, each further file could take minutes."""
+    try:
+        yield
+    except AbsentError:
+        raise
+    except BucketRefusedError as error:
+        _log.info("the upkeep of parity skips a file: %s", error.message)
+
+
+@contextmanager
+def _postponing() -> Iterator[None]:
+    try:
+        yield
+    except (BucketError, NoSpaceError) as error:
+        _log.info("the upkeep of parity is postponed: %s", error.message)

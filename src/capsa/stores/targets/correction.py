@@ -1,0 +1,314 @@
+"""Read objects from a target, check them against their sidecars, and correct damage in memory. Nothing is written."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections import OrderedDict
+from collections.abc import Awaitable, Callable, Collection, Coroutine, Mapping
+from contextlib import suppress
+from itertools import groupby
+from typing import Any, Final, Generic, TypeAlias, TypeVar
+
+from msgspec import Struct
+
+from capsa.core.bucket.objects import ObjectName
+from capsa.core.targets.layout import parity_path
+from capsa.core.targets.sidecars import PARITIES, SHARD_SIZE, Geometry, ShardIndex, decode_object, shards_in
+from capsa.errors import CapsaError, FormatError
+from capsa.runtime import Lane, Workers, loop_time
+from capsa.stores.bucket.base import BucketError, ObjectInfo, UnreadableError, fresh, silence
+from capsa.stores.bucket.requests import Requests
+from capsa.stores.targets.directory import AbsentError
+
+V = TypeVar("V")
+Spawn: TypeAlias = Callable[[Coroutine[Any, Any, None]], asyncio.Task[None]]
+NoteCorrected: TypeAlias = Callable[[str, Collection[int]], Awaitable[None]]
+"""Is told the path of a damaged file that parity makes up for, and the numbers of its bad sectors."""
+_Found: TypeAlias = tuple[bytes, ObjectInfo] | None
+
+_PIECE_SHARDS: Final = 16
+"""A damaged object is read in pieces of so many shards. Bad sectors come in runs, and each try can take seconds."""
+_CACHE_SIZE: Final = 8 * 1024 * 1024
+"""The bytes of checksums and patches that one reader keeps. The checksums of 7 GB of objects fit."""
+_ENTRY_SIZE: Final = 1024
+_LOST_SHARD_SIZE: Final = 64
+_CACHE_SECONDS: Final = 600.0
+"""After so long, a reader notices a sidecar that another process has added, or that can be read again."""
+
+_log = logging.getLogger(__name__)
+
+
+class _Knowledge(Struct, frozen=True):
+    """What a reader has learned of one object."""
+
+    index: ShardIndex | None
+    """None if the object has no usable sidecar."""
+    patches: Mapping[int, bytes] = {}
+    """The shards that were recovered. They are not read from the disk again."""
+    lost: frozenset[int] = frozenset()
+    """The shards that could not be recovered. A reader gets what the disk delivers for them, or its error."""
+
+    @property
+    def size(self) -> int:
+        """Return about how many bytes of memory this takes."""
+        checksums = len(self.index.checksums) if self.index else 0
+        return _ENTRY_SIZE + checksums + SHARD_SIZE * len(self.patches) + _LOST_SHARD_SIZE * len(self.lost)
+
+
+class Examined(Struct, frozen=True):
+    """An object that was read whole and decoded."""
+
+    knowledge: _Knowledge
+    data: bytes | None
+    """Its right bytes, which have passed its own hashes; None if it is damaged beyond its parity, or is gone."""
+    info: ObjectInfo
+
+
+class CorrectingReader:
+    """Reads the objects of one target. Paths are relative to the folder of the target's id."""
+
+    def __init__(self, requests: Requests, workers: Workers, spawn: Spawn, note_corrected: NoteCorrected) -> None:
+        self._requests = requests
+        self._workers = workers
+        self._note_corrected = note_corrected
+        self._cache = _KnowledgeCache()
+        self._index_reads = _SharedJobs[_Knowledge](spawn)
+        self._examinations = _SharedJobs[Examined](spawn)
+        self._examining = asyncio.Lock()
+        """Only one object is examined at a time, because that takes three times its size in memory."""
+
+    def forget(self, path: str) -> None:
+        """Drop what is known of an object, because the object or its sidecar has changed."""
+        self._cache.drop(path)
+
+    async def get(self, path: str, name: ObjectName, start: int, stop: int) -> _Found:
+        """As `Bucket.get`, for a range that begins within the object.
+
+        Bytes that parity cannot recover behave as they would without it. In particular, unreadable ones raise
+        `UnreadableError`: the store keeps an object whose records such an error hides, and tries it again later.
+        """
+        if start == 0 and stop >= name.size:  # a check must judge what is on the disk now
+            self.forget(path)
+        known = self._cache.find(path)
+        if known and known.index is None:
+            return await self._requests.get(path, start, stop)
+        shards = shards_in(start, stop := min(stop, name.size))
+        try:
+            if (found := await self._read_patched(path, name, shards, known)) is None:
+                return None
+        except UnreadableError:
+            if known and not known.lost.isdisjoint(shards):
+                raise
+            found = None
+        latest = await self._learn(path, name)
+        if latest.index is None:
+            return _cut(found, start, stop) or await self._requests.get(path, start, stop)
+        if found and latest.lost.issuperset(latest.index.mismatches(shards, found[0])):
+            return _cut(found, start, stop)
+        if latest is not known and (latest.patches or latest.lost):  # it was examined during this read
+            return await self.get(path, name, start, stop)
+        examined = await self.examine(path, name)
+        if examined.data is not None:
+            return examined.data[start:stop], examined.info
+        return _cut(await self._read_patched(path, name, shards, examined.knowledge), start, stop)
+
+    async def _read_patched(self, path: str, name: ObjectName, shards: range, known: _Knowledge | None) -> _Found:
+        """Return whole shards: the recovered ones from memory, and the others from the disk."""
+        if known is None or not known.patches:
+            return await self._requests.get(path, shards.start * SHARD_SIZE, min(name.size, shards.stop * SHARD_SIZE))
+        # A read behind the end touches no sector. It shows that the disk and the file are still there.
+        if (behind := await self._requests.get(path, name.size, name.size + 1)) is None:
+            return None
+        pieces = list[bytes]()
+        for is_patched, group in groupby(shards, known.patches.__contains__):
+            run = list(group)
+            if is_patched:
+                pieces += (known.patches[shard] for shard in run)
+                continue
+            found = await self._read_patched(path, name, range(run[0], run[-1] + 1), None)
+            pieces.append(found[0] if found else b"")
+            if len(pieces[-1]) < len(run) * SHARD_SIZE:  # the file ends here
+                break
+        return b"".join(pieces), behind[1]
+
+    async def _learn(self, path: str, name: ObjectName) -> _Knowledge:
+        async def read() -> _Knowledge:
+            return self._cache.keep(path, _Knowledge(await self._read_index(path, name)))
+
+        return self._cache.find(path) or await self._index_reads.run(path, read)
+
+    async def _read_index(self, path: str, name: ObjectName) -> ShardIndex | None:
+        geometry = Geometry.of(name)
+        for offset in geometry.index_offsets:
+            try:
+                if (found := await self._requests.get(parity_path(path), offset, offset + geometry.index_size)) is None:
+                    break
+                return ShardIndex.parse(name, found[0])
+            except (FormatError, UnreadableError):
+                continue
+            except AbsentError:
+                raise
+            except BucketError:  # trouble with a sidecar must not fail the read of an object
+                break
+        return None
+
+    async def examine(self, path: str, name: ObjectName) -> Examined:
+        """Read and decode a whole object, and report its corrections. This goes on if the caller is cancelled."""
+        return await self._examinations.run(path, lambda: self._examine(path, name))
+
+    async def _examine(self, path: str, name: ObjectName) -> Examined:
+        async with self._examining:
+            index = (await self._learn(path, name)).index
+            survey = _Survey(self._requests, path, name, index)
+            await survey.read()
+            if survey.is_gone:
+                return Examined(_Knowledge(index), None, survey.info)
+            decoded = await self._workers.run(Lane.PARALLEL, decode_object, name, survey.intact, survey.wrong)
+        lost = frozenset(shards_in(0, name.size)).difference(survey.intact, decoded.patches)
+        if decoded.patches:
+            _log.warning("parity has corrected damage in %s", path)
+            await self._note_corrected(path, survey.bad_sectors(decoded.patches))
+        knowledge = self._cache.keep(path, _Knowledge(index, decoded.patches, lost))
+        return Examined(knowledge, decoded.data, survey.info)
+
+    def has_met_mismatch(self, path: str) -> bool:
+        """Whether a recent read has found that an object and its sidecar disagree."""
+        known = self._cache.find(path)
+        return known is not None and bool(known.patches or known.lost)
+
+
+def _cut(found: _Found, start: int, stop: int) -> _Found:
+    """Return a range of bytes, given the whole shards that it touches."""
+    skipped = start % SHARD_SIZE
+    return found and (found[0][skipped : skipped + stop - start], found[1])
+
+
+class _Survey:
+    """One reading of the shards that decoding an object needs, with few tries of bad sectors."""
+
+    def __init__(self, requests: Requests, path: str, name: ObjectName, index: ShardIndex | None) -> None:
+        self._requests = requests
+        self._path = path
+        self._size = name.size
+        self._geometry = Geometry.of(name)
+        self._index = index
+        self._untried = set[int]()
+        """The shards of unreadable pieces that were not tried singly. Most of them are usually readable."""
+        self._has_parity = index is not None
+        self.intact: dict[int, bytes] = {}
+        self.wrong: dict[int, bytes] = {}
+        """The shards that were read, but do not match their checksums."""
+        self.info = ObjectInfo(path, name.size, "")
+        self.is_gone = False
+
+    async def read(self) -> None:
+        geometry = self._geometry
+        if not self._has_parity:  # nothing could replace a bad sector, so one try is enough
+            await self._read(range(geometry.data_shards))
+            return
+        await self._read_in_pieces(range(geometry.data_shards))
+        if self.is_gone or len(self.intact) == geometry.data_shards:
+            return
+        await self._read_in_pieces(geometry.parity_shards)
+        for column in range(geometry.columns):
+            lacking = {shard for shard in geometry.shards_of(column) if shard not in self.intact}
+            # Single sectors are tried only while the column lacks too many, and can still be saved.
+            while len(lacking - self._untried) <= PARITIES < len(lacking):
+                self._untried.remove(shard := min(lacking & self._untried))
+                await self._read(range(shard, shard + 1))
+                if shard in self.intact:
+                    lacking.remove(shard)
+
+    async def _read_in_pieces(self, shards: range) -> None:
+        for at in range(0, len(shards), _PIECE_SHARDS):
+            await self._read(shards[at : at + _PIECE_SHARDS])
+
+    async def _read(self, shards: range) -> None:
+        start = self._geometry.offset_of(shards.start)
+        read = self._read_object if shards.start < self._geometry.data_shards else self._read_sidecar
+        try:
+            data = await read(start, start + len(shards) * SHARD_SIZE)
+        except UnreadableError:
+            self._untried.update(shards if len(shards) > 1 else ())
+            return
+        wrong = self._index.mismatches(shards, data) if self._index else []
+        for shard, at in zip(shards, range(0, len(data), SHARD_SIZE), strict=False):
+            content = data[at : at + SHARD_SIZE]
+            (self.wrong if shard in wrong else self.intact)[shard] = content
+
+    async def _read_object(self, start: int, stop: int) -> bytes:
+        found = None if self.is_gone else await self._requests.get(self._path, start, min(stop, self._size))
+        self.is_gone = found is None
+        if found and (found[0] or not start):
+            self.info = found[1]
+        return found[0] if found else b""
+
+    async def _read_sidecar(self, start: int, stop: int) -> bytes:
+        found = await self._requests.get(parity_path(self._path), start, stop)
+        return found[0] if found else b""
+
+    def bad_sectors(self, recovered: Collection[int]) -> list[int]:
+        """Return which recovered shards count as bad sectors. An unreadable piece proves no more than one."""
+        bad = list[int]()
+        for _, group in groupby(sorted(recovered), lambda shard: shard // _PIECE_SHARDS):
+            piece = list(group)
+            bad += [shard for shard in piece if shard not in self._untried] or piece[:1]
+        return bad
+
+
+class _KnowledgeCache:
+    """A cache of bounded size, by the paths of objects. It drops the least recently used entries first."""
+
+    def __init__(self) -> None:
+        self._entries = OrderedDict[str, tuple[_Knowledge, float]]()
+        """Each entry has the time of the loop at which it expires."""
+        self._size = 0
+
+    def find(self, path: str) -> _Knowledge | None:
+        if (entry := self._entries.get(path)) is None or entry[1] < loop_time():
+            return None
+        self._entries.move_to_end(path)
+        return entry[0]
+
+    def keep(self, path: str, knowledge: _Knowledge) -> _Knowledge:
+        self.drop(path)
+        while self._entries and self._size + knowledge.size > _CACHE_SIZE:
+            self.drop(next(iter(self._entries)))
+        self._entries[path] = knowledge, loop_time() + _CACHE_SECONDS
+        self._size += knowledge.size
+        return knowledge
+
+    def drop(self, path: str) -> None:
+        with suppress(KeyError):
+            self._size -= self._entries.pop(path)[0].size
+
+
+class _SharedJobs(Generic[V]):
+    """Runs at most one job for each path. All callers get its outcome, and it goes on if they are cancelled.
+
+    A reader whose time limit is shorter than the slow sectors of an object would otherwise never get past these.
+    """
+
+    def __init__(self, spawn: Spawn) -> None:
+        self._spawn = spawn
+        self._running: dict[str, tuple[asyncio.Task[None], list[V | CapsaError]]] = {}
+
+    async def run(self, path: str, job: Callable[[], Awaitable[V]]) -> V:
+        if path not in self._running:
+            outcomes: list[V | CapsaError] = []
+            self._running[path] = self._spawn(self._complete(path, job, outcomes)), outcomes
+        task, outcomes = self._running[path]
+        await asyncio.wait([task])
+        outcome = outcomes[0] if outcomes else silence()  # without one, the node is stopping
+        if isinstance(outcome, CapsaError):
+            raise fresh(outcome)
+        return outcome
+
+    async def _complete(self, path: str, job: Callable[[], Awaitable[V]], outcomes: list[V | CapsaError]) -> None:
+        try:
+            outcomes.append(await job())
+        except CapsaError as error:
+            outcomes.append(error)
+        finally:
+            del self._running[path]

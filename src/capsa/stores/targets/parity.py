@@ -1,0 +1,147 @@
+"""A `Bucket` that protects a target against bad sectors: with a sidecar for each object, and a spare for each state.
+
+Sidecars and spare states are together called parity files. They never fail a write, and they are deleted when the
+target needs their space. `correction` reads with sidecars, and `states` with spare states.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import AsyncGenerator, Callable, Collection, Sequence
+from contextlib import aclosing, suppress
+from typing import Final
+
+from msgspec import Struct, field
+
+from capsa.core.targets.layout import (
+    SIDECARS,
+    SPARES,
+    parity_path,
+    parse_object_path,
+    parse_state_name,
+    prefix_of,
+    protected_path,
+)
+from capsa.core.targets.sidecars import encode_sidecar
+from capsa.errors import NoSpaceError
+from capsa.runtime import Clock, Entropy, Lane, Workers, loop_time
+from capsa.stores.bucket.base import Bucket, BucketError, BucketRefusedError, ObjectInfo
+from capsa.stores.bucket.requests import Requests
+from capsa.stores.targets.correction import CorrectingReader, NoteCorrected, Spawn
+from capsa.stores.targets.directory import FolderFullError
+from capsa.stores.targets.states import list_unauthenticated_prefixes
+
+_PARITY_SECONDS: Final = 5.0
+"""How much longer than its original a parity file may take. `Requests` allows six seconds for a small request."""
+
+_log = logging.getLogger(__name__)
+
+
+class ParityContext(Struct):
+    """What all `ParityBucket`s of one target share."""
+
+    workers: Workers
+    clock: Clock
+    entropy: Entropy
+    spawn: Spawn
+    """Starts a task that may outlive its caller."""
+    is_on: Callable[[], bool]
+    """Returns whether parity files are written. Existing ones are used and deleted in any case."""
+    note_corrected: NoteCorrected
+    unrepaired: Callable[[], Collection[str]]
+    """Returns the paths that `note_corrected` was given, as far as these files were not rewritten since."""
+    lacks_space: bool = False
+    """Is set when a parity file does not fit, or has to give way."""
+    space: asyncio.Lock = field(default_factory=asyncio.Lock)
+    """Is held while parity takes or frees space, so that no parity file takes what was just freed for a backup."""
+
+
+class ParityBucket:
+    """Wraps the bucket for the folder of a target's id. Files that are neither objects nor states get no parity."""
+
+    drive_seconds = 86400.0
+    """A read may consist of many slow requests. Each of these has its own time limit."""
+
+    def __init__(self, bucket: Bucket, context: ParityContext) -> None:
+        self.location = bucket.location
+        self.page_size = bucket.page_size
+        self.billed_days_min = bucket.billed_days_min
+        self.context = context
+        self.plain = Requests(bucket, context.clock, context.entropy)
+        """The files as they are on the disk, without corrections."""
+        self.reader = CorrectingReader(self.plain, context.workers, context.spawn, context.note_corrected)
+        self._bucket = bucket
+
+    async def put(self, name: str, pieces: Sequence[bytes]) -> str:
+        parity = await self.encode_parity(name, pieces) if self.context.is_on() else None
+        began = loop_time()
+        try:
+            etag = await self._bucket.put(name, pieces)
+        except FolderFullError:  # parity files are in other folders
+            raise
+        except NoSpaceError:
+            etag = await self._put_in_place_of_parity(name, pieces)
+        if parity:
+            await self._put_parity(name, parity, _PARITY_SECONDS + loop_time() - began)
+        self.reader.forget(name)
+        return etag
+
+    async def get(self, name: str, start: int, stop: int) -> tuple[bytes, ObjectInfo] | None:
+        if (parsed := parse_object_path(name)) and start < parsed.size:
+            return await self.reader.get(name, parsed, start, stop)
+        return await self.plain.get(name, start, stop)
+
+    async def page(self, folder: str, after: str) -> list[ObjectInfo]:
+        return await self._bucket.page(folder, after)
+
+    async def delete(self, name: str) -> None:
+        await self._bucket.delete(name)
+        self.reader.forget(name)
+        if parse_object_path(name) or parse_state_name(name):
+            with suppress(BucketError, TimeoutError):  # a collection deletes the orphan
+                async with asyncio.timeout(_PARITY_SECONDS):
+                    await self._bucket.delete(parity_path(name))
+
+    async def encode_parity(self, name: str, pieces: Sequence[bytes]) -> Sequence[bytes] | None:
+        """Return the pieces of the parity file for a file with this content; None if it gets none."""
+        if (parsed := parse_object_path(name)) and parsed.size == sum(map(len, pieces)):
+            return await self.context.workers.run(Lane.PARALLEL, encode_sidecar, parsed, pieces)
+        return pieces if parse_state_name(name) else None
+
+    async def _put_parity(self, name: str, pieces: Sequence[bytes], seconds: float) -> None:
+        try:
+            async with asyncio.timeout(seconds), self.context.space:
+                await self._bucket.put(parity_path(name), pieces)
+        except NoSpaceError:
+            self.context.lacks_space = True
+        except (BucketError, TimeoutError) as error:
+            _log.info("the parity of %s is postponed: %s", name, str(error) or "the target is slow")
+
+    async def _put_in_place_of_parity(self, name: str, pieces: Sequence[bytes]) -> str:
+        """Delete parity files until a file fits. Raises `NoSpaceError` if it does not fit without any of them."""
+        async with self.context.space, aclosing(self._dispensable(prefix_of(name))) as dispensable:
+            wanted, freed = sum(map(len, pieces)), 0
+            async for one in dispensable:
+                with suppress(BucketRefusedError):  # it may belong to the account of another computer
+                    await self._bucket.delete(one.name)
+                    self.context.lacks_space, freed = True, freed + one.size
+                if freed >= wanted:
+                    with suppress(NoSpaceError):
+                        return await self._bucket.put(name, pieces)
+                    wanted = 2 * freed + 1  # few tries, also where snapshots of the file system keep deleted files
+            return await self._bucket.put(name, pieces)
+
+    async def _dispensable(self, own: str | None) -> AsyncGenerator[ObjectInfo]:
+        """Yield the parity files that may give way: the writer's `own` sidecars, other computers', and spare states.
+
+        The parity of a file that is known to be damaged stays, because it has the only copy of the damaged bytes.
+        """
+        prefixes = dict.fromkeys(filter(None, (own, *await list_unauthenticated_prefixes(self.plain))))
+        for folder in (*(f"{prefix}/{SIDECARS}" for prefix in prefixes), SPARES):
+            page = list[ObjectInfo]()
+            with suppress(BucketRefusedError):
+                while page := await self.plain.page(folder, page):
+                    for one in page:
+                        if prefix_of(one.name) and protected_path(one.name) not in self.context.unrepaired():
+                            yield one
