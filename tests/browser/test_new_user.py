@@ -106,7 +106,7 @@ def test_only_writable_disks_are_offered_for_backups_with_their_sizes(open_page)
     expect(page.locator(".place .disk")).to_have_text(["FAMILY-USB 41.0 GB free of 64.0 GB", "nas size unknown"])
     see(page, "Read-only disks cannot be used: PROTECTED.")
     page.get_by_role("button", name="FAMILY-USB").click()
-    expect(page.get_by_label("Folder on the disk")).to_have_value("/media/ann/FAMILY-USB")
+    expect(page.get_by_label("Folder or address")).to_have_value("/media/ann/FAMILY-USB")
     check_accessible(page)
 
 

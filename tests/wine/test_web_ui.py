@@ -40,7 +40,7 @@ def test_a_new_user_backs_up_documents_to_a_drive_in_the_browser(windows, work, 
         page.get_by_label("Your name").fill("Ann")
         press(page, "Continue", "Choose a disk …")
         (drive_e / "USB-1").mkdir()
-        page.get_by_label("Folder on the disk").fill("E:\\USB-1")
+        page.get_by_label("Folder or address").fill("E:\\USB-1")
         press(page, "Use it for backups")
         see(page, "USB-1: has everything")
         press(page, "Choose a folder …", "Documents", "Back up this folder")

@@ -660,7 +660,9 @@ class AsyncClient(OpenHome):
         parity: bool | None = None,
         **service: Unpack[BucketArguments],
     ) -> AddedTarget:
-        """Use an existing folder or `s3://BUCKET/PREFIX` as a target; `sync_targets` or the next backup fills it.
+        """Use a place as a target; `sync_targets` or the next backup fills it.
+
+        `place` is an existing folder, `s3://BUCKET/PREFIX`, `sftp://USER@HOST/PATH` or `rclone:REMOTE:PATH`.
 
         A new target keeps removed files for `bin_days`. Raises `RefusedError` if somebody else's target is there.
         `parity` switches parity on or off for a folder, also if it is a target already. A new target has it by default.

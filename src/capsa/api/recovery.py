@@ -85,6 +85,8 @@ async def find_source(
     """Return the store at a place, and the card of its network: the given one, which may be newer, or its own."""
     address = await parse_address(place, service)
     if (target := await find_target_source(address, OwnerKeys.from_entropy(entropy), progress)) is None:
+        if not address.kind.holds_node_stores:
+            raise NotFoundError(f"There is no target in {place}.", "Give the folder that has the folder capsa-target.")
         if other := await find_other_store(address, card, progress):
             return other, other.card
         raise NotFoundError(

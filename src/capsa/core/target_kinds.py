@@ -40,8 +40,6 @@ class TargetKind(Struct, frozen=True, kw_only=True):
     Such a target keeps counting, and is never created again automatically, which could fill the wrong disk.
     A target of any other kind counts as emptied if its location answers and has no descriptor.
     """
-    may_lag: bool = False
-    """Whether listings and reads may show a finished write or deletion only later (eventual consistency)."""
     has_parity: bool = False
     """Whether capsa can store parity beside its files, to correct bad sectors."""
     needs_credentials: bool = False
@@ -52,7 +50,7 @@ class TargetKind(Struct, frozen=True, kw_only=True):
 
 FOLDER_KIND: Final = TargetKind(
     name="folder",
-    form="FOLDER",
+    form="a folder",
     is_path=True,
     is_removable=True,
     may_be_absent=True,
@@ -71,10 +69,14 @@ SFTP_KIND: Final = TargetKind(
     name="sftp", prefix="sftp://", form="sftp://USER@HOST/PATH", uses_network=True, may_be_absent=True
 )
 RCLONE_KIND: Final = TargetKind(
-    name="rclone", prefix="rclone:", form="rclone:REMOTE:PATH", uses_network=True, may_be_absent=True, may_lag=True
+    name="rclone", prefix="rclone:", form="rclone:REMOTE:PATH", uses_network=True, may_be_absent=True
 )
 KINDS: Final = (FOLDER_KIND, S3_KIND, SFTP_KIND, RCLONE_KIND)
 """All kinds that this version can use."""
+FORMS: Final = f"{', '.join(kind.form for kind in KINDS[:-1])} or {KINDS[-1].form}"
+"""The forms of all locations, as part of a sentence."""
+ORIGINAL_KINDS: Final = (FOLDER_KIND, S3_KIND)
+"""The kinds that release 0.4.0 knows. It must never be given a location of any other kind."""
 
 UNKNOWN_KIND: Final = TargetKind(name="unknown", uses_network=True, may_be_absent=True)
 """Stands for any kind that a later version has added. Such a target stays in all lists, but cannot be opened."""

@@ -21,9 +21,17 @@ VECTORS = json.loads((Path(__file__).parents[2] / "vectors" / "target_records.js
 
 def test_a_record_has_a_frozen_form_and_may_grow():
     assert RECORD.encode().hex() == VECTORS["record"]
-    longer = [*msgspec.msgpack.decode(RECORD.encode()), "more"]
+    longer = [*msgspec.msgpack.decode(RECORD.encode()), [], "more"]
     longer[3][0].append("more")
     assert TargetsRecord.parse(RECORD.encode()) == TargetsRecord.parse(msgspec.msgpack.encode(longer)) == RECORD
+
+
+def test_servers_are_recorded_in_a_list_of_their_own():
+    record = replace(RECORD, targets=(USB, RecordedTarget("00112233", "nas", "sftp://ann@nas/backups")))
+    assert record.encode().hex() == VECTORS["with a server"]
+    assert TargetsRecord.parse(record.encode()) == record
+    with pytest.raises(FormatError, match="too long"):
+        TargetsRecord.parse(replace(record, targets=record.targets * 17).encode())
 
 
 @pytest.mark.parametrize("vector", VECTORS["fails"], ids=lambda vector: vector["why"])
@@ -86,6 +94,7 @@ def test_a_folder_of_windows_is_recorded_with_a_slash_and_shown_as_it_is_typed(t
 
 @pytest.mark.parametrize("location", ["tape://library/7", "vault:drive"])
 def test_a_target_of_an_unknown_kind_is_named_and_hides_no_other(location):
-    record = replace(RECORD, targets=(later := replace(BUCKET, location=location), USB))
-    assert TargetsRecord.parse(record.encode()) == record
+    record = replace(RECORD, targets=(USB, later := replace(BUCKET, location=location)))
+    in_one_list = msgspec.msgpack.encode(replace(record, targets=(later, USB)))
+    assert TargetsRecord.parse(record.encode()) == TargetsRecord.parse(in_one_list) == record
     assert "upgrade capsa" in advise_on_target(later).text

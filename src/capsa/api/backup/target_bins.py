@@ -160,7 +160,7 @@ async def _empty(connection: HomeConnection, line: TargetLine, progress: Progres
             if done.elsewhere:
                 reason = "it lacks data that only your other targets have"
                 raise _refusal(
-                    line, reason, advise("Plug in all targets, or forget the snapshots that `capsa status` names.")
+                    line, reason, advise("Connect all targets, or forget the snapshots that `capsa status` names.")
                 )
             if done.lacking:
                 raise _refusal(line, "this computer cannot find all the data that the target should have")

@@ -34,7 +34,7 @@ from capsa.core.control.commands import Done
 from capsa.core.control.targets import DeviceMark, RelyOnTarget, RemovalsCopied
 from capsa.core.copies.grades import Grade
 from capsa.core.messages import LIST_MAX
-from capsa.core.targets.record import VERSION, RecordedTarget, TargetsRecord
+from capsa.core.targets.record import VERSION, RecordedTarget, TargetsRecord, in_recorded_order
 from capsa.core.targets.removals import find_removals
 from capsa.errors import CapsaError
 
@@ -50,7 +50,8 @@ async def store_targets(connection: HomeConnection, forget: Collection[str] = ()
     """
     link, home = connection.link, connection.home
     async with snapshots_turn(home.root, _RECORD_LOCK):
-        contents, targets = await connection.contents(), tuple(map(RecordedTarget.of, await ask_targets(connection)))
+        contents = await connection.contents()
+        targets = in_recorded_order(map(RecordedTarget.of, await ask_targets(connection)))
         records = await read_targets_records(link, contents, frozenset({home.node}))
         stored = records.get(home.node, TargetsRecord(VERSION, home.node))
         marks = stored.forgotten

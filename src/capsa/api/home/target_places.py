@@ -9,12 +9,16 @@ from functools import partial
 from pathlib import Path
 from typing import Final
 
+from msgspec import Struct
 from msgspec.structs import replace
 
 from capsa.api.home.bucket_settings import read_authorities, read_credentials, region_of
 from capsa.api.home.other_home import borrow_home
+from capsa.api.runtime import SystemEntropy
 from capsa.core.control.targets import TargetAddress
-from capsa.core.target_kinds import FOLDER_KIND, RCLONE_KIND, S3_KIND, TargetKind
+from capsa.core.target_kinds import FOLDER_KIND, RCLONE_KIND, S3_KIND, SFTP_KIND, TargetKind
+from capsa.core.targets.rclone_location import parse_rclone_location
+from capsa.core.targets.sftp_location import parse_sftp_location
 from capsa.platform.machine.drives import other_mounts, suppress_drive_dialogs
 from capsa.runtime import concurrently
 from capsa.stores.bucket.base import Bucket, BucketRefusedError
@@ -25,14 +29,31 @@ from capsa.stores.targets.directory import DirectoryBucket
 _MOUNTS_MAX: Final = 256
 
 
+class Adapter(Struct, frozen=True):
+    """The code for a kind of target that needs a connection."""
+
+    parse: Callable[[str], object]
+    """Checks a typed location, and returns a value whose `str` is its one stored spelling. Raises `UsageError`."""
+    make: Callable[[str], Remote]
+    """Returns the `Remote` for a stored location, without connecting."""
+
+
+def _sftp_remote(location: str) -> Remote:
+    from capsa.stores.targets.remote.sftp.bucket import SftpRemote  # here, since most commands do not need it
+
+    return SftpRemote(parse_sftp_location(location), SystemEntropy())
+
+
 def _rclone_remote(location: str) -> Remote:
     from capsa.stores.targets.remote.rclone import RcloneRemote  # here, since few users need its HTTP/2 library
 
     return RcloneRemote(location)
 
 
-_REMOTES: Final[Mapping[TargetKind, Callable[[str], Remote]]] = {RCLONE_KIND: _rclone_remote}
-"""For each kind that needs a connection, the function that makes its adapter from a location."""
+ADAPTERS: Final[Mapping[TargetKind, Adapter]] = {
+    SFTP_KIND: Adapter(parse_sftp_location, _sftp_remote),
+    RCLONE_KIND: Adapter(parse_rclone_location, _rclone_remote),
+}
 
 
 class SystemPlaces:
@@ -61,10 +82,10 @@ class SystemPlaces:
             return DirectoryBucket(Path(location), folder)
         if address.kind is S3_KIND:
             return self._make_s3_bucket(address, f"{location}/{folder}".rstrip("/"))
-        if address.kind not in _REMOTES:
+        if address.kind not in ADAPTERS:
             raise BucketRefusedError("The target is of a kind that this version of capsa cannot use.", "Upgrade capsa.")
         if location not in self._remotes:
-            self._remotes[location] = SharedRemote(_REMOTES[address.kind](location))
+            self._remotes[location] = SharedRemote(ADAPTERS[address.kind].make(location))
         return self._remotes[location].bucket(folder)
 
     def _make_s3_bucket(self, address: TargetAddress, store: str) -> Bucket:

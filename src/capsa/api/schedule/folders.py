@@ -119,7 +119,7 @@ class BackupArguments(TypedDict, total=False):
     """It takes the place of the folder that has its key."""
     dry_run: bool
     to: str | os.PathLike[str]
-    """A target that must get the backup: its name, a folder, or `s3://BUCKET/PREFIX`. A new one is remembered."""
+    """A target that must get the backup: its name, or a place as for `add_target`. A new one is remembered."""
     endpoint: str
     region: str
     credentials: str | os.PathLike[str]

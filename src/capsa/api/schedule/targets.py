@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Awaitable, Callable, Sequence
-from contextlib import suppress
+from contextlib import aclosing, suppress
 from pathlib import Path
 
 from capsa.advice import advise
@@ -16,7 +16,7 @@ from capsa.api.schedule.backups import list_backups
 from capsa.api.schedule.status import known_backups
 from capsa.api.targets.addresses import BucketArguments, is_on_same_disk, parse_address
 from capsa.api.targets.listing import Target, ask_targets, find_target, named_target
-from capsa.api.targets.tasks import AddedTarget, add_target, remove_target
+from capsa.api.targets.tasks import AddedTarget, add_target, advise_on_empty_server, remove_target
 from capsa.client.scan.jobs import Progress, ignore_progress
 from capsa.core.control.targets import TargetLine
 from capsa.core.targets.record import ID_SHOWN
@@ -36,10 +36,10 @@ async def use_target(
 ) -> AddedTarget:
     """Do as `add_target`, and record the target for the owner's other computers.
 
-    Raises `RefusedError` for the empty mount point of a disk that a revoked computer used.
+    Raises `RefusedError` for the empty mount point of a disk or a server's volume that a revoked computer used.
     """
     if left := _left_behind(connection):
-        await _check_is_plugged_in(connection, place, service, left)
+        await _check_is_mounted(connection, place, service, left)
     added = await add_target(connection, place, service, name=name, bin_days=bin_days, parity=parity, source=source)
     with suppress(CapsaError):  # the next backup tries again
         await store_targets(connection)
@@ -48,24 +48,29 @@ async def use_target(
     return added
 
 
-async def _check_is_plugged_in(
+async def _check_is_mounted(
     connection: HomeConnection, place: str | os.PathLike[str], service: BucketArguments, left: Sequence[OtherTarget]
 ) -> None:
     address = await parse_address(place, service)
     expected = next((one for one in left if one.location == os.fsdecode(address.location)), None)
-    if (
-        expected is not None
-        and await is_on_same_disk(address, connection.home.root)
-        and await read_descriptor(SystemPlaces(), address) is None
-    ):
-        raise RefusedError(
-            f"{place} is where {expected.computer} had the target {expected.name}, but no disk is mounted there now.",
-            advise(
-                "Plug in a disk. To use this folder all the same, first run: `capsa target remove {id}`",
-                web="Plug in a disk. To use this folder all the same, first remove that disk under Backups.",
-                id=expected.id[:ID_SHOWN],
-            ),
-        )
+    if expected is None or not address.kind.may_be_absent:
+        return
+    if address.kind.is_path and not await is_on_same_disk(address, connection.home.root):
+        return
+    async with aclosing(SystemPlaces()) as places:
+        if await read_descriptor(places, address) is not None:
+            return
+    where = f"{place} is where {expected.computer} had the target {expected.name}"
+    if not address.kind.is_removable:
+        raise RefusedError(f"{where}, but it is not there now.", advise_on_empty_server(expected.id[:ID_SHOWN]))
+    raise RefusedError(
+        f"{where}, but no disk is mounted there now.",
+        advise(
+            "Plug in a disk. To use this folder all the same, first run: `capsa target remove {id}`",
+            web="Plug in a disk. To use this folder all the same, first remove that disk under Backups.",
+            id=expected.id[:ID_SHOWN],
+        ),
+    )
 
 
 async def stop_using_target(

@@ -27,7 +27,7 @@ from capsa.core.files.names import Spellings, overlap, prefix_spellings, usual
 from capsa.core.files.restore_paths import Selection
 from capsa.core.snapshots.differences import Difference, Differences, content_of
 from capsa.core.snapshots.selector import ID_SHOWN, means_now, select_snapshots, with_id
-from capsa.core.text.advice import UNPLUGGED_HINT
+from capsa.core.text.advice import DISCONNECTED_HINT
 from capsa.core.text.quantities import join
 from capsa.core.text.times import moment
 from capsa.errors import CapsaError, NotFoundError, UnreachableError, UsageError
@@ -105,7 +105,9 @@ async def _check_readable(connection: HomeConnection, text: str) -> None:
     for snapshot in await allow_for_targets(connection, unreadable):
         name = f"Snapshot {snapshot.id[:ID_SHOWN]}"
         if snapshot.unchecked:
-            raise UnreachableError(f"{name} cannot be read: it may be on {join(snapshot.unchecked)}.", UNPLUGGED_HINT)
+            raise UnreachableError(
+                f"{name} cannot be read: it may be on {join(snapshot.unchecked)}.", DISCONNECTED_HINT
+            )
         if snapshot.damaged:
             raise NotFoundError(
                 f"{name} is damaged: its record is lost.", at_terminal("`capsa snapshots` lists the others.")

@@ -1,12 +1,12 @@
-"""Read the place of a target as people type it: a folder, or `s3://BUCKET/PREFIX`."""
+"""Read the place of a target as people type it: a folder, or a location of another kind."""
 
 from __future__ import annotations
 
 import asyncio
 import os
-import re
 from collections.abc import Sequence
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 from typing import Final, TypedDict
 
@@ -15,19 +15,18 @@ from msgspec.structs import replace
 from capsa.advice import at_terminal
 from capsa.api.home.bucket_settings import check_endpoint, check_region, check_store
 from capsa.api.home.places import absolute
+from capsa.api.home.target_places import ADAPTERS
 from capsa.api.keywords import check_keywords
 from capsa.core.control.targets import TargetAddress
+from capsa.core.target_kinds import S3_KIND
 from capsa.core.targets.layout import DESCRIPTOR, DESCRIPTOR_COPY, FOLDER, is_target_id
+from capsa.core.targets.typed_places import looks_remote, missing_prefix, not_a_target, read_typed_place
 from capsa.errors import UnreachableError, UsageError
 from capsa.platform.machine.drives import disk_of, mount_of
 from capsa.stores.targets.directory import in_own_thread
 
 _ANSWER_SECONDS: Final = 20.0
 _PATH_SIZE_MAX: Final = 3000
-_PREFIX_PART: Final = 3
-"""The index at which the prefix begins if `s3://BUCKET/PREFIX` is split at its slashes."""
-_URL: Final = re.compile(r"[A-Za-z][A-Za-z0-9+.-]+://|(sftp|rest|rclone|s3|b2|gs|azure|swift):")
-"""A URL, or a repository as restic writes it."""
 
 
 class BucketArguments(TypedDict, total=False):
@@ -46,17 +45,21 @@ async def parse_address(place: str | os.PathLike[str], service: BucketArguments)
     A place inside a target stands for that target, so that no target is created within another one.
     """
     check_keywords(service, BucketArguments.__annotations__)
-    text = os.fspath(place)
-    if text.strip().lower().startswith("s3://"):
+    kind, text = read_typed_place(os.fspath(place))
+    if kind is S3_KIND:
         credentials = os.fsencode(absolute(os.fspath(service["credentials"]))) if service.get("credentials") else b""
         endpoint, region = check_endpoint(service.get("endpoint", "")), check_region(service.get("region", ""))
         return TargetAddress(_enclosing_prefix(check_store(text)).encode(), b"", endpoint, region, credentials)
-    if not text or "\0" in text or len(os.fsencode(text)) > _PATH_SIZE_MAX or _URL.match(text):
-        raise UsageError("A target is a folder, or s3://BUCKET/PREFIX.", "Mount a share first, and give its folder.")
+    if not text or "\0" in text or len(os.fsencode(text)) > _PATH_SIZE_MAX:
+        raise not_a_target()
     if any(service.values()):
         raise UsageError("An endpoint, a region and credentials are only for a target in a bucket.", "Leave them out.")
+    if not kind.is_path:
+        return TargetAddress(_enclosing_prefix(str(ADAPTERS[kind].parse(text))).encode())
     try:
         async with asyncio.timeout(_ANSWER_SECONDS):
+            if looks_remote(text) and not await in_own_thread(partial(os.path.isdir, text)):
+                raise missing_prefix()
             path = await in_own_thread(lambda: _enclosing_folder(Path(os.path.realpath(absolute(text)))))
     except TimeoutError:
         raise UnreachableError(f"{text} does not answer.", "Check the share and the network.") from None
@@ -86,11 +89,12 @@ def _has_descriptor(folder: Path) -> bool:
     return any(os.path.lexists(folder / name) for name in (DESCRIPTOR, DESCRIPTOR_COPY))
 
 
-def _enclosing_prefix(store: str) -> str:
-    """Do as `_enclosing_folder` for a bucket, by the id alone: `capsa-target` is also a valid prefix of a target."""
-    parts = store.split("/")
-    inside = [at for at in range(_PREFIX_PART, len(parts) - 1) if parts[at] == FOLDER and is_target_id(parts[at + 1])]
-    return "/".join(parts[: inside[-1]]) if inside else store
+def _enclosing_prefix(location: str) -> str:
+    """Do as `_enclosing_folder` for the other kinds, by the id alone: a target may be in a folder `capsa-target`."""
+    parts = location.split("/")
+    first_folder = 3 if "://" in location else 1  # the parts before it name the kind and the server
+    inside = [at for at in range(first_folder, len(parts) - 1) if parts[at] == FOLDER and is_target_id(parts[at + 1])]
+    return "/".join(parts[: inside[-1]]) if inside else location
 
 
 def with_known_service(address: TargetAddress, known: Sequence[TargetAddress]) -> TargetAddress:
@@ -104,7 +108,7 @@ def with_known_service(address: TargetAddress, known: Sequence[TargetAddress]) -
 
     Raises `UsageError` if several services have a known bucket of this name, and it is unclear which one is meant.
     """
-    if not address.kind.needs_credentials:
+    if address.kind.is_path:
         return address
     locations = {one.location for one in known}
     outer, inside, _ = (address.location + b"/").rpartition(f"/{FOLDER}/".encode())

@@ -10,17 +10,20 @@ from typing import TYPE_CHECKING, Final, TypeVar
 
 from msgspec import Struct
 
+from capsa.advice import advise
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.settings import settings_or_defaults
 from capsa.api.results import OtherTarget, moment_if
 from capsa.client.copies.replication import glance_at_summary
-from capsa.core.control.targets import Condition, ListTargets, TargetLine, Targets
+from capsa.core.control.targets import Condition, ListTargetKinds, ListTargets, TargetKinds, TargetLine, Targets
 from capsa.core.copies.grades import GradeSummary, TargetCoverage
 from capsa.core.health.parity import advise_on_missing_parity, warn_of_corrections
 from capsa.core.health.targets import OVERDUE_DAYS, check_overdue, describe_target, find_places, is_overdue, protecting
 from capsa.core.snapshots.selector import ID_SHOWN
+from capsa.core.target_kinds import FOLDER_KIND, ORIGINAL_KINDS, TargetKind, kind_of
+from capsa.core.targets.typed_places import looks_remote
 from capsa.core.text.times import moment
-from capsa.errors import CapsaError, NotFoundError, UnknownKindError
+from capsa.errors import CapsaError, NotFoundError, RefusedError, UnknownKindError
 
 if TYPE_CHECKING:
     from capsa.client.listings.snapshots import StoredSnapshot
@@ -30,7 +33,7 @@ _Named = TypeVar("_Named", TargetLine, OtherTarget)
 
 
 class Target(Struct, frozen=True):
-    """A folder or a bucket with a complete copy of this computer's files."""
+    """A folder, a bucket or a remote location with a complete copy of this computer's files."""
 
     id: str
     name: str
@@ -63,6 +66,8 @@ class Target(Struct, frozen=True):
     """How many of the owner's current files it has; None if they were not counted since the last change."""
     condition: str = Condition.ABSENT.value
     """How it was found last: `present`, `absent`, `unreadable`, `damaged` or `emptied`."""
+    kind: str = FOLDER_KIND.name
+    """`folder`, `s3`, `sftp` or `rclone`; `unknown` if only a later version of capsa can use it."""
     parity: bool = False
     """Whether this computer writes parity to it, with which reads correct bad sectors."""
     corrected_sectors: int = 0
@@ -91,6 +96,7 @@ class Target(Struct, frozen=True):
             failure="",
             sentence=other.sentence,
             lacks=None,
+            kind=kind_of(other.location).name,
         )
 
 
@@ -99,6 +105,17 @@ async def ask_targets(connection: HomeConnection, *, look: bool = False) -> tupl
     with suppress(UnknownKindError):
         return (await connection.link.ask(ListTargets(look), Targets)).lines
     return ()
+
+
+async def check_node_knows(connection: HomeConnection, kind: TargetKind) -> None:
+    """Raise `RefusedError` if the running node is too old for a kind. It might take the location for a folder."""
+    with suppress(UnknownKindError):
+        if kind in ORIGINAL_KINDS or kind.name in (await connection.link.ask(ListTargetKinds(), TargetKinds)).names:
+            return
+    raise RefusedError(
+        f"The running node is an older version of capsa, which cannot use {kind.name} targets.",
+        advise("Run `capsa restart`, and try again."),
+    )
 
 
 async def ask_coverage(connection: HomeConnection) -> TargetCoverage:
@@ -153,6 +170,7 @@ async def describe_targets(
                 line.may_lack_inherited,
                 place.files,
                 line.condition.value,
+                line.address.kind.name,
                 parity=line.parity.is_on,
                 corrected_sectors=line.parity.corrected,
                 objects_without_parity=line.parity.unprotected,
@@ -216,5 +234,7 @@ def named_target(lines: Sequence[TargetLine], word: str) -> TargetLine:
     there = [line for line in lines if line.address.location == location]
     if (found := find_target(lines, word) or (there[0] if len(there) == 1 else None)) is None:
         known = f"This computer has: {', '.join(line.name for line in lines)}." if lines else "This computer has none."
+        if looks_remote(word):  # it may contain a password
+            raise NotFoundError("No target has this name or location.", known)
         raise NotFoundError(f"No target is called {word!r}.", known)
     return found

@@ -90,8 +90,6 @@ async def find_other_store(
 ) -> OtherStore | None:
     """Return the node's store at an address, or None if there is none; raises if it is of no use with this card."""
     place, kind = os.fsdecode(address.location), address.kind
-    if not kind.holds_node_stores:
-        return None
     if not await (asyncio.to_thread(_has_home, Path(place), card) if kind.is_path else _has_bucket_store(address)):
         return None
     if card is None:

@@ -13,7 +13,7 @@ from capsa.api.home.create import SourceReport
 from capsa.api.home.target_places import SystemPlaces
 from capsa.api.runtime import SystemClock, SystemEntropy
 from capsa.api.targets.addresses import is_on_same_disk
-from capsa.api.targets.listing import ask_targets
+from capsa.api.targets.listing import ask_targets, check_node_knows
 from capsa.api.targets.tasks import run_task
 from capsa.client.scan.jobs import Progress, ignore_progress
 from capsa.core.control.targets import AddTarget, TargetAdded, TargetAddress, Task
@@ -28,7 +28,7 @@ from capsa.core.text.times import rfc3339, show_moment
 from capsa.errors import IntegrityError, NotFoundError, RefusedError
 from capsa.stores.bucket.requests import Requests
 from capsa.stores.targets.contents import Places, read_descriptor
-from capsa.stores.targets.directory import AbsentError
+from capsa.stores.targets.directory import AbsentError, OutOfReachError
 from capsa.stores.targets.states import list_states
 
 _TRY_ANOTHER: Final = advise("If you have another target, run `capsa recover --from PLACE` with that one, too.")
@@ -43,6 +43,7 @@ class TargetSource:
     progress: Progress = ignore_progress
 
     async def read_into(self, connection: HomeConnection) -> SourceReport:
+        await check_node_knows(connection, self.address.kind)
         shares_disk = await is_on_same_disk(self.address, connection.home.root)
         request = AddTarget(self.address, state_key(connection.keys), shares_disk=shares_disk)
         line = (await connection.link.ask(request, TargetAdded)).line
@@ -91,8 +92,11 @@ async def _read_card(places: Places, address: TargetAddress, keys: OwnerKeys) ->
     place = os.fsdecode(address.location)
     try:
         descriptor = await read_descriptor(places, address)
+    except OutOfReachError:
+        raise
     except AbsentError:
-        raise NotFoundError(f"There is no folder {place}.", "Plug in its disk, and check the path.") from None
+        hint = "Plug in its disk, and check the path." if address.kind.is_removable else "Check the path."
+        raise NotFoundError(f"There is no folder {place}.", hint) from None
     if descriptor is None:
         return None
     if descriptor.owner != keys.owner.hex():

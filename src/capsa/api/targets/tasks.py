@@ -17,7 +17,7 @@ from capsa.api.home.connection import HomeConnection
 from capsa.api.targets.addresses import BucketArguments, is_on_same_disk, parse_address, with_known_service
 from capsa.api.targets.disks import check_parity_choice, warn_of_file_system
 from capsa.api.targets.inheritance import count_carried, count_inherited
-from capsa.api.targets.listing import Target, ask_targets, describe_targets, find_target, named_target
+from capsa.api.targets.listing import Target, ask_targets, check_node_knows, describe_targets, find_target, named_target
 from capsa.api.targets.sole_copies import describe_sole_copies
 from capsa.api.targets.space import choose_collection, offer_releases
 from capsa.client.copies.targets import finish_task
@@ -34,6 +34,7 @@ from capsa.core.control.targets import (
 )
 from capsa.core.health.parity import advise_on_missing_parity, warn_of_corrections
 from capsa.core.ids import CLAIM_ID_SIZE
+from capsa.core.target_kinds import TargetKind
 from capsa.core.targets.layout import NAME_SIZE_MAX
 from capsa.core.targets.skipped import describe_skipped
 from capsa.core.targets.state import state_key
@@ -47,7 +48,7 @@ from capsa.errors import (
     UnreachableError,
     UsageError,
 )
-from capsa.stores.targets.directory import is_absence
+from capsa.stores.targets.directory import is_absence, is_missing_folder
 
 _BIN_DAYS_MAX: Final = 3650
 
@@ -138,7 +139,7 @@ async def add_target(
     parity: bool | None = None,
     source: Path | None = None,
 ) -> AddedTarget:
-    """Use the target in a folder or a bucket from now on, and create it if there is none. Nothing is copied yet.
+    """Use the target at a place from now on, and create it if there is none. Nothing is copied yet.
 
     For the backup of a `source`, `place` may also be a target's name, and no second target is created where one is
     expected: its disk is not plugged in. Raises `RefusedError` if the target is somebody else's.
@@ -154,6 +155,10 @@ async def add_target(
         return AddedTarget((await describe_targets(connection, [known]))[0], new=False, size=0)
     address = with_known_service(await parse_address(place, service), [line.address for line in lines])
     await check_parity_choice(connection, address, parity)
+    await check_node_knows(connection, address.kind)
+    if source is not None and (known := _find_on_server(lines, address)):
+        # The server is not asked yet, so that the snapshot is made even if the server refuses or hangs.
+        return AddedTarget((await describe_targets(connection, [known]))[0], new=False, size=0)
     shares_disk = await is_on_same_disk(address, source or connection.home.root)
     request = AddTarget(
         address, state_key(connection.keys), name.strip(), bin_days or 0, shares_disk, source is None, parity
@@ -161,18 +166,12 @@ async def add_target(
     try:
         added = await connection.link.ask(request, TargetAdded)
     except CapsaError as error:
-        if is_absence(error):
-            raise NotFoundError(f"There is no folder {place}.", "Plug in its disk, or create the folder.") from None
+        if is_missing_folder(error):
+            first = "Plug in its disk" if address.kind.is_removable else "Check the path"
+            raise NotFoundError(f"There is no folder {place}.", f"{first}, or create the folder.") from None
         raise
     if not added.line.is_present and source is None:
-        raise RefusedError(
-            f"{place} is where the disk of {added.line.name} is mounted, but no disk is mounted there now.",
-            advise(
-                "Plug in a disk. To use this folder all the same, first run: `capsa target remove {name}`",
-                web="Plug in a disk. To use this folder all the same, first remove that disk under Backups.",
-                name=added.line.name,
-            ),
-        )
+        raise _refuse_empty_place(os.fspath(place), address.kind, added.line.name)
     if bin_days not in (None, added.line.bin_days):
         raise RefusedError(
             f"{added.line.name} is used, but it keeps removed files for {added.line.bin_days} days, not {bin_days}.",
@@ -180,6 +179,35 @@ async def add_target(
         )
     warnings = await warn_of_file_system(added.line, added.size) if added.is_new or source is None else ()
     return AddedTarget((await describe_targets(connection, [added.line]))[0], added.is_new, added.size, warnings)
+
+
+def _find_on_server(lines: Sequence[TargetLine], address: TargetAddress) -> TargetLine | None:
+    """Return the only known target at an address, if that address has no mount point or settings that may change."""
+    there = [line for line in lines if line.address == address]
+    return there[0] if len(there) == 1 and not (address.kind.is_path or address.kind.needs_credentials) else None
+
+
+def _refuse_empty_place(place: str, kind: TargetKind, name: str) -> RefusedError:
+    """Return the error for adding a place where the known target `name` should be, and no target is."""
+    if not kind.is_removable:
+        return RefusedError(f"{name} should be in {place}, but is not there now.", advise_on_empty_server(name))
+    return RefusedError(
+        f"{place} is where the disk of {name} is mounted, but no disk is mounted there now.",
+        advise(
+            "Plug in a disk. To use this folder all the same, first run: `capsa target remove {name}`",
+            web="Plug in a disk. To use this folder all the same, first remove that disk under Backups.",
+            name=name,
+        ),
+    )
+
+
+def advise_on_empty_server(name: str) -> Advice:
+    """Say what to do if a server answers, but no longer has the target with this name or id."""
+    return "Check that its folder was not moved or unmounted." + advise(
+        "If it is permanently gone, run `capsa target remove {name}`, and add the location again.",
+        web="If it is permanently gone, remove it under Backups, and add the location again.",
+        name=name,
+    )
 
 
 async def update_targets(
@@ -248,13 +276,8 @@ async def _update(
             done = await run_task(connection, collection, line.id, progress=progress)
             freed = done.freed
     except CapsaError as error:
-        if not is_absence(error):
-            return outcome("failed").with_failure(error.message, error.advice)
-        advice = error.advice + advise(
-            "To use a new disk in its place, run `capsa target add FOLDER`.",
-            web="To use a new disk in its place, add it under Backups.",
-        )
-        return outcome("absent").with_failure(error.message, advice)
+        state = "absent" if is_absence(error) else "failed"
+        return outcome(state).with_failure(error.message, _advise_on_failure(line, error))
     corrected_before = line.parity.corrected
     [line] = [one for one in await ask_targets(connection) if one.id == line.id] or [line]
     outcome = partial(
@@ -266,20 +289,20 @@ async def _update(
     if done.lacks_claims:
         failure = f"{line.name} may lack files of your revoked computers, because this computer does not have them."
         advice = advise(
-            "Plug in their targets, switch on the other computers, and run `capsa repair`. If data stays lost, "
+            "Connect their targets, switch on the other computers, and run `capsa repair`. If data stays lost, "
             "give it up with `capsa rm PATH --version N` or `capsa forget ID`.",
-            web="Plug in their targets, switch on the other computers, and run 'capsa repair'.",
+            web="Connect their targets, switch on the other computers, and run 'capsa repair'.",
         )
         return outcome("failed", done.copied, done.repaired, elsewhere=done.elsewhere).with_failure(failure, advice)
     if done.lacking:
         advice = advise(
-            "Plug in your other targets, or switch on the other computers, and run `capsa target sync`.",
-            web="Plug in your other targets, or switch on the other computers, and choose Update now under Backups.",
+            "Connect your other targets, or switch on the other computers, and run `capsa target sync`.",
+            web="Connect your other targets, or switch on the other computers, and choose Update now under Backups.",
         )
         if done.lacking == done.elsewhere:
             advice = advise(
-                "Plug in your other targets, and run `capsa target sync`. If they are gone, back up each folder.",
-                web="Plug in your other targets, and choose Update now under Backups. If they are gone, back up "
+                "Connect your other targets, and run `capsa target sync`. If they are gone, back up each folder.",
+                web="Connect your other targets, and choose Update now under Backups. If they are gone, back up "
                 "each folder.",
             )
         elif (await connection.roster()).revoked_devices(connection.home.owner):
@@ -297,6 +320,17 @@ async def _update(
             freed = (await run_task(connection, Task.COLLECT, line.id)).freed
     outcome = partial(outcome, elsewhere=done.elsewhere, may_lack_inherited=done.may_lack_inherited)
     return outcome("current", done.copied, done.repaired, freed, lacks_other_computers=line.lacks_other_computers)
+
+
+def _advise_on_failure(line: TargetLine, error: CapsaError) -> Advice:
+    if not is_missing_folder(error):
+        return error.advice
+    if not line.address.kind.is_removable:
+        return advise_on_empty_server(line.name)
+    return error.advice + advise(
+        "To use a new disk in its place, run `capsa target add FOLDER`.",
+        web="To use a new disk in its place, add it under Backups.",
+    )
 
 
 def _warn_of_findings(name: str, done: TargetWork) -> tuple[str, ...]:
@@ -377,7 +411,9 @@ async def import_target(
     progress: Progress = ignore_progress,
 ) -> ImportedTarget:
     """Have the running node take the blocks that it should hold from another member's target, which is only read."""
-    done = await run_task(connection, Task.IMPORT, address=await parse_address(place, service), progress=progress)
+    address = await parse_address(place, service)
+    await check_node_knows(connection, address.kind)
+    done = await run_task(connection, Task.IMPORT, address=address, progress=progress)
     warnings = describe_skipped(done, "the target")
     if done.unreadable:
         warnings.append(f"The target lacks {count_of(done.unreadable, 'block')} that this computer should hold.")

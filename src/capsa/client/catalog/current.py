@@ -31,7 +31,7 @@ from capsa.core.ids import BlockId, NetworkId, NodeId
 from capsa.core.keys import OwnerKeys
 from capsa.core.members.choices import CopyRule
 from capsa.core.messages import LIST_MAX
-from capsa.core.text.advice import UNPLUGGED_HINT
+from capsa.core.text.advice import DISCONNECTED_HINT, UNPLUGGED_HINT
 from capsa.errors import IntegrityError, LostConnectionError, NotFoundError, UnknownKindError, UnreachableError
 
 _PATIENCE_SECONDS: Final = 3.0
@@ -52,7 +52,7 @@ class CatalogLostError(NotFoundError):
     """No node has a page of the catalog. Only a new computer can go on with the rest, and with earlier catalogs."""
 
     def __init__(self, cause: NotFoundError) -> None:
-        if cause.hint == UNPLUGGED_HINT:
+        if cause.hint in (UNPLUGGED_HINT, DISCONNECTED_HINT):
             super().__init__(f"A part of your catalog cannot be read. {cause.message}", cause.advice)
             return
         super().__init__(

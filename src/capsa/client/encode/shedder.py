@@ -77,7 +77,7 @@ class Shedder:
                 raise
             if self._to_targets:
                 why = "This disk is full: local copies are kept until a target has the files."
-                raise NoSpaceError(why, "Plug in a target that has space, and back up again.") from error
+                raise NoSpaceError(why, "Connect a target that has space, and back up again.") from error
             why = (
                 f"local copies are kept until the files are on {count_of(short.wanted, 'other node')}, and they are "
                 f"on {short.durable}"

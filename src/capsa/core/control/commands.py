@@ -653,6 +653,7 @@ _REPLIES: Replies = {
     targets.ListTargets: targets.Targets,
     targets.AddTarget: targets.TargetAdded,
     targets.WorkOnTarget: targets.TargetWork,
+    targets.ListTargetKinds: targets.TargetKinds,
     targets.RelyOnTarget: Done,
     targets.AcknowledgeCorrections: Done,
     targets.RemovalsCopied: Done,

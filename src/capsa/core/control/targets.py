@@ -111,13 +111,18 @@ class TargetLine(Struct, frozen=True, array_like=True):
     lacks_other_computers: bool = False
     """Whether another computer of the owner has files that it does not have."""
     is_out_of_reach: bool = False
-    """Whether it is on a server, and the last attempt could not connect or did not find the target there."""
+    """Whether it is on a server, and the last attempt could not connect to that server."""
     parity: ParityStatus = ParityStatus()
 
     @property
     def condition(self) -> Condition:
         """Return the state in which it was found last."""
-        return self.fault or (Condition.ABSENT if self.is_unplugged or self.is_out_of_reach else Condition.PRESENT)
+        return self.fault or (Condition.ABSENT if self.is_absent else Condition.PRESENT)
+
+    @property
+    def is_absent(self) -> bool:
+        """Whether it is unplugged or out of reach, whatever else is wrong with it."""
+        return self.is_unplugged or self.is_out_of_reach
 
     @property
     def is_unplugged(self) -> bool:
@@ -312,6 +317,20 @@ class ReleaseOnTarget(Message, frozen=True, array_like=True):
     code = 313
     id: Text
     release: Blob
+
+
+class ListTargetKinds(Message, frozen=True, array_like=True):
+    """Ask which kinds of targets the node can use. The reply is `TargetKinds`.
+
+    A node that does not know this message takes every location for a folder, unless it begins with `s3://`.
+    """
+
+    code = 350
+
+
+class TargetKinds(Message, frozen=True, array_like=True):
+    code = 351
+    names: Annotated[tuple[Text, ...], Meta(max_length=64)]
 
 
 class AcknowledgeCorrections(Message, frozen=True, array_like=True):

@@ -33,7 +33,7 @@ class CopyOutlook(Struct, frozen=True):
                 "Add another disk with `capsa target add DISK`."
             )
         if self.has_targets:
-            return advise("Your targets lack the latest changes. Run `capsa target sync` while one is plugged in.")
+            return advise("Your targets lack the latest changes. Run `capsa target sync` while one is connected.")
         return advise(
             "Your files are on this computer only. Add a disk with `capsa target add DISK`, or a friend with "
             "`capsa invite`."

@@ -262,7 +262,7 @@ def _judge_lacking_holders(facts: FileFacts) -> FileJudgment:
         return FileJudgment(Safety.WORKING, Situation.TOO_FEW_MEMBERS, is_problem=True)
     if facts.pause_reason is not None:
         return FileJudgment(Safety.WORKING, Situation.PAUSED_AUTOMATICALLY, is_problem=True)
-    if absent := tuple(line for line in facts.targets if line.only_there and line.is_unplugged):
+    if absent := tuple(line for line in facts.targets if line.only_there and line.is_absent):
         return FileJudgment(Safety.WORKING, Situation.AWAITING_DISK, is_problem=True, targets=absent)
     return FileJudgment(Safety.WORKING, Situation.COPYING, is_problem=True)
 

@@ -15,7 +15,7 @@ from capsa.core.control.status import PeerLine
 from capsa.core.copies.grades import FileCount, Grade
 from capsa.core.health.files import FileFacts, FileJudgment, Safety, Situation
 from capsa.core.health.space import SEE_USAGE
-from capsa.core.health.targets import Extent, Place, advise_check, advise_other_disk, name_with_times
+from capsa.core.health.targets import Extent, Place, advise_check, advise_other_disk, name_with_times, verb_to_connect
 from capsa.core.ids import format_id
 from capsa.core.snapshots.selector import ID_SHOWN
 from capsa.core.text.quantities import count_of, join, show_size
@@ -41,8 +41,8 @@ _OTHER_DISK: Final = Advice(
 )
 _SYNC_NOW: Final = advise("Run `capsa target sync`.", web="Update your disk.")
 _SYNC: Final = advise(
-    "Run `capsa target sync` while a target is plugged in.",
-    web="Plug in your disk, and update it.",
+    "Run `capsa target sync` while a target is connected.",
+    web="Connect your disk or server, and update it.",
 )
 
 
@@ -131,7 +131,7 @@ class _Describer:
                 return self._tell_awaited_holders()
             case Situation.AWAITING_DISK:
                 sentence = f"{lack}; some data is only on {targets}."
-                return Wording(sentence, f"Plug in {targets} until the copies are made.")
+                return Wording(sentence, f"{verb_to_connect(judgment.targets)} {targets} until the copies are made.")
             case Situation.TOO_FEW_MEMBERS:
                 more = facts.summary.wanted - facts.others
                 sentence = f"{lack} until {'another computer joins' if more == 1 else f'{more} more computers join'}."

@@ -103,7 +103,7 @@ def unchecked_targets(lines: Sequence[TargetLine], snapshots: Collection[str] = 
         is_known = line.is_current and line.listed is not None and line.updated >= line.added
         if line.is_present and (line.failure or (line.is_current and line.lacks_other_computers)):
             return True
-        is_within_reach = not (line.is_unplugged or line.is_out_of_reach or line.condition is Condition.UNREADABLE)
+        is_within_reach = not (line.is_absent or line.condition is Condition.UNREADABLE)
         return is_within_reach and (has_lost_data or (is_known and not line.has_read_error))
 
     return [
@@ -113,12 +113,15 @@ def unchecked_targets(lines: Sequence[TargetLine], snapshots: Collection[str] = 
 
 def advise_check(unchecked: Sequence[TargetLine]) -> Hint:
     """Say how to find out whether the `unchecked_targets` have the missing data, and to get it back."""
-    absent = [line.name for line in unchecked if line.is_unplugged]
-    return (
-        advise("Plug in {absent}, and run `capsa verify`.", absent=join(absent))
-        if absent
-        else advise("Run `capsa verify`.")
-    )
+    if absent := [line for line in unchecked if line.is_absent]:
+        names = join([line.name for line in absent])
+        return advise("{connect} {names}, and run `capsa verify`.", connect=verb_to_connect(absent), names=names)
+    return advise("Run `capsa verify`.")
+
+
+def verb_to_connect(absent: Sequence[TargetLine]) -> str:
+    """Return the first words of the advice to make absent targets available."""
+    return "Plug in" if all(line.address.kind.is_removable for line in absent) else "Connect to"
 
 
 def advise_other_disk(lines: Sequence[TargetLine]) -> Hint:

@@ -35,15 +35,15 @@ INTRODUCTION: Final = (
 LOST: Final = (
     ("Install capsa on the new computer, and open its web UI:", "capsa web"),
     (
-        'Choose "I lost my computer", and type the 24 words. Then choose your backup disk, or give the contact card '
-        "below: a photo of the QR code, or the numbered lines. Any member's card or invite works, too.",
+        'Choose "I lost my computer", and type the 24 words. Then choose your backup disk or server, or give the '
+        "contact card below: a photo of the QR code, or the numbered lines. Any member's card or invite works, too.",
         "",
     ),
     ('Say which computer was lost, then choose "Restore my folders".', ""),
 )
 """The steps after the loss of a computer: an explanation, and the command for it."""
 AT_A_TERMINAL: Final = (
-    ("capsa recover --from DISK", "with a backup disk; without one, use the next line"),
+    ("capsa recover --from DISK", "from a backup disk or server; or use the next line"),
     ("capsa recover --kit FILE", "FILE has the words and the card; then delete it"),
     ("capsa resume --restore", "restores your backed-up folders"),
     ("capsa get -r . -o WHERE", "fetches all your files"),

@@ -11,6 +11,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping
 from typing import Annotated, Final
 
 from msgspec import Meta, Struct
+from msgspec.structs import replace
 
 from capsa.advice import Advice, advise
 from capsa.core.backups import SETTLED_MAX, Mark, mark_of
@@ -19,7 +20,7 @@ from capsa.core.control.targets import TARGETS_MAX, TargetLine
 from capsa.core.encoding import decode, encode
 from capsa.core.files.pages import INLINE_SIZE_MAX
 from capsa.core.ids import Buffer, NodeId
-from capsa.core.target_kinds import UNKNOWN_KIND, TargetKind, kind_of
+from capsa.core.target_kinds import ORIGINAL_KINDS, UNKNOWN_KIND, TargetKind, kind_of
 from capsa.errors import FormatError
 
 VERSION: Final = 1
@@ -35,7 +36,7 @@ class RecordedTarget(Struct, frozen=True, array_like=True):
     id: Annotated[str, Meta(pattern=r"\A[0-9a-f]{8,64}\Z")]
     name: _Text
     location: _Text
-    """`s3://BUCKET/PREFIX`, or a folder's absolute path, which begins with a slash on all systems.
+    """A location with the prefix of its kind, or a folder's absolute path, which begins with a slash on all systems.
 
     `E:\\` is written as `/E:/`, and a share as `//nas/share`, because capsa 0.4.0 rejects the whole record otherwise.
     That release itself recorded the paths of Windows as they are typed.
@@ -79,6 +80,10 @@ class TargetsRecord(Struct, frozen=True, array_like=True):
     def parse(cls, content: Buffer) -> TargetsRecord:
         """Read the content of such a file; raises `FormatError`. A target of an unknown kind is no error."""
         record = decode(cls, content, size_max=INLINE_SIZE_MAX, grows=True)
+        further = decode(_ExtendedRecord, content, size_max=INLINE_SIZE_MAX, grows=True, grown=True).further_targets
+        record = replace(record, targets=in_recorded_order((*record.targets, *further)))
+        if len(record.targets) > TARGETS_MAX:
+            raise FormatError("A stored list of targets is too long.")
         for one in record.targets:
             is_printable = (one.name + one.location + one.endpoint + one.region).isprintable()
             is_absolute = one.location.startswith("/") or _WINDOWS_PATH.match(one.location)
@@ -87,7 +92,22 @@ class TargetsRecord(Struct, frozen=True, array_like=True):
         return record
 
     def encode(self) -> bytes:
-        return encode(self)
+        original = tuple(one for one in self.targets if one.kind in ORIGINAL_KINDS)
+        if not (further := tuple(one for one in self.targets if one.kind not in ORIGINAL_KINDS)):
+            return encode(self)
+        return encode(_ExtendedRecord(self.version, self.device, self.written, original, self.forgotten, further))
+
+
+class _ExtendedRecord(TargetsRecord, frozen=True, array_like=True):
+    """The stored form of a record that has targets of kinds which release 0.4.0 does not know."""
+
+    further_targets: Annotated[tuple[RecordedTarget, ...], Meta(max_length=TARGETS_MAX)] = ()
+    """Those targets. That release skips this field, but would reject the whole record if they were in `targets`."""
+
+
+def in_recorded_order(targets: Iterable[RecordedTarget]) -> tuple[RecordedTarget, ...]:
+    """Return targets in the order in which a parsed record has them, so that they can be compared with it."""
+    return tuple(sorted(targets, key=lambda one: one.kind not in ORIGINAL_KINDS))
 
 
 def find_other_targets(

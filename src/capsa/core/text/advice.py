@@ -8,8 +8,10 @@ from capsa.advice import advise
 
 BORROWED_PLACE: Final = "only in another computer's backup on a shared target, and that computer can delete it"
 BORROWED_HINT: Final = advise(
-    "Plug in that target, make sure that it has space, and run `capsa target sync`.",
-    web="Plug in that target, make sure that it has space, and update it under Backups.",
+    "Connect that target, make sure that it has space, and run `capsa target sync`.",
+    web="Connect that target, make sure that it has space, and update it under Backups.",
 )
+DISCONNECTED_HINT: Final = "Make sure that the target is connected, and try again."
+"""Takes the place of `UNPLUGGED_HINT` if the target is not known to be a disk."""
 UNPLUGGED_HINT: Final = "Plug in its disk, and try again."
 """The hint of a `NotFoundError` for a block that is not known to be lost, since a target could not be read."""

@@ -57,7 +57,9 @@ def show_updates(updates: Sequence[TargetUpdate], wanted: Collection[str], scree
             if one.parity_advice:
                 screen.say(safe_line(one.parity_advice))
         elif one.state == "absent" and one.id not in wanted:
-            screen.say(safe_line(f"{one.name} is not plugged in; the next backup or sync that finds it updates it."))
+            screen.say(
+                safe_line(f"{one.name} is {_absence_of(one)}; the next backup or sync that finds it updates it.")
+            )
         else:
             screen.warn(f"{one.failure} The update of {one.name} is not complete. {one.advice}".strip())
 
@@ -72,9 +74,13 @@ def show_checks(updates: Sequence[TargetUpdate], screen: Screen) -> None:
             same_disk = ", but is on the same disk as your files" if one.same_disk else ""
             screen.say(safe_line(f"{one.name} was checked and has {_what_it_has(one)}{same_disk}{replaced}."))
         elif one.state == "absent":
-            screen.say(safe_line(f"{one.name} is not plugged in, and was not checked."))
+            screen.say(safe_line(f"{one.name} is {_absence_of(one)}, and was not checked."))
         else:
             screen.warn(f"{one.failure} {one.advice}".strip())
+
+
+def _absence_of(update: TargetUpdate) -> str:
+    return "not plugged in" if update.is_disk else "out of reach"
 
 
 def _what_it_has(update: TargetUpdate) -> str:

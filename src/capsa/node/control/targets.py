@@ -19,8 +19,10 @@ from capsa.core.control.commands import Done
 from capsa.core.copies.grades import TARGETS_MAX
 from capsa.core.ids import ClaimId
 from capsa.core.messages import LIST_MAX
+from capsa.core.target_kinds import KINDS
 from capsa.core.targets.layout import ID_SIZE, NAME_SIZE_MAX, VERSION, Descriptor
-from capsa.core.text.advice import UNPLUGGED_HINT
+from capsa.core.targets.typed_places import default_name
+from capsa.core.text.advice import DISCONNECTED_HINT, UNPLUGGED_HINT
 from capsa.core.text.quantities import join
 from capsa.errors import BusyError, CapsaError, LostConnectionError, NotFoundError, ProtocolError, RefusedError
 from capsa.net.rpc import Answer
@@ -59,6 +61,7 @@ class TargetHandlers(Component):
         """By the id of a target: the claims that a command is listing."""
         self.handlers: Handlers = {
             t.ListTargets: self._list,
+            t.ListTargetKinds: self._list_kinds,
             t.AddTarget: self._add,
             t.WorkOnTarget: self._work,
             t.RelyOnTarget: self._rely,
@@ -81,15 +84,21 @@ class TargetHandlers(Component):
     def explain_missing(self, error: NotFoundError) -> NotFoundError:
         """Return the error for a block that was not found. It is not called lost while a target is absent."""
         records = self._registry.records.values()
-        if not (absent := [one.name for one in records if not self._keeper.site(one.id).is_present]):
+        if not (absent := [one for one in records if not self._keeper.site(one.id).is_present]):
             return error
-        return NotFoundError(f"No computer has a block that is needed; it may be on {join(absent)}.", UNPLUGGED_HINT)
+        return NotFoundError(
+            f"No computer has a block that is needed; it may be on {join([one.name for one in absent])}.",
+            UNPLUGGED_HINT if any(one.address.kind.is_removable for one in absent) else DISCONNECTED_HINT,
+        )
 
     async def _list(self, session: Session, message: t.ListTargets, payload: memoryview) -> Answer:
         records = list(self._registry.records.values())
         return t.Targets(
             tuple(await concurrently(self._keeper.describe(one, look=message.look) for one in records))
         ), ()
+
+    async def _list_kinds(self, session: Session, message: t.ListTargetKinds, payload: memoryview) -> Answer:
+        return t.TargetKinds(tuple(kind.name for kind in KINDS)), ()
 
     async def _work(self, session: Session, message: t.WorkOnTarget, payload: memoryview) -> Answer:
         if (job := self._jobs.get(message.ticket)) is None:
@@ -251,11 +260,12 @@ class TargetHandlers(Component):
 
     async def _create(self, message: t.AddTarget) -> Descriptor:
         config, address = self._config, message.address
-        last_part = last_name(PurePath(os.fsdecode(address.location))).encode(errors="replace").decode()
+        location, kind = os.fsdecode(address.location), address.kind
+        last_part = last_name(PurePath(location)) if kind.is_path else default_name(kind, location)
         descriptor = Descriptor(
             VERSION,
             self._entropy.take(ID_SIZE).hex(),
-            self._free_name(message.name or last_part or "target"),
+            self._free_name(message.name or last_part.encode(errors="replace").decode() or "target"),
             config.owner.hex(),
             config.network.hex(),
             message.bin_days or self._timing.bin_days,

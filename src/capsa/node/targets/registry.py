@@ -125,7 +125,7 @@ class TargetRegistry(Component):
         self.key = b""
         """The owner's `state_key`; empty before the first target."""
         self.out_of_reach = frozenset[str]()
-        """The ids of the targets on servers that were absent at the last attempt. Unlike disks, they are not polled."""
+        """The ids of the targets whose server did not answer the last attempt to connect. Servers are not polled."""
         self._saving = asyncio.Lock()
 
     async def open(self) -> None:

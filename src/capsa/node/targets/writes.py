@@ -26,7 +26,7 @@ from capsa.core.messages import LIST_MAX, PAYLOAD_SIZE_MAX
 from capsa.core.targets.deletion import SPARE_STATES
 from capsa.core.targets.layout import StateName, parse_state_name
 from capsa.core.targets.write_states import replaced_write_states
-from capsa.core.text.advice import UNPLUGGED_HINT
+from capsa.core.text.advice import DISCONNECTED_HINT, UNPLUGGED_HINT
 from capsa.core.text.quantities import join
 from capsa.errors import BusyError, CapsaError, IntegrityError, NoSpaceError, UnreachableError
 from capsa.node.context import Component, NodeContext
@@ -36,7 +36,7 @@ from capsa.node.targets.progress import Progress
 from capsa.node.targets.registry import TargetRecord, TargetRegistry
 from capsa.node.targets.site import Site
 from capsa.node.targets.update import TargetUpdater
-from capsa.stores.targets.directory import AbsentError
+from capsa.stores.targets.directory import AbsentError, OutOfReachError, RemoteAbsentError
 
 _PATIENCE_SECONDS: Final = 300.0
 """For how long a write waits for all targets together. Its command must get an answer before its own deadline."""
@@ -229,7 +229,9 @@ def _explain(failures: dict[str, CapsaError]) -> NoTargetError:
     present = {name: error for name, error in failures.items() if not isinstance(error, AbsentError)}
     if not present:
         verb = "is" if len(failures) == 1 else "are"
-        return NoTargetError(f"{join(list(failures))} {verb} not connected.", UNPLUGGED_HINT)
+        are_remote = all(isinstance(error, OutOfReachError | RemoteAbsentError) for error in failures.values())
+        hint = DISCONNECTED_HINT if are_remote else UNPLUGGED_HINT
+        return NoTargetError(f"{join(list(failures))} {verb} not connected.", hint)
     name, error = next(iter(present.items()))
     message = error.message if error.message.startswith(f"{name} ") else f"{name}: {error.message}"
     return NoTargetError(message, error.advice, is_full=all(isinstance(one, NoSpaceError) for one in present.values()))

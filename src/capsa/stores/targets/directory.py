@@ -68,7 +68,10 @@ class AbsentError(BucketRefusedError):
 
 
 class RemoteAbsentError(AbsentError):
-    """The target's folder is not on its server, for example because a volume is not mounted there."""
+    """The target's folder is not on its server, for example because a volume is not mounted there.
+
+    The target keeps counting. Unlike other absences this is not normal, so the update fails and the status warns.
+    """
 
     def __init__(self, message: str = "The target is not there.", hint: str = _REMOTE_ABSENT_HINT) -> None:
         super().__init__(message, hint)
@@ -98,12 +101,12 @@ class FolderFullError(NoSpaceError):
 
 
 def is_absence(error: CapsaError) -> bool:
-    """Whether an error is an `AbsentError`, or was one before it came from the node."""
-    return is_missing_folder(error) or error.hint == _OUT_OF_REACH_HINT
+    """Whether an error, which may have come from the node, says that a target is unplugged or out of reach."""
+    return error.hint in (_ABSENT_HINT, _OUT_OF_REACH_HINT)
 
 
 def is_missing_folder(error: CapsaError) -> bool:
-    """Whether an error `is_absence` for another reason than a server that is out of reach."""
+    """Whether an error, which may have come from the node, says that a target's folder does not exist."""
     return error.hint in (_ABSENT_HINT, _REMOTE_ABSENT_HINT)
 
 

@@ -28,6 +28,7 @@ from capsa.core.files.names import last_part
 from capsa.core.schedule import LOCAL_COPY
 from capsa.core.snapshots.rules import describe_rules
 from capsa.core.snapshots.selector import ID_SHOWN
+from capsa.core.target_kinds import FORMS
 from capsa.core.text.quantities import count_of, join, show_size
 from capsa.core.text.times import show_moment
 from capsa.errors import CapsaError, NoSpaceError, UsageError
@@ -121,7 +122,7 @@ def add_options(parser: ArgumentParser) -> None:
     add = parser.add_argument
     add("paths", nargs="*", metavar="FOLDER", help="folders or files to back up (default: all scheduled backups)")
     add("--as", dest="key", metavar="STORED_PATH", help="store the folder under this name")
-    add("--to", metavar="TARGET", help="also copy all backups to this folder or s3://BUCKET/PREFIX")
+    add("--to", metavar="TARGET", help=f"also copy all backups to {FORMS}")
     add(
         "--exclude", action="append", metavar="PATTERN", help="exclude matching files; the syntax is that of .gitignore"
     )

@@ -56,7 +56,7 @@ _TARGET_ENDS: Final = {
     ),
 }
 _ENDS: Final = {
-    Outcome.ABSENT: (Exit.UNREACHABLE, "The drill is inconclusive. Plug in a target, and repeat the drill."),
+    Outcome.ABSENT: (Exit.UNREACHABLE, "The drill is inconclusive. Connect a target, and repeat the drill."),
     Outcome.PASSED: (Exit.DONE, "The drill passed."),
     Outcome.EMPTY: (Exit.DONE, "Nothing is stored yet, so there is nothing to test."),
     Outcome.ALONE: (Exit.UNREACHABLE, "No other computer is in your network, so nothing could be recovered."),
@@ -101,7 +101,7 @@ def main(options: Namespace, screen: Screen) -> Exit:
             one_line(f"This computer's files came back from {names}, but not all of your other computers' are there.")
         )
     if done.absent_targets:
-        screen.note(one_line(f"Not tried, since not plugged in or not readable: {join(done.absent_targets)}."))
+        screen.note(one_line(f"Not tried, since not connected or not readable: {join(done.absent_targets)}."))
     if done.words_checked:
         screen.say("Your recovery words are right.")
     if done.outcome is Outcome.UNREACHABLE and done.silent:

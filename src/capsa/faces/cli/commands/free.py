@@ -93,7 +93,7 @@ async def _free_files(connection: HomeConnection, plan: Reclamation, options: Na
     if staying:
         stay = count_of(staying, "version stays", "versions stay")
         screen.warn(
-            f"{stay}, because no newer backup has as many intact copies yet. Plug in all targets or switch on the "
+            f"{stay}, because no newer backup has as many intact copies yet. Connect all targets or switch on the "
             "other computers, and back up. If that backup does not fit, exclude its new files for now."
         )
     code = await _return_space(connection, options, screen) if removed else None
@@ -155,7 +155,7 @@ async def _free_local_copy(connection: HomeConnection, typed: str, options: Name
     if staying:
         screen.warn(
             f"Up to {show_size(staying)} of {key} stay on this computer until the other copies are verified. "
-            "Plug in all targets or switch on the other computers, and back up."
+            "Connect all targets or switch on the other computers, and back up."
         )
         return Exit.FAILED
     screen.say(safe_line(f"{key} has no local copy any more. To get it back, back up with --local-copy yes."))

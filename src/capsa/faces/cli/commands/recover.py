@@ -24,6 +24,7 @@ from capsa.core.keys import OwnerKeys
 from capsa.core.keystore.recovery_phrase import PHRASE_WORDS
 from capsa.core.members.cards import ContactCard, parse_card_or_invite
 from capsa.core.snapshots.selector import ID_SHOWN as SNAPSHOT_ID_SHOWN
+from capsa.core.target_kinds import FORMS, KINDS
 from capsa.core.text.armour import SCHEME_CARD, has_card, has_scheme
 from capsa.core.text.quantities import count_of
 from capsa.errors import CapsaError, RefusedError, UsageError
@@ -114,7 +115,7 @@ def add_options(parser: ArgumentParser) -> None:
         help="read the 24 recovery words from this file ('-' for stdin) instead of asking",
     )
     parser.add_argument(
-        "--from", dest="source", metavar="PLACE", help="recover from this target, data directory or s3://BUCKET/PREFIX"
+        "--from", dest="source", metavar="PLACE", help=f"recover from the target or data directory in {FORMS}"
     )
     add_service(parser)
     parser.add_argument("--name", default="", metavar="NAME", help="a name for this computer (default: host name)")
@@ -324,6 +325,8 @@ def _card_text(given: str | None) -> str:
         return read_or_paste(STDIN, "the contact card")
     if given.lower().startswith("s3://"):
         raise UsageError("This is a bucket, not a contact card.", "To recover from it, give it with --from.")
+    if any(kind.prefix and given.lower().startswith(kind.prefix) for kind in KINDS):
+        raise UsageError("This is a target, not a contact card.", "To recover from it, give it with --from.")
     if os.path.isdir(given):  # noqa: PTH112 - unlike `Path`, this does not raise for a long card
         hint = advise("To recover from it, give it with --from: `capsa recover --from={place}`", place=given)
         raise UsageError(f"{given} is a folder, not a contact card.", hint)

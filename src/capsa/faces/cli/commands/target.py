@@ -1,4 +1,4 @@
-"""`target`: disks, shares and buckets with a complete copy of this computer's files."""
+"""`target`: disks, shares, servers and buckets with a complete copy of this computer's files."""
 
 from __future__ import annotations
 
@@ -16,6 +16,7 @@ from capsa.api.schedule.targets import find_left_behind, stop_using_target, use_
 from capsa.api.targets.listing import ask_targets, list_targets, warn_of_bad_sectors
 from capsa.api.targets.tasks import import_target
 from capsa.core.health.space import is_out_of_space
+from capsa.core.target_kinds import FORMS
 from capsa.core.text.quantities import count_of, show_size
 from capsa.errors import LockedError, NotFoundError, RefusedError
 from capsa.faces.cli.drawing.progress import Progress
@@ -30,8 +31,9 @@ from capsa.faces.cli.start import at_home
 from capsa.faces.cli.targets import add_service, service_of, show_added, show_updates
 
 EXPLANATION: Final = (
-    "A target is a folder or an S3 bucket that holds a complete, encrypted copy of this computer's files and "
-    "snapshots. A target needs no node, and the 24 recovery words are enough to recover everything from it (see "
+    "A target holds a complete, encrypted copy of this computer's files and snapshots. It can be in a folder, in an S3 "
+    "bucket, on a server with SSH, or in any cloud storage that rclone supports. "
+    "A target needs no node, and the 24 recovery words are enough to recover everything from it (see "
     "'capsa recover --from'). Every backup updates the connected targets, and a running node updates a disk when it "
     "is plugged in. A disk is recognised wherever it is mounted, and you can rotate several disks.\n\n"
     "'target add' creates a target in an existing folder, or uses the target that is already there, and copies your "
@@ -47,6 +49,8 @@ EXPLANATION: Final = (
 EXAMPLES: Final = (
     ("capsa target add /media/usb --name USB-1", "copy all your files to a disk, now and after each backup"),
     ("capsa target add s3://backups/ann --region eu-west-1 --credentials key", "use an S3 bucket as a target"),
+    ("capsa target add sftp://ann@nas/srv/backups", "use a folder on a server with SSH"),
+    ("capsa target add rclone:drive:backups", "use a folder on the remote 'drive' of your rclone configuration"),
     ("capsa target list", "show whether each target is up to date"),
     ("capsa target sync --check", "verify all data on the targets, and repair damage"),
     ("capsa target remove USB-1", "stop updating a target; its data stays on it"),
@@ -59,7 +63,7 @@ def add_options(parser: ArgumentParser) -> None:
         dest="action", metavar="ACTION", required=True, help="add, list, sync, remove or import"
     )
     for name, summary, arguments in (
-        ("add", "add a folder or an S3 bucket as a target, and copy your data to it", _add_add),
+        ("add", "add a folder, a server or cloud storage as a target, and copy your data to it", _add_add),
         ("list", "list the targets, and whether each is up to date", lambda _: None),
         ("sync", "update the connected targets", _add_sync),
         ("remove", "stop using a target", _add_remove),
@@ -73,7 +77,7 @@ def add_options(parser: ArgumentParser) -> None:
 
 
 def _add_place(parser: ArgumentParser) -> None:
-    parser.add_argument("place", metavar="FOLDER|s3://BUCKET/PREFIX", help="the location of the target")
+    parser.add_argument("place", metavar="PLACE", help=f"the location of the target: {FORMS}")
     add_service(parser)
 
 

@@ -117,9 +117,10 @@ def finish(report: CopyReport, screen: Screen) -> Exit:
     show_checks(report.targets, screen)
     if _may_be_on_absent_targets(report):
         which = one_line(join(report.absent_targets)) or "the target that cannot be read now"
-        screen.note(f"Some data may be only on a target, and could not be checked: plug in {which}, and try again.")
+        verb = "plug in" if all(one.is_disk for one in report.targets if one.state != "current") else "connect to"
+        screen.note(f"Some data may be only on a target, and could not be checked: {verb} {which}, and try again.")
     if report.needs_target and not report.lost:
-        screen.note("Some changes are only on this computer. Run 'capsa target sync' while a target is plugged in.")
+        screen.note("Some changes are only on this computer. Run 'capsa target sync' while a target is connected.")
     if report.away:
         screen.note(show_absent_holders(report.away))
     if report.unchecked_snapshots:

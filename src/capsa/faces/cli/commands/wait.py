@@ -63,7 +63,7 @@ async def main(options: Namespace, screen: Screen) -> Exit:
             screen.say(safe_line(f"{'These files are' if keys else 'Everything is'} on {where}."))
         else:
             targets[:] = names
-            screen.note(safe_line(f"Waiting for a target to be plugged in and updated: {', '.join(names)}."))
+            screen.note(safe_line(f"Waiting for a target to be connected and updated: {', '.join(names)}."))
 
     def show_failure(sentence: str) -> None:
         screen.note(safe_line(sentence))

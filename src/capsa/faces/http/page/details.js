@@ -12,7 +12,7 @@ import { ago, dayAndTime, list, size } from "./words.js";
 
 // A target is not read for this dialog, so the line says when it was written, and not that it was checked.
 function targetLine(name, target) {
-  const facts = [target?.condition === "absent" && "not plugged in", target?.same_disk && "on this computer's own disk", target?.updated && `updated ${ago(target.updated)}`];
+  const facts = [target?.condition === "absent" && (target.kind === "folder" ? "not plugged in" : "out of reach"), target?.same_disk && "on this computer's own disk", target?.updated && `updated ${ago(target.updated)}`];
   return h("li", { class: target?.same_disk ? "off" : null }, icon("disk"), h("div", {}, h("span", {}, name), h("span", { class: "quiet" }, facts.filter(Boolean).join(", "))));
 }
 

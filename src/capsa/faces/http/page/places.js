@@ -1,4 +1,4 @@
-// Ask where a target is: in a folder of this computer, or in a bucket.
+// Ask where a target is: in a folder of this computer, on a server, or in cloud storage.
 
 import { call } from "./api.js";
 import { chooseLocal, localName } from "./chooser.js";
@@ -6,6 +6,11 @@ import { button, field, h } from "./dom.js";
 import { list, size } from "./words.js";
 
 const isBucket = (place) => /^\s*s3:\/\//i.test(place);
+const REMOTE_FORMS = [
+  ["A NAS or server with SSH", "sftp://USER@HOST/PATH"],
+  ["Cloud storage set up in rclone", "rclone:REMOTE:PATH"],
+  ["An S3 bucket", "s3://BUCKET/PREFIX"],
+];
 
 // Return an `element` with the fields, and `read()`, which gives their values as the routes of targets take them.
 // Read-only disks are offered unless the place `isWritten`.
@@ -35,8 +40,8 @@ export function placeFields(note, { isWritten = false } = {}) {
 
   call("GET", "/local/disks").then(showDisks, () => {}); // the path can be typed
   return {
-    element: h("div", { class: "place" }, h("label", { for: "place", class: "asked" }, "Folder on the disk"), input, disks,
-      h("p", { class: "note", id: "place-note" }, `${note} For cloud storage, type its S3 bucket as s3://BUCKET/PREFIX.`), service),
+    element: h("div", { class: "place" }, h("label", { for: "place", class: "asked" }, "Folder or address"), input, disks,
+      h("p", { class: "note", id: "place-note" }, `${note} Or type an address:`, ...REMOTE_FORMS.flatMap(([what, form]) => [h("br", {}), `${what}: `, h("code", {}, form)])), service),
     read: () => ({ place: input.value, ...Object.fromEntries(service.hidden ? [] : [...service.querySelectorAll("input")].map(({ name, value }) => [name, value.trim()])) }),
   };
 }

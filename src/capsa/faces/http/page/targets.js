@@ -50,8 +50,8 @@ export async function withSpace(targets) {
   return targets.map((target) => ({ ...target, space: spaces.find((one) => one.target === target.id) }));
 }
 
-function spaceLine({ space, condition }) {
-  if (!space) return condition === "absent" && h("p", { class: "note" }, "Its free space is shown while it is plugged in.");
+function spaceLine({ space, condition, kind }) {
+  if (!space) return kind === "folder" && condition === "absent" && h("p", { class: "note" }, "Its free space is shown while it is plugged in.");
   const used = h("span", {});
   used.style.width = `${Math.round(100 * (1 - space.free / space.size))}%`;
   return h("p", { class: "row" }, h("span", { class: "gauge" }, used), `${size(space.free)} free of ${size(space.size)}`);
@@ -86,7 +86,7 @@ export function targetCards(targets, left, jobs, others) {
     ...targets.map((target) => card(target, jobs.get(target.id))),
     ...left.map((target) => leftBehindCard(target, jobs.get(target.id))),
     sheet("plus", targets.length ? "Add another disk" : "Back up to a disk, too",
-      h("p", {}, "A USB disk, a network drive or cloud storage (an S3 bucket) gets a complete, encrypted copy. With it, your 24 recovery words bring everything back. You can rotate several disks."),
+      h("p", {}, "A USB disk, a network drive, a server with SSH or cloud storage gets a complete, encrypted copy. With it, your 24 recovery words bring everything back. You can rotate several disks."),
       jobs.has("") && jobLine(jobs.get("")),
       h("p", { class: "actions" }, button("Add a disk or cloud storage …", doing(addTarget), { look: targets.length || others ? "" : "primary" }),
         others && button("Import a member's disk …", doing(importTarget), { look: "plain" }))),

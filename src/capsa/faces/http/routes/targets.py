@@ -15,6 +15,7 @@ from capsa.api.desktop.local_folders import mounted_disks, typed_folder
 from capsa.api.desktop.space import TargetSpace, measure_targets
 from capsa.api.schedule.targets import find_removable
 from capsa.api.targets.listing import ask_targets, named_target
+from capsa.core.targets.typed_places import looks_remote, missing_prefix, read_typed_place
 from capsa.core.text.quantities import count_of, show_size
 from capsa.errors import BusyError, IntegrityError, RefusedError
 from capsa.faces.http.operations import Call, Routes
@@ -26,7 +27,7 @@ routes = Routes()
 
 
 class TargetPlace(Struct, frozen=True):
-    """A folder of this computer, or `s3://BUCKET/PREFIX` with its service; `credentials` is the path of a file."""
+    """A folder of this computer, or a remote location. The rest is for a bucket; `credentials` is a file's path."""
 
     place: str
     endpoint: str = ""
@@ -35,7 +36,13 @@ class TargetPlace(Struct, frozen=True):
 
     def read(self) -> tuple[str, BucketArguments]:
         """Return the place and its service as `capsa.api` takes them; `UsageError` unless the paths are absolute."""
-        place = self.place.strip() if self.place.strip().lower().startswith("s3://") else str(typed_folder(self.place))
+        bare = self.place.strip().strip("'\"“”")
+        if not looks_remote(bare) or bare.startswith("file:"):
+            place = str(typed_folder(self.place))
+        else:
+            kind, place = read_typed_place(bare)
+            if kind.is_path:
+                raise missing_prefix()
         credentials = self.credentials and str(typed_folder(self.credentials))
         return place, BucketArguments(endpoint=self.endpoint, region=self.region, credentials=credentials)
 
@@ -105,7 +112,7 @@ async def get_targets(call: Call) -> TargetList:
 
 @routes.add("POST", _TARGETS, status=201, local=True)
 async def add_target(call: Call, body: NewTarget) -> AddedTarget:
-    """Use a folder or a bucket as a target, and begin to fill it."""
+    """Use a folder, a server or cloud storage as a target, and begin to fill it."""
     place, service = body.read()
     added = await call.client.add_target(place, name=body.name, bin_days=body.bin_days, parity=body.parity, **service)
     with suppress(BusyError):  # it was added before
