@@ -155,6 +155,12 @@ class TargetLocations(Component):
 
     # --- following the states
 
+    def known_states(self, target: str) -> set[str]:
+        """Return the names of the newest states that a target was last seen to have."""
+        if (record := self._registry.records.get(target)) is None:
+            return set()
+        return {record.state, *(record.listing.states if record.listing else ())} - {""}
+
     async def follow_states(self, site: Site, found: StateListing) -> None:
         """Let the record follow the states that a target has now, if these are others than it had."""
         record = self._registry.get(site.id)

@@ -51,6 +51,10 @@ class EmptiedError(BucketRefusedError):
 class LossRecord(Protocol):
     """Is told what any reader finds to be gone from a target, which is given by its id."""
 
+    def known_states(self, target: str) -> Collection[str]:
+        """Return the names of the newest states that the target should have."""
+        ...
+
     async def strike(self, target: str, blocks: Sequence[BlockId]) -> None: ...
 
     async def note_emptied(self, target: str) -> None: ...
@@ -163,7 +167,13 @@ class Site(Component):
     ) -> StateListing:
         """List and authenticate its states now, with the arguments of `list_states`."""
         listing = await list_states(
-            self.requests, self._key, among, salvaging=salvaging, cache=self._state_cache, use_cache=use_cache
+            self.requests,
+            self._key,
+            among,
+            salvaging=salvaging,
+            cache=self._state_cache,
+            use_cache=use_cache,
+            known=self.losses.known_states(self.id) if self.losses else (),
         )
         for states in listing.authentic.values():
             for name in sorted(states.corrected):
@@ -243,7 +253,7 @@ class Site(Component):
         config, disk = self._config, self._disk_of(prefix)
         bucket = Subfolder(whole_target := self._open_bucket(), prefix)
         bucket.location = self.id  # its index holds wherever it is mounted
-        if not await Requests(bucket, self._clock, self._entropy).page(OBJECTS):
+        if not bucket.may_lag and not await Requests(bucket, self._clock, self._entropy).page(OBJECTS):
             await self._on_disk(remove_local_files, disk)  # unlike an empty bucket, this cannot be a wrong address
         store = TargetStore(
             disk,
@@ -312,6 +322,7 @@ class Site(Component):
         async with self._opening:
             for prefix, one in list(self._open.items()):
                 if not one.store.is_read_only:
+                    await one.store.wait_until_listed()  # the new index has only the objects that are listed
                     doubted_at = (await one.store.stats()).recovered
                     await self._close(prefix)
                     await self._on_disk(remove_local_files, self._disk_of(prefix))

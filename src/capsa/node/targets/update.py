@@ -253,6 +253,8 @@ class TargetUpdater(Component):
             await self._check_catalog(store, heads)
             await store.flush()
             await store.wait_until_listed()
+            if newest is None and store.requests.may_lag:
+                await site.locate()  # another computer may have created a target here at the same time
             state = self._state_with(heads, copy, unasked if unproven else ())
             state = replace(state, acknowledged=(await self._last_count.recall()).acknowledged)
             following = states.next_name(now, self._recorded_state(site))

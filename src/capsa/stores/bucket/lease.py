@@ -152,7 +152,9 @@ class Lease:
             silent_s = _SILENT_SECONDS + (2 * LAG_SECONDS_MAX if self._requests.may_lag else 0)  # a put and a deletion
             patience = asyncio.get_running_loop().call_later(silent_s, self._begin_outage, silence())
             try:
-                if self.ignores_markers:
+                if self.ignores_markers and self._requests.may_lag:
+                    await self._requests.page(WRITERS)  # a cloud drive lists a whole folder for each page
+                elif self.ignores_markers:
                     await self._requests.page(OBJECTS, after=f"{OBJECTS}/~")  # the cheapest page, behind all objects
                 else:
                     await (self._renew() if marking or self._own else self._list())

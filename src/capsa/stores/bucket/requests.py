@@ -12,6 +12,7 @@ from typing import Final, TypeVar
 from msgspec import Struct
 
 from capsa.core.bucket.budget import Usage, month_of
+from capsa.core.bucket.objects import OBJECTS
 from capsa.runtime import Clock, Entropy, flat_task_group, loop_time
 from capsa.stores.bucket.base import (
     Bucket,
@@ -35,6 +36,8 @@ _LAGGING_FACTOR: Final = 5
 _TAIL_SIZE: Final = 4096
 """The bytes that are read back from the end of a new object, to tell it from a truncated or an earlier one."""
 _PAGE_SECONDS: Final = 2.0
+_LAGGING_OBJECTS_SECONDS: Final = 30.0
+"""In place of that, for the objects of a bucket that may lag. A cloud drive lists the whole folder for each page."""
 _DOWNLOAD_RATE: Final = 200_000
 """Bytes a second that a first attempt must reach. Each further one has twice the time."""
 _PAUSES: Final = (0.25, 1.0, 4.0)
@@ -222,7 +225,8 @@ class Requests:
             self.usage.lists += 1
             return await self._bucket.page(folder, after)
 
-        page = [] if 0 < len(last) < self._bucket.page_size else await self._repeat(attempt, _PAGE_SECONDS)
+        seconds = _LAGGING_OBJECTS_SECONDS if self.may_lag and folder.endswith(OBJECTS) else _PAGE_SECONDS
+        page = [] if 0 < len(last) < self._bucket.page_size else await self._repeat(attempt, seconds)
         if page and page[-1].name <= after:
             raise BucketRefusedError("The bucket does not list its objects in order.", "Use an ordinary bucket.")
         self._unlisted.difference_update(one.name for one in page)

@@ -6,7 +6,7 @@ shows that the owner wrote it, so this module hands out no name as a state befor
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Container, Sequence
+from collections.abc import AsyncIterator, Collection, Container, Sequence
 from contextlib import suppress
 from itertools import count, pairwise
 from typing import Final, NamedTuple
@@ -270,29 +270,35 @@ async def list_states(
     salvaging: bool = False,
     cache: StateCache | None = None,
     use_cache: bool = False,
+    known: Collection[str] = (),
 ) -> StateListing:
     """Return the states of all prefixes, or of those `among` some. This reads the newest state of each of them.
 
     These states are noted in the `cache`. With `use_cache`, one that is there is not read again if its name is still
     listed, so new damage to it is not noticed. `salvaging` is as for `States`.
+
+    `known` has the names of states that were there before. If a bucket that may lag does not list one of them, a read
+    decides whether it is gone.
     """
-    listing = StateListing({}, {})
-    for prefix, names in (await _list_names(requests)).items():
+    listing, listed = StateListing({}, {}), await _list_names(requests)
+    unlisted = set(known if requests.may_lag else ()).difference(listed)
+    for prefix, names in parse_state_names([*listed, *unlisted]).items():
         if among is None or prefix in among:
             states = States(requests, key, prefix, names, salvaging=salvaging)
-            await states.find_newest(cache.find(prefix) if cache and use_cache else None)
+            await states.find_newest(cache.find(prefix) if cache and use_cache and not unlisted else None)
             if cache:
                 cache.note(states)
-            (listing.authentic if states.newest else listing.doubtful)[prefix] = states
+            if states.newest or states.rejected:
+                (listing.authentic if states.newest else listing.doubtful)[prefix] = states
     return listing
 
 
 async def list_unauthenticated_prefixes(requests: Requests) -> list[str]:
     """Return the prefixes that the names of states mention, for a reader without the key. Any may be made up."""
-    return list(await _list_names(requests))
+    return list(parse_state_names(await _list_names(requests)))
 
 
-async def _list_names(requests: Requests) -> dict[str, list[StateName]]:
+async def _list_names(requests: Requests) -> list[str]:
     names = list[str]()
     async for name in list_folder(requests, STATES):
         names.append(name)
@@ -300,4 +306,4 @@ async def _list_names(requests: Requests) -> dict[str, list[StateName]]:
             raise BucketRefusedError(
                 f"The target has too many files in {STATES}/.", "Delete those that capsa did not write."
             )
-    return parse_state_names(names)
+    return names
