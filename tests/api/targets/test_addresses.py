@@ -10,6 +10,7 @@ from msgspec.structs import replace
 
 from capsa.api.targets.addresses import parse_address, with_known_service
 from capsa.core.control.targets import TargetAddress
+from capsa.core.targets.typed_places import default_name
 from capsa.errors import UsageError
 
 ID = "0123456789abcdef"
@@ -95,3 +96,40 @@ def test_a_prefix_inside_a_known_target_needs_no_id(inside):
     assert with_known_service(TargetAddress(PLACE + inside), [KNOWN]) == KNOWN
     inner = replace(SECOND, location=PLACE + inside)
     assert with_known_service(TargetAddress(PLACE + inside), [KNOWN, inner]) == inner
+
+
+@pytest.mark.parametrize(
+    ("typed", "location", "name"),
+    [
+        (" SFTP://ann@nas:2222/srv/backups/ ", "sftp://ann@nas:2222/srv/backups", "backups"),
+        (f"sftp://nas/srv/capsa-target/{ID}/states", "sftp://nas/srv", "srv"),
+        (f"sftp://nas/capsa-target/{ID}", "sftp://nas/", "nas"),
+        ("sftp://ann@nas/~", "sftp://ann@nas/~", "nas"),
+        (f"rclone:drive:backups/capsa-target/{ID}", "rclone:drive:backups", "backups"),
+        (f"rclone:drive:capsa-target/{ID}", "rclone:drive:", "drive"),
+        (f"rclone:drive:/capsa-target/{ID}", "rclone:drive:/", "drive"),
+        ("rclone:drive:backups/capsa-target", "rclone:drive:backups", "backups"),
+    ],
+)
+async def test_a_remote_location_has_one_spelling_and_is_never_inside_a_target(typed, location, name):
+    address = await parse_address(typed, {})
+    assert address == TargetAddress(location.encode()) and default_name(address.kind, location) == name
+
+
+@pytest.mark.parametrize("typed", ["sftp:ann@nas:backups", "ann@nas:backups", "ssh://nas/backups", "sftp:/nas/backups"])
+async def test_the_notation_of_another_program_is_no_folder_even_if_one_has_that_name(typed, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / typed).mkdir(parents=True)
+    with pytest.raises(UsageError) as caught:
+        await parse_address(typed, {})
+    assert "sftp://USER@HOST/PATH" in caught.value.hint
+    assert (await parse_address(f"./{typed}", {})).kind.is_path
+
+
+async def test_a_name_with_a_colon_is_a_folder_only_if_it_exists(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    with pytest.raises(UsageError) as caught:
+        await parse_address("drive:backups", {})
+    assert "rclone:REMOTE:PATH" in caught.value.hint
+    (tmp_path / "drive:backups").mkdir()
+    assert (await parse_address("drive:backups", {})).kind.is_path

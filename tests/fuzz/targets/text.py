@@ -35,6 +35,8 @@ from capsa.core.keystore.key_file import (
 from capsa.core.keystore.kit import Kit, format_kit
 from capsa.core.members.cards import format_card, format_invite, parse_card, parse_invite
 from capsa.core.snapshots.moments import parse_moment
+from capsa.core.target_kinds import kind_of
+from capsa.core.targets.typed_places import read_typed_place
 from capsa.core.text.armour import CHECKSUM_SIZE, SCHEME_CAP, SCHEME_CARD, SCHEME_INVITE, armour
 from capsa.core.text.charsets import decode_text
 from capsa.core.text.times import show_moment
@@ -114,6 +116,11 @@ def _address(data: bytes) -> None:
     """Where a peer says that it can be reached."""
     host, port = parse_address(typed(data))
     assert host and 0 <= port < 2**16
+
+
+def _target_place(data: bytes) -> None:
+    kind, text = read_typed_place(typed(data))
+    assert kind.is_path or kind_of(text) is kind
 
 
 def _keystore(data: bytes) -> None:
@@ -200,6 +207,7 @@ TARGETS: Final = [
     ),
     Target("ignore file", _ignore_file, lambda: [b"Icon[\r]\r\n!/a/**/*.[![:digit:]x-z]\\ \n#\n?/\n"], 500),
     Target("address", _address, lambda: [b"tcp://[2001:db8::1]:4747", b"tcp://example.org:4747"], 4_000),
+    Target("place of a target", _target_place, lambda: [b" SFTP://ann@nas/a", b"rclone:drive:a", b"/media/a"], 1_000),
     Target("moment", _moment, lambda: [b"Tue, 15 Dec 2026 03:00:12 +0100", b"3 days ago 11:59 pm"], 2_000),
     Target("keystore", _keystore, _keystores, 2_000),
     Target(

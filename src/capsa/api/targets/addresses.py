@@ -27,6 +27,8 @@ from capsa.stores.targets.directory import in_own_thread
 
 _ANSWER_SECONDS: Final = 20.0
 _PATH_SIZE_MAX: Final = 3000
+_PREFIX_PART: Final = 3
+"""The index at which the prefix begins if `s3://BUCKET/PREFIX` is split at its slashes."""
 
 
 class BucketArguments(TypedDict, total=False):
@@ -55,7 +57,8 @@ async def parse_address(place: str | os.PathLike[str], service: BucketArguments)
     if any(service.values()):
         raise UsageError("An endpoint, a region and credentials are only for a target in a bucket.", "Leave them out.")
     if not kind.is_path:
-        return TargetAddress(_enclosing_prefix(str(ADAPTERS[kind].parse(text))).encode())
+        parse = ADAPTERS[kind].parse
+        return TargetAddress(str(parse(_enclosing_location(str(parse(text))))).encode())
     try:
         async with asyncio.timeout(_ANSWER_SECONDS):
             if looks_remote(text) and not await in_own_thread(partial(os.path.isdir, text)):
@@ -89,12 +92,18 @@ def _has_descriptor(folder: Path) -> bool:
     return any(os.path.lexists(folder / name) for name in (DESCRIPTOR, DESCRIPTOR_COPY))
 
 
-def _enclosing_prefix(location: str) -> str:
-    """Do as `_enclosing_folder` for the other kinds, by the id alone: a target may be in a folder `capsa-target`."""
-    parts = location.split("/")
-    first_folder = 3 if "://" in location else 1  # the parts before it name the kind and the server
-    inside = [at for at in range(first_folder, len(parts) - 1) if parts[at] == FOLDER and is_target_id(parts[at + 1])]
-    return "/".join(parts[: inside[-1]]) if inside else location
+def _enclosing_location(location: str) -> str:
+    """Do as `_enclosing_folder` for a location on a server, by its names alone. The result may end with a slash."""
+    outer, found, inner = f"{location}/".rpartition(f"{FOLDER}/")
+    is_folder = bool(found) and outer.endswith(("/", ":")) and not outer.endswith("//")  # else it may be the host
+    return outer if is_folder and (not inner or is_target_id(inner.partition("/")[0])) else location
+
+
+def _enclosing_prefix(store: str) -> str:
+    """Do as `_enclosing_folder` for a bucket, by the id alone: `capsa-target` is also a valid prefix of a target."""
+    parts = store.split("/")
+    inside = [at for at in range(_PREFIX_PART, len(parts) - 1) if parts[at] == FOLDER and is_target_id(parts[at + 1])]
+    return "/".join(parts[: inside[-1]]) if inside else store
 
 
 def with_known_service(address: TargetAddress, known: Sequence[TargetAddress]) -> TargetAddress:
