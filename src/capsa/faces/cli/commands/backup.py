@@ -261,7 +261,7 @@ async def _back_up(
 ) -> Exit:
     connection = dialogue.connection
     began, dry_run, copied = time.monotonic(), how.get("dry_run", False), 0
-    has_new_target, shown_warning = False, ""
+    has_new_target, shown_warnings = False, set[str]()
     warn_if_lowered(how.get("copies"), connection.facts.copy_rule, screen)
     with Progress(screen, "backup") as progress:
         files = PutReport(screen, await ask_outlook(connection), many=True, dry_run=dry_run)
@@ -285,13 +285,14 @@ async def _back_up(
             nonlocal has_new_target
             has_new_target = added.new
             show_added(added, screen)
+            shown_warnings.update(added.warnings)
 
         def wait(name: str) -> None:
             screen.note(safe_line(f"Waiting for the running backup or restore of {name}."))
 
         async def prepare(preview: RetentionPreview) -> bool:
-            nonlocal began, shown_warning
-            shown_warning = preview.warning
+            nonlocal began
+            shown_warnings.add(preview.warning)
             with progress.hidden():
                 may_forget = await dialogue.prepare(preview)
             began = time.monotonic()  # the time that the user took to answer is not the backup's
@@ -319,7 +320,7 @@ async def _back_up(
         screen.warn(f"{name} changed while it was read. It is stored as it was read, which may be inconsistent.")
     _show_not_backed_up(done, screen, verbose=how.get("verbose", False))
     for warning in done.warnings:
-        if warning != shown_warning:
+        if warning not in shown_warnings:
             screen.warn(warning)
     for note in _notes(connection, done, how.get("exclude", ())):
         screen.note(safe_line(note))
