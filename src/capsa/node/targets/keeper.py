@@ -34,6 +34,7 @@ from capsa.node.targets.eviction import LocalCopyEviction
 from capsa.node.targets.locations import TargetLocations
 from capsa.node.targets.other_stores import OtherStoreRecovery
 from capsa.node.targets.parity_records import ParityRecords
+from capsa.node.targets.parity_upkeep import ParityUpkeep
 from capsa.node.targets.progress import Progress
 from capsa.node.targets.recovered import RecoveredComputers
 from capsa.node.targets.recovery import TargetRecovery, marks_of
@@ -183,7 +184,7 @@ class TargetKeeper(Component, TaskOwner):
             is_present=site.is_present,
             is_busy=site.turn.locked(),
             shares_disk=record.shares_disk,
-            size=record.size,
+            size=record.size + self.parity.size(record.id),
             only_there=record.only_there,
             bin_days=record.bin_days,
             failure=record.failure,
@@ -299,6 +300,7 @@ class TargetKeeper(Component, TaskOwner):
             await repair_descriptor(Requests(self.places.open(site.address), self._clock, self._entropy), descriptor)
             if task.collects:
                 await self.collector.collect(site, bin_days, progress, task)
+            await self._updater.complete_parity(site)
             await self._repair_late_damage(site, progress)
         except AbsentError:
             site.is_present = False
@@ -309,6 +311,7 @@ class TargetKeeper(Component, TaskOwner):
             if isinstance(error, NoSpaceError):
                 with suppress(CapsaError):
                     await self.collector.drop_unwritten(site)
+                    await self._updater.complete_parity(site, only_count=True)
             with suppress(CapsaError):
                 await self.borrowed.fetch_claimed()
             raise
@@ -498,9 +501,12 @@ class TargetKeeper(Component, TaskOwner):
                 await self._scrub(site)
 
     async def _scrub(self, site: Site) -> None:
-        async with site.turn, self._updater.writing(site) as (store, _, _):
-            position = await self._updater.scrub(store, self.registry.get(site.id).scrubbed, _SCRUB_SIZE)
+        async with site.turn, self._updater.writing(site) as (store, _, states):
+            parity = ParityUpkeep.of(site, store, states)
+            position = await self._updater.scrub(store, self.registry.get(site.id).scrubbed, _SCRUB_SIZE, parity)
             await self.registry.change(site.id, scrubbed=position)
+            if parity:
+                await parity.complete()
             is_damaged = bool(await store.damaged())
         if is_damaged:
             await self.work(Task.UPDATE, site.id, Progress())

@@ -36,6 +36,8 @@ class _Record(Struct, frozen=True, array_like=True):
     """The prefix that this computer writes to, and the only one whose files it rewrites. Empty before an update."""
     beyond_repair: tuple[str, ...] = ()
     """The objects that fail their own hashes even with parity, and so cannot get a sidecar."""
+    size: int = 0
+    """The bytes of the sidecars below that prefix."""
 
 
 class _Stored(Struct, frozen=True, array_like=True):
@@ -70,6 +72,10 @@ class ParityRecords(Component):
         """Return the files that a read has corrected, and that were not rewritten since."""
         return [one.path for one in self._get(target).corrections.unrepaired]
 
+    def size(self, target: str) -> int:
+        """Return the bytes of this computer's sidecars, as of the last update."""
+        return self._get(target).size
+
     def beyond_repair(self, target: str) -> set[str]:
         """Return the objects that were damaged beyond their parity when they were last examined."""
         return set(self._get(target).beyond_repair)
@@ -102,6 +108,11 @@ class ParityRecords(Component):
             others = tuple(one for one in self._get(target).beyond_repair if one != path)
             paths = (*others, path) if is_beyond_repair else others
             await self._note(self._changed(target, beyond_repair=paths[-UNREPAIRED_MAX:]))
+
+    async def note_size(self, target: str, size: int) -> None:
+        """Note the bytes of this computer's sidecars."""
+        async with self._saving:
+            await self._note(self._changed(target, size=size))
 
     async def note_prefix(self, target: str, prefix: str) -> None:
         """Note the prefix that this computer writes to."""

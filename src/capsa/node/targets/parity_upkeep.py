@@ -99,10 +99,10 @@ class ParityUpkeep:
 
     async def complete(self) -> None:
         """Add the spare of the newest state and a few sidecars if they are missing, and record what still is."""
-        if not self._context.is_on():
-            return
         with _postponing():
             missing, newest = await self.count_missing(), self._states.newest
+            if not self._context.is_on():
+                return
             if newest and parity_path(str(newest.name)) not in await list_sizes(self._plain, SPARES):
                 await self._repair_state(newest.name)
             if missing and sum(name.size for name in missing.values()) <= _CATCH_UP_SIZE:
@@ -124,6 +124,7 @@ class ParityUpkeep:
         lacks_space = self._context.lacks_space or self._records.status(self._target).lacks_space
         self._context.lacks_space = False
         await self._records.note_unprotected(self._target, len(missing), lacks_space=lacks_space)
+        await self._records.note_size(self._target, sum(sizes.values()))
         return missing
 
     async def _objects(self, position: int = 0, following: int = 0) -> dict[str, ObjectName]:

@@ -35,6 +35,7 @@ from capsa.node.copies.stack import ReplicationStack
 from capsa.node.peer_stack import PeerStack
 from capsa.node.state.claims import REMOVED_ELSEWHERE
 from capsa.node.targets.locations import TargetLocations
+from capsa.node.targets.parity_upkeep import ParityUpkeep
 from capsa.node.targets.progress import Progress
 from capsa.node.targets.recovered import RecoveredComputers
 from capsa.node.targets.recovery import TargetRecovery, blocks_only_of, live_blocks, marks_of
@@ -227,7 +228,7 @@ class TargetUpdater(Component):
             lacked_claims = await self._last_count.lacks_claims()
             expected = await self._segments.size_of(self._config.owner) if newest is None else 0
             await self.fill_reserve(site, store, prefix, expected=expected)
-            await self._find_damage(site, store, others, check=check)
+            await self._find_damage(site, store, states, others, check=check)
             copy = await self._begin(store, newest, is_trusted=is_known and not check)
             copy.in_other_stores = await self._find_in_other_stores(site, others)
             # The releases of this moment precede the state that is written.
@@ -347,14 +348,17 @@ class TargetUpdater(Component):
                     await self._recovery.follow_releases(store, states)
 
     async def _find_damage(
-        self, site: Site, store: TargetStore, others: Sequence[AuthenticState], *, check: bool
+        self, site: Site, store: TargetStore, states: States, others: Sequence[AuthenticState], *, check: bool
     ) -> None:
         """Record what is gone from this computer's `store`, and from the other stores that it has read from.
 
-        That comes before anything is copied, which may fail. With `check`, all their objects are read.
+        That comes before anything is copied, which may fail. With `check`, all their objects are read. The files
+        that parity has corrected are rewritten.
         """
+        if parity := ParityUpkeep.of(site, store, states):
+            await parity.rewrite_corrected()
         if check:
-            await self.scrub(store, 0, None)
+            await self.scrub(store, 0, None, parity)
         for prefix in sorted({one.name.prefix for one in others}.intersection(await site.used_prefixes())):
             async with site.using(prefix) as other:
                 await other.compare()
@@ -597,12 +601,28 @@ class TargetUpdater(Component):
             await store.bin(blocks, await states.binning_time(now))
         await store.flush()
 
-    async def scrub(self, store: TargetStore, position: int, size: int | None) -> int:
-        """Read so many bytes of a store from a position on, by default to its end; return where to go on, or 0."""
+    async def complete_parity(self, site: Site, *, only_count: bool = False) -> None:
+        """Finish the parity of an update as `ParityUpkeep.complete` does, or `only_count` what has none."""
+        if site.address.kind.has_parity:
+            async with self.writing(site, compare=False) as (store, _, states):
+                if parity := ParityUpkeep.of(site, store, states):
+                    await (parity.count_missing() if only_count else parity.complete())
+
+    async def scrub(
+        self, store: TargetStore, position: int, size: int | None, parity: ParityUpkeep | None = None
+    ) -> int:
+        """Read so many bytes of a store from a position on, by default to its end; return where to go on, or 0.
+
+        With `parity`, what is corrected is also rewritten, and parity files are verified and added.
+        """
         if size is None:
             await store.search_partial_objects()
+        if parity and not position:
+            await parity.verify_states()
         while True:
-            position = (await store.scrub(position, size or _SCRUB_SIZE)).position
+            first, position = position, (await store.scrub(position, size or _SCRUB_SIZE)).position
+            if parity:  # after each portion, while the system may still have these objects in its cache
+                await parity.verify_objects(first, position)
             if not position or size is not None:
                 # The daily portion must get past an object whose requests keep failing; a full check reports it.
                 with suppress(BucketError) if size is not None else nullcontext():
