@@ -269,6 +269,9 @@ class Site(Component):
         )
         try:
             await store.open()
+            if bucket.may_lag:  # only the index knows the objects that are not listed yet, so it must survive a crash
+                for folder in (self._folder, "targets", ""):
+                    await self._on_disk(self._storage.disk.sync_folder, folder)
         except BaseException:
             await store.close()
             raise

@@ -6,7 +6,7 @@ import asyncio
 import math
 import random
 from collections import Counter
-from collections.abc import AsyncIterator, Callable, Mapping, Sequence
+from collections.abc import AsyncIterator, Callable, Container, Mapping, Sequence
 from contextlib import asynccontextmanager
 from enum import Enum, auto
 from typing import Final
@@ -20,6 +20,8 @@ from capsa.stores.bucket.base import BucketError, BucketRefusedError, ObjectInfo
 
 _THROTTLED_SECONDS: Final = 15.0
 """How long a request waits after it has hit a rate limit."""
+_CALM_SECONDS: Final = 60.0
+"""The time after a fault in which there is no other one, so that a repeated request succeeds."""
 
 
 class Trouble(Enum):
@@ -118,12 +120,41 @@ class SimService:
         """Returns for how many seconds a change to an object stays hidden from reads, and from listings."""
         self.fault_share = 0.0
         """The share of the requests that are throttled, are dropped or hang, before or after they are carried out."""
+        self._calm_until = 0.0
+        self.denies: Callable[[str], bool] = lambda name: False
+        """Whether reads and listings leave out an object now, although they have shown it before."""
         self.changes: dict[str, _Change] = {}
         """The last change of each object, by its name."""
 
     def hide(self, name: str, before: bytes | None, read_s: float, listed_s: float) -> None:
         """Show other content for an object, or no object, in reads and in listings for so many seconds."""
         self.changes[name] = _Change(before, loop_time() + read_s, loop_time() + listed_s)
+
+    def deny(self, names: Container[str], seconds: float) -> None:
+        """Answer "not found" for some objects for a while."""
+        end = loop_time() + seconds
+        self.denies = lambda name: name in names and loop_time() < end
+
+    def misbehave(self, lag_s: float) -> None:
+        """Delay many changes by up to `lag_s` seconds, listings more often than reads, and let a few requests fail."""
+
+        def delay(share: float) -> float:
+            return self.chance.uniform(0, lag_s) if self.chance.random() < share else 0.0
+
+        self.lag, self.fault_share = lambda name: (delay(0.1), delay(0.4)), 0.02
+
+    async def travel(self) -> None:
+        """Carry a request or an answer over the network."""
+        await asyncio.sleep(self.latency_s / 2)
+        if loop_time() >= self._calm_until and self.chance.random() < self.fault_share / 2:
+            self._calm_until = loop_time() + _CALM_SECONDS
+            match self.chance.choice(("throttled", "dropped", "dropped", "hangs")):
+                case "throttled":
+                    await asyncio.sleep(_THROTTLED_SECONDS)
+                case "dropped":
+                    raise BucketError("The target has closed the connection.")
+                case _:
+                    await asyncio.Event().wait()
 
     def shown(self, objects: Mapping[str, bytes]) -> dict[str, bytes]:
         """Return what a new client can count on now: the objects that it finds in a listing, and can read."""
@@ -160,13 +191,15 @@ class SimRemote:
             self._note_change(name)
             await self._storage.put(name, [data[: self._service.chance.randrange(len(data))]])
             self.on_request("upload", name)
-            await self._travel()
+            await self._service.travel()
             self._note_change(name)
             await self._storage.put(name, [data])
             return ""
 
     async def get(self, name: str, start: int, stop: int) -> tuple[bytes, ObjectInfo] | None:
         async with self._request("get", name):
+            if self._service.denies(name):
+                return None
             found, change = await self._storage.get(name, start, stop), self._service.changes.get(name)
             if change is None or loop_time() >= change.read_at:
                 return found
@@ -183,7 +216,8 @@ class SimRemote:
                     sizes.pop(name, None)
                     if change.before is not None:
                         sizes[name] = len(change.before)
-            return [ObjectInfo(name, sizes[name], "") for name in sorted(sizes)[: self.page_size]]
+            names = sorted(name for name in sizes if not self._service.denies(name))
+            return [ObjectInfo(name, sizes[name], "") for name in names[: self.page_size]]
 
     async def delete(self, name: str) -> None:
         async with self._request("delete", name):
@@ -200,19 +234,6 @@ class SimRemote:
     @asynccontextmanager
     async def _request(self, method: str, name: str) -> AsyncIterator[None]:
         self.on_request(method, name)
-        await self._travel()
+        await self._service.travel()
         yield
-        await self._travel()
-
-    async def _travel(self) -> None:
-        """Carry a request or an answer over the network."""
-        service = self._service
-        await asyncio.sleep(service.latency_s / 2)
-        if service.chance.random() < service.fault_share / 2:
-            match service.chance.choice(("throttled", "dropped", "dropped", "hangs")):
-                case "throttled":
-                    await asyncio.sleep(_THROTTLED_SECONDS)
-                case "dropped":
-                    raise BucketError("The target has closed the connection.")
-                case _:
-                    await asyncio.Event().wait()
+        await self._service.travel()
