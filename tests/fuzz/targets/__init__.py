@@ -5,7 +5,22 @@ from __future__ import annotations
 from typing import Final
 
 from tests.fuzz.target import Target
-from tests.fuzz.targets import bucket, dav, notes, packs, pages, router, s3, signed, store, text, thumbnails, web, wire
+from tests.fuzz.targets import (
+    bucket,
+    dav,
+    notes,
+    packs,
+    pages,
+    router,
+    s3,
+    sftp,
+    signed,
+    store,
+    text,
+    thumbnails,
+    web,
+    wire,
+)
 
 TARGETS: Final[list[Target]] = [
     *store.TARGETS,
@@ -15,6 +30,7 @@ TARGETS: Final[list[Target]] = [
     *s3.TARGETS,
     *dav.TARGETS,
     *router.TARGETS,
+    *sftp.TARGETS,
     *signed.TARGETS,
     *pages.TARGETS,
     *packs.TARGETS,

@@ -6,6 +6,7 @@ the owner's other computers which targets a computer uses. `skipped` words which
 `pacing` decides how often a node updates a target.
 `write_states` thins the states that the writes of programs leave.
 `sidecars` is the format of parity, and `raid6` its arithmetic.
+`sftp_location` parses the URL of a target on an SFTP server.
 
 May use, of the packages beside it: `bucket`, `catalog`, `control`, `files`, `text`.
 """

@@ -75,7 +75,7 @@ def _parse_path(path: str) -> str:
     names = [name for name in path.split("/") if name not in ("", ".")]
     if ".." in names:
         raise _invalid("has '..' in its path")
-    if names[-1:] == [FOLDER]:
+    while names[-1:] == [FOLDER]:
         names.pop()
     return "/".join([".", *names[1:]]) if names[:1] == [_HOME] else "/" + "/".join(names)
 

@@ -8,7 +8,11 @@ from contextlib import asynccontextmanager
 from typing import Protocol
 
 from capsa.runtime import loop_time
-from capsa.stores.bucket.base import Bucket, ObjectInfo
+from capsa.stores.bucket.base import Bucket, BucketRefusedError, ObjectInfo
+
+
+class LoginError(BucketRefusedError):
+    """The login has failed for a reason that only the user can fix. Servers block an address that keeps trying."""
 
 
 class Remote(Protocol):

@@ -26,7 +26,8 @@ from capsa.stores.bucket.base import Bucket, BucketError, ObjectInfo, Unreadable
 from capsa.stores.bucket.lag import may_lag
 from capsa.stores.bucket.requests import Requests
 from capsa.stores.disk import Disk
-from capsa.stores.targets.directory import DriveError
+from capsa.stores.targets.connections import LoginError
+from capsa.stores.targets.directory import DriveError, OutOfReachError
 
 _LOOK_SECONDS: Final = 20.0
 """A disk that sleeps needs some of them to spin up."""
@@ -143,7 +144,7 @@ async def _get_descriptor(bucket: Bucket, name: str) -> tuple[bytes, ObjectInfo]
         return await bucket.get(name, 0, DESCRIPTOR_SIZE_MAX)
     except UnreadableError:
         raise UnreadableError(f"The file {name} cannot be read.") from None
-    except DriveError:
+    except (DriveError, LoginError, OutOfReachError):
         raise
     except BucketError:  # a service names its region, for one, only in a refusal
         return await bucket.get(name, 0, DESCRIPTOR_SIZE_MAX)

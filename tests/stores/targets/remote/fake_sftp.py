@@ -114,7 +114,7 @@ class FakeSsh:
             return None
         try:
             kind, body = reply or getattr(self, f"_{request.replace('-', '_')}")(*split(fields)) or status(0)
-        except (KeyError, TypeError, UnicodeError):  # the last two come from garbled handles
+        except KeyError:
             kind, body = status(2)
         return string(bytes([kind]) + packet[5:9] + body)
 

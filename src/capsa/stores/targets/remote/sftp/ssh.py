@@ -10,6 +10,7 @@ from capsa.core.targets.sftp_location import SftpLocation
 from capsa.errors import reason_of
 from capsa.shell import quote_all
 from capsa.stores.bucket.base import BucketError, BucketRefusedError
+from capsa.stores.targets.connections import LoginError
 from capsa.stores.targets.directory import OutOfReachError
 from capsa.stores.targets.remote.child import Child
 
@@ -71,28 +72,27 @@ async def start_ssh(location: SftpLocation) -> Child:
 def explain_failed_login(location: SftpLocation, stderr: Sequence[str], greeting: str = "") -> BucketError:
     """Return the error for an ssh that has ended before the SFTP session began.
 
-    `greeting` is what ssh has printed on stdout. Only a failure that may pass by itself is worth another attempt at
-    once: servers block an address after a few refused logins.
+    `greeting` is what ssh has printed on stdout.
     """
     said = "\n".join(stderr)
     login = quote_all(["ssh", "-o", "StrictHostKeyChecking=ask", *_account(location), location.host])
     if "REVOKED HOST KEY" in said or "revoked by file" in said:
-        return BucketRefusedError("The target's host key has been revoked.", "Ask the server's administrator.")
+        return LoginError("The target's host key has been revoked.", "Ask the server's administrator.")
     if changed := re.search(r"[Hh]ost key for (\S+) has changed", said):
         file = re.search(r"Offending \S+ key in (.+):\d+", said)
         forget = quote_all(["ssh-keygen", *(("-f", file[1]) if file else ()), "-R", changed[1]])
-        return BucketRefusedError(
+        return LoginError(
             "The target's host key has changed, so another computer may be posing as the server.",
             f"Only if you know why the key has changed, remove the old key with `{forget}`. "
             f"Then compare and accept the fingerprint of the new key: {login}",
         )
     if "Host key verification failed" in said:
-        return BucketRefusedError(
+        return LoginError(
             "The target's host key is not known on this computer.",
             f"Connect once, and accept the key if its fingerprint is the server's: {login}",
         )
     if "Permission denied (" in said or "Too many authentication failures" in said:
-        return BucketRefusedError(
+        return LoginError(
             "The target's server has accepted no SSH key, and capsa cannot enter a password or a passphrase.",
             "Make your private key readable only by you."
             if "UNPROTECTED PRIVATE KEY" in said
@@ -100,7 +100,7 @@ def explain_failed_login(location: SftpLocation, stderr: Sequence[str], greeting
             "with ssh-add. A node that runs as a service may need IdentityAgent in ~/.ssh/config to find the agent.",
         )
     if "subsystem request failed" in said or greeting:
-        return BucketRefusedError(
+        return LoginError(
             f"The target's server does not offer SFTP to this account{_reason([greeting])}.",
             "Enable SFTP on the server.",
         )
