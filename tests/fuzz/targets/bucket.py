@@ -12,7 +12,9 @@ from capsa.core.bucket.network_state import open_network_state, parse_names
 from capsa.core.bucket.objects import decode_summary, parse_name
 from capsa.core.bucket.writers import parse_writer
 from capsa.core.targets.layout import Descriptor, parse_state_names
+from capsa.core.targets.rclone_location import parse_rclone_location
 from capsa.core.targets.state import open_state
+from capsa.stores.targets.remote.rclone_log import RcloneLog
 from tests.fuzz.target import Target
 from tests.fuzz.targets.notes import vectors_of
 
@@ -51,6 +53,17 @@ def _address(data: bytes) -> None:
     assert check(checked := check(data.decode(errors="surrogateescape"))) == checked
 
 
+def _rclone_location(data: bytes) -> None:
+    location = parse_rclone_location(data.decode(errors="surrogateescape"))
+    assert parse_rclone_location(str(location)) == location
+    assert not location.remote.startswith("-") and not set(location.remote) & set(":,=/\\")
+
+
+def _rclone_log(data: bytes) -> None:
+    (log := RcloneLog()).add_line(data)
+    assert "SECRET" not in log.explain_exit().message
+
+
 def _credentials(data: bytes) -> None:
     assert parse_credentials(data).secret.isascii()
 
@@ -62,5 +75,7 @@ TARGETS: Final = [
     Target("state on a target", _state, lambda: [bytes.fromhex(_TARGET["state"])], 1_000),
     Target("members in a bucket", _network_state, lambda: [bytes.fromhex(_STATE["sealed"])], 1_000),
     Target("address of a bucket", _address, lambda: [b"s3://pool/a/b", b"https://example.net:9000/s3"], 1_000),
+    Target("location for rclone", _rclone_location, lambda: [b"rclone:my drive:/a/b"], 1_000),
+    Target("log of rclone", _rclone_log, lambda: [b'{"level":"error","msg":"dial tcp SECRET","object":""}'], 1_000),
     Target("key of a bucket", _credentials, lambda: [b"[default]\naccess_key = a\nsecret_key = 'b' # c\n"], 1_000),
 ]

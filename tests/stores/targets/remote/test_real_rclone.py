@@ -108,6 +108,13 @@ async def test_a_failed_download_is_no_loss_and_spares_the_process(gateway, buck
     assert await bucket.page("files", "") and rclones() == before
 
 
+async def test_uploads_do_not_race_to_create_their_folder(gateway, bucket):
+    created = []
+    gateway.judge = lambda method, path: created.append(path) if method == "MKCOL" else None
+    await asyncio.gather(*(bucket.put(f"new/a/b/c/{number}", [b"content"]) for number in range(8)))
+    assert sum(path.endswith("/b/") for path in created) <= 2  # once before and once after its own parent
+
+
 async def test_a_full_remote_can_free_space(gateway, bucket):
     gateway.judge = lambda method, _: 507 if method == "PUT" else None
     with pytest.raises(NoSpaceError):

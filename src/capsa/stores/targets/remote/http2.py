@@ -125,7 +125,7 @@ class Http2Client:
         responds, and so tells when it has stopped working on the request.
         """
         try:
-            await self._wait_until(exchange, lambda: exchange.wants_body)
+            await self.wait_for_continue(exchange)
             for batch in batched(pieces, size_max=_FRAME_SIZE, size=len):
                 rest = memoryview(b"".join(batch))
                 while rest and not exchange.ended.is_set():
@@ -134,6 +134,10 @@ class Http2Client:
             if not exchange.ended.is_set():
                 self._connection.end_stream(exchange.stream)
                 self._flush()
+
+    async def wait_for_continue(self, exchange: Exchange) -> None:
+        """Wait until the server asks for a request's body, or the exchange ends."""
+        await self._wait_until(exchange, lambda: exchange.wants_body)
 
     async def _send_frame(self, exchange: Exchange, data: memoryview) -> int:
         """Send as many bytes as flow control allows at once, and return their number."""

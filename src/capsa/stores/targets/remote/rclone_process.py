@@ -14,6 +14,7 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import suppress
 from http import HTTPStatus
 from pathlib import PurePath
+from posixpath import dirname
 from typing import Final, NamedTuple
 from urllib.parse import quote
 
@@ -98,6 +99,8 @@ class RcloneProcess:
         """The uploads and deletions that rclone may still be working on, by their paths."""
         self._cancelled_at: dict[Exchange, float] = {}
         """For those of the writes that nobody waits for any more, the loop's time since when."""
+        self._first_uploads: dict[str, Exchange] = {}
+        """For each folder, the upload for which rclone creates that folder if it is missing."""
         self._running = asyncio.create_task(self._run())
 
     @classmethod
@@ -139,6 +142,8 @@ class RcloneProcess:
 
     async def ask(self, request: Request) -> Response:
         """Send a request, and wait for the response without a time limit. Raises `BucketError` if rclone ends."""
+        if request.body:
+            await self._wait_for_folder(dirname(request.path))
         if request.method in _WRITES:
             await self._wait_for_earlier_write(request.path)
         with self._log.watch(request.method, request.path) as logged:
@@ -168,6 +173,7 @@ class RcloneProcess:
             self._writes[request.path] = exchange
         try:
             if size:
+                self._first_uploads.setdefault(dirname(request.path), exchange)
                 await self._client.send_body(exchange, request.body)
             await exchange.ended.wait()
         except asyncio.CancelledError:
@@ -182,6 +188,14 @@ class RcloneProcess:
             self._writes = {name: one for name, one in self._writes.items() if not one.ended.is_set()}
             self._cancelled_at = {one: time for one, time in self._cancelled_at.items() if not one.ended.is_set()}
         return exchange
+
+    async def _wait_for_folder(self, folder: str) -> None:
+        """Wait until the first upload into a folder has begun, which rclone does once it has created the folder.
+
+        A WebDAV server locks a folder while it is created, so a second upload at that moment would fail.
+        """
+        if (first := self._first_uploads.get(folder)) and first not in self._cancelled_at:
+            await self._client.wait_for_continue(first)
 
     async def _wait_for_earlier_write(self, path: str) -> None:
         """Wait until rclone has stopped writing a path, and kill it if a cancelled write does not end.
