@@ -221,6 +221,6 @@ async def test_a_cancelled_write_cannot_undo_a_later_one(seconds, processes):
     async with opened() as (rclone, bucket):
         misbehave(rclone, seconds=seconds, only="DELETE")
         await give_up(delete(bucket), 1)
-        await put(bucket)
+        await put(Requests(bucket, SystemClock(), SystemEntropy()))  # the attempt that kills rclone fails
         await asyncio.sleep(seconds)
         assert await get(bucket) and len(rclone.children) == processes
