@@ -7,6 +7,7 @@ the owner's other computers which targets a computer uses. `skipped` words which
 `write_states` thins the states that the writes of programs leave.
 `sidecars` is the format of parity, and `raid6` its arithmetic.
 `sftp_location` parses the URL of a target on an SFTP server.
+`typed_places` decides which kind of target a typed text means.
 
 May use, of the packages beside it: `bucket`, `catalog`, `control`, `files`, `text`.
 """

@@ -47,7 +47,7 @@ from capsa.node.targets.writes import TargetWrites
 from capsa.runtime import TaskOwner, concurrently, loop_time
 from capsa.stores.bucket.requests import Requests
 from capsa.stores.targets.contents import Places, create_target, read_descriptor, repair_descriptor
-from capsa.stores.targets.directory import AbsentError, FolderFullError
+from capsa.stores.targets.directory import AbsentError, FolderFullError, OutOfReachError, RemoteAbsentError
 
 LOOK_SECONDS: Final = 15.0
 """Between looks for disks that were plugged in."""
@@ -136,16 +136,17 @@ class TargetKeeper(Component, TaskOwner):
         try:
             descriptor = await site.locate()
         except CapsaError as error:
-            await self._note(site.id, is_unreadable=not isinstance(error, AbsentError | EmptiedError))
-            await self._note_reach(site, is_absent=isinstance(error, AbsentError))
+            await self._note_attempt(site, error)
             raise
-        await self._note(site.id, is_unreadable=False)
-        await self._note_reach(site, is_absent=False)
+        await self._note_attempt(site, None)
         return descriptor
 
-    async def _note_reach(self, site: Site, *, is_absent: bool) -> None:
+    async def _note_attempt(self, site: Site, error: CapsaError | None) -> None:
+        """Record how an attempt to reach a target has ended. A server that answers without it needs a warning."""
+        is_unreadable = isinstance(error, RemoteAbsentError) or not isinstance(error, AbsentError | EmptiedError | None)
+        await self._note(site.id, is_unreadable=is_unreadable)
         with suppress(DiskError, NoSpaceError):
-            await self.registry.note_reach(site.id, is_out_of_reach=is_absent and site.address.kind.uses_network)
+            await self.registry.note_reach(site.id, is_out_of_reach=isinstance(error, OutOfReachError))
 
     async def _note(self, target: str, **fields: object) -> None:
         """Change a target's record, unless the data directory takes nothing."""
@@ -302,9 +303,9 @@ class TargetKeeper(Component, TaskOwner):
                 await self.collector.collect(site, bin_days, progress, task)
             await self._updater.complete_parity(site)
             await self._repair_late_damage(site, progress)
-        except AbsentError:
+        except AbsentError as error:
             site.is_present = False
-            await self._note_reach(site, is_absent=True)
+            await self._note_attempt(site, error)
             raise
         except CapsaError as error:
             await self._note_failure(site.id, _naming(error, name).message)

@@ -12,6 +12,7 @@ from msgspec.structs import replace
 
 from capsa.advice import Advice
 from capsa.core.control.targets import TargetAddress
+from capsa.core.target_kinds import S3_KIND
 from capsa.core.targets.layout import (
     DESCRIPTOR,
     DESCRIPTOR_COPY,
@@ -104,6 +105,8 @@ async def read_descriptor(places: Places, address: TargetAddress, *, is_glance: 
     try:
         return await _read_descriptor(places.open(address), is_glance=is_glance)
     except CapsaError as error:
+        if address.kind is not S3_KIND:
+            error.message = error.message.replace("The bucket", "The target", 1)
         for option, ours in _OPTIONS.items():
             error.advice = Advice(error.hint.replace(option, ours), error.advice.web)
         raise
