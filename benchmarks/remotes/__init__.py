@@ -1,0 +1,1 @@
+"""Backups to an SFTP server and to an rclone remote, beside restic."""
