@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from typing import Final
+from zlib import crc32
 
 from blake3 import blake3
 from msgspec.structs import replace
@@ -13,6 +14,7 @@ from capsa.core.bucket.objects import decode_summary, parse_name
 from capsa.core.bucket.writers import parse_writer
 from capsa.core.targets.layout import Descriptor, parse_state_names
 from capsa.core.targets.rclone_location import parse_rclone_location
+from capsa.core.targets.sidecars import SHARD_SIZE, ShardIndex, decode_object, encode_sidecar, is_intact_sidecar
 from capsa.core.targets.state import open_state
 from capsa.stores.targets.remote.rclone_log import RcloneLog
 from tests.fuzz.target import Target
@@ -21,12 +23,23 @@ from tests.fuzz.targets.notes import vectors_of
 _VECTORS: Final = vectors_of("bucket")
 _TARGET: Final = vectors_of("targets")
 _NAME: Final = parse_name(_VECTORS["name"])
+_OBJECT: Final = bytes.fromhex(_VECTORS["object"])
 _STATE: Final = vectors_of("network_state")
 
 
 def _summary(data: bytes) -> None:
     name = replace(_NAME, digest=blake3(data).hexdigest(16))  # the service chooses the name, too
     assert all(record.stop <= name.segment_size for record in decode_summary(name, data))
+
+
+def _sidecar(data: bytes) -> None:
+    """Whatever a sidecar says, an intact object stays as it is."""
+    is_intact_sidecar(_NAME, data)
+    fields = data[: SHARD_SIZE - 4]  # whoever has had the disk can compute its checksum, too
+    ShardIndex.parse(_NAME, fields + crc32(fields).to_bytes(4, "little")).mismatches(range(1), _OBJECT)
+    for number in (1, 2):
+        decoded = decode_object(_NAME, {number: data[number * SHARD_SIZE :][:SHARD_SIZE]}, wrong={0: _OBJECT})
+        assert decoded.data == _OBJECT and not decoded.patches
 
 
 def _name(data: bytes) -> None:
@@ -70,6 +83,7 @@ def _credentials(data: bytes) -> None:
 
 TARGETS: Final = [
     Target("summary of an object", _summary, lambda: [bytes.fromhex(_VECTORS["object"])[_NAME.segment_size :]], 1_000),
+    Target("sidecar of an object", _sidecar, lambda: [b"".join(encode_sidecar(_NAME, [_OBJECT]))], 300),
     Target("name in a bucket", _name, lambda: [_VECTORS["name"].encode(), _VECTORS["marker"].encode()], 1_000),
     Target("descriptor of a target", _descriptor, lambda: [_TARGET["descriptor"].encode()], 1_000),
     Target("state on a target", _state, lambda: [bytes.fromhex(_TARGET["state"])], 1_000),

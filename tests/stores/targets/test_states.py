@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from capsa.core.targets.layout import StateName, next_state_name, prefix_of
+from capsa.core.targets.layout import StateName, next_state_name, parity_path, prefix_of
 from capsa.core.targets.state import NONCE_SIZE, TargetState, seal_state
+from capsa.stores.bucket.base import UnreadableError
 from capsa.stores.bucket.requests import Requests
 from capsa.stores.targets.states import list_states
 from capsa.testing.world.places import SimDrive
@@ -64,3 +65,35 @@ def test_only_names_that_capsa_writes_belong_to_a_prefix():
     ]
     other = [f"{PREFIX}/reserve/0.txt", f"{PREFIX}/reserve/0.part", f"{PREFIX}/writers/v2-x", "other/reserve/0", ""]
     assert [prefix_of(one) for one in (*own, *other)] == [PREFIX] * len(own) + [None] * len(other)
+
+
+SEALED = seal_state(STATE, KEY, name(1), bytes(NONCE_SIZE))
+STALE = seal_state(TargetState(b"deleted", (), (), (), (), (), (), ()), KEY, name(1), b"n" * NONCE_SIZE)
+
+
+class UnreadableStates(SimDrive):
+    async def get(self, name, start, stop):
+        if name.startswith("states/"):
+            raise UnreadableError
+        return await super().get(name, start, stop)
+
+
+@pytest.mark.parametrize(
+    ("kind", "original", "spare", "is_found"),
+    [
+        pytest.param(SimDrive, bytes(len(SEALED)), SEALED, True, id="zeroed"),
+        pytest.param(SimDrive, SEALED[:20], SEALED, True, id="truncated"),
+        pytest.param(UnreadableStates, SEALED, SEALED, True, id="unreadable"),
+        pytest.param(SimDrive, SEALED, STALE, True, id="intact beside a stale spare"),
+        pytest.param(SimDrive, SEALED[:20], STALE, False, id="truncated beside a stale spare"),
+        pytest.param(UnreadableStates, SEALED, STALE, False, id="unreadable beside a stale spare"),
+        pytest.param(SimDrive, b"", seal_state(STATE, KEY, name(2), bytes(NONCE_SIZE)), False, id="a renamed spare"),
+    ],
+)
+def test_a_spare_replaces_only_the_damaged_state_that_it_is_a_copy_of(kind, original, spare, is_found):
+    async def main(world):
+        drive = kind()
+        drive.objects = {str(name(1)): original, parity_path(str(name(1))): spare}
+        return await list_states(Requests(drive, world.host("ann").clock, SeededEntropy(0, "pauses")), KEY)
+
+    assert simulate(main, 0).newest == [(name(1), STATE)] * is_found
