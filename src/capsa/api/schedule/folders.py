@@ -34,7 +34,7 @@ from capsa.api.keystore.unattended import check_unattended
 from capsa.api.keywords import check_keywords
 from capsa.api.results import Resumption
 from capsa.api.schedule.backups import RESUME_LOCK, list_backups, store_settings
-from capsa.api.schedule.resume import dismiss_backup, resume_backup
+from capsa.api.schedule.resume import copy_settings, dismiss_backup, find_current_targets, resume_backup
 from capsa.api.schedule.retention import RetentionPreview, preview_retention
 from capsa.api.schedule.run import check_first_run, run_of
 from capsa.api.schedule.status import known_backups, read_records, write_records
@@ -221,7 +221,7 @@ async def backup(
         history = run_of(done).after(history_of(rule, records.folders, began), began)
         write_records(root, replace(records, folders={**records.folders, key: history}))
     if not dry_run:
-        await _tell_others(connection)  # as each scheduled run does: the stored settings may be lost
+        await _tell_others_and_targets(connection)  # as each scheduled run does: the stored settings may be lost
         if any((one.key, one.state) == (key, "paused") for one in known_backups(root).folders):
             with suppress(CapsaError):  # this run may have continued it, which a status with locked keys cannot see
                 await list_backups(connection)
@@ -446,6 +446,15 @@ async def _change(connection: HomeConnection, key: str, changes: dict[str, objec
     async with snapshots_turn(connection.home.root, RESUME_LOCK):
         change_folder(connection.home.root, key, changes)
     await _tell_others(connection)
+
+
+async def _tell_others_and_targets(connection: HomeConnection) -> None:
+    """Store changed settings after a backup, and copy them to the targets that the backup has just updated."""
+    with suppress(CapsaError):  # the next backup tries again
+        current = await find_current_targets(connection)
+        await store_settings(connection)
+        if behind := set(current).difference(await find_current_targets(connection)):
+            await copy_settings(connection, sorted(behind))
 
 
 async def _tell_others(connection: HomeConnection) -> None:

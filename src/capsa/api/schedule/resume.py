@@ -281,7 +281,7 @@ async def resume_backup(
                 name=OUTSIDE_BACKUP,
             )
         )
-    current_targets = await _find_current_targets(connection)
+    current_targets = await find_current_targets(connection)
     async with snapshots_turn(root, RESUME_LOCK):
         is_of_backup = not rule.caches or rule.local_copy != "yes"  # earlier releases had neither setting
         used = None if backup.is_unscheduled else add_folder(root, rule, rules, {"movable": is_of_backup}).forget
@@ -305,7 +305,7 @@ async def resume_backup(
             + at_terminal("Give --before and --after to `capsa backup` again.")
         )
     notes += [one.message for one in find_overlaps(connection, [key])]
-    await _copy_settings(connection, current_targets)
+    await copy_settings(connection, current_targets)
     if backup.is_unscheduled:
         return _with_notes(Resumption(key, str(place), "", ()), notes)
     is_locked = not await can_open_unattended(connection)
@@ -320,12 +320,12 @@ def _note_inherited_backup(root: Path, key: str, made: float, now: float) -> Non
             write_records(root, replace(records, folders={**records.folders, key: replace(history, inherited=made)}))
 
 
-async def _find_current_targets(connection: HomeConnection) -> list[str]:
+async def find_current_targets(connection: HomeConnection) -> list[str]:
     """Return the ids of the targets that have everything."""
     return [line.id for line in await ask_targets(connection) if line.is_current]
 
 
-async def _copy_settings(connection: HomeConnection, targets: Sequence[str]) -> None:
+async def copy_settings(connection: HomeConnection, targets: Sequence[str]) -> None:
     """Update the targets that lack only the changed settings, or the status would say that they lack files.
 
     Nothing is deleted on them, and those that are unplugged are skipped.
@@ -352,9 +352,9 @@ async def find_named_backup(connection: HomeConnection, key: str, *, any_compute
 
 async def dismiss_backup(connection: HomeConnection, key: str) -> None:
     """Stop offering a folder that a revoked computer backed up; its files and snapshots stay."""
-    found, current_targets = await _find(connection, key, "paused", "stopped"), await _find_current_targets(connection)
+    found, current_targets = await _find(connection, key, "paused", "stopped"), await find_current_targets(connection)
     await _settle(connection, found)
-    await _copy_settings(connection, current_targets)
+    await copy_settings(connection, current_targets)
 
 
 async def _list_named(connection: HomeConnection, key: str) -> list[FoundBackup]:

@@ -67,3 +67,11 @@ def test_a_recovered_folder_that_does_not_fit_is_not_copied_to_this_disk(ann, mo
     write(ann.docs, {"note": "second"})
     ann.backup()
     assert not is_restored_without_the_disk(ann, "sub/film")
+
+
+def test_a_backup_that_changes_the_stored_settings_leaves_its_disk_current(ann):  # noqa: F811
+    ann.backup("--to", ann.usb, "--daily", "03:00")
+    settings = ann.home / "capsa.toml"
+    settings.write_text(settings.read_text().replace("03:00", "04:00"))
+    ann.backup()
+    assert ann("target", "list").last["current"]
