@@ -38,6 +38,12 @@ def test_the_network_is_shown_only_on_request(ann, command):
     assert "'peers'" in str(ann.last(command))
 
 
+def test_a_stopped_node_is_to_be_started_by_its_service_if_it_has_one(ann, monkeypatch):
+    monkeypatch.setattr("capsa.faces.service.homes.installed_service", lambda root: root == ann.home)
+    for shown in (ann.text("status", "--verbose"), ann.text("peers")):
+        assert "capsa service start" in shown and "capsa up" not in shown
+
+
 def test_the_network_is_shown_while_any_invite_is_open(ann, monkeypatch):
     assert "capsa copies 2" in ann.text("invite")
     ann("invite", "--expires", "1min")

@@ -6,8 +6,10 @@ import sys
 from argparse import Namespace
 from collections.abc import Sequence
 from datetime import datetime
+from pathlib import Path
 from typing import Final
 
+from capsa.advice import advise
 from capsa.api.members.network import ask_peers
 from capsa.api.results import Peer
 from capsa.core.ids import format_id
@@ -17,8 +19,6 @@ from capsa.faces.cli.drawing.cells import cells, cut, left
 from capsa.faces.cli.drawing.terminal import columns_of
 from capsa.faces.cli.output import Screen, and_more, safe_line
 from capsa.faces.cli.start import at_home
-
-NO_NODE: Final = "The node is not running. Start it with 'capsa up'."
 
 EXPLANATION: Final = (
     "A node that stops answering is shown as 'suspect', and after 15 seconds as 'gone'. Such a node often comes back, "
@@ -38,7 +38,7 @@ async def main(options: Namespace, screen: Screen) -> None:
     screen.document({"nodes": peers, "as_of": rfc3339(now)})
     screen.result("\n".join(peer_lines(peers, format_id(context.home.node), now, columns_of(sys.stdout))))
     if not serving:
-        screen.note(NO_NODE)
+        note_stopped_node(context.home.root, screen)
 
 
 def peer_lines(peers: Sequence[Peer], here: str, now: float, width: int) -> list[str]:
@@ -82,3 +82,13 @@ def _addresses(addresses: Sequence[str], width: int) -> str:
             return text
     more = and_more(len(addresses) - 1)
     return cut(safe_line(addresses[0]), width - cells(more)) + more
+
+
+def note_stopped_node(root: Path, screen: Screen) -> None:
+    """Say that the node of a data directory is not running, and how to start it."""
+    from capsa.faces.service.homes import installed_service  # here, since most nodes run
+
+    if installed_service(root):
+        screen.note(advise("The node is not running. Start it with `capsa service start`.").text)
+    else:
+        screen.note(advise("The node is not running. Start it with `capsa up`.").text)

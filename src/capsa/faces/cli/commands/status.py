@@ -21,7 +21,7 @@ from capsa.core.health.diagnosis.network import check_router, describe_copies, h
 from capsa.core.schedule import describe_slower
 from capsa.core.text.quantities import count_of, show_seconds, show_size
 from capsa.core.text.times import moment, rfc3339, tell_time
-from capsa.faces.cli.commands.peers import NO_NODE
+from capsa.faces.cli.commands.peers import note_stopped_node
 from capsa.faces.cli.drawing.terminal import columns_of
 from capsa.faces.cli.output import Json, Screen, and_more, safe_line, show_name
 from capsa.faces.cli.start import at_home
@@ -55,7 +55,7 @@ async def main(options: Namespace, screen: Screen) -> None:
     with_network = options.verbose or not report.is_standalone
     screen.result("\n".join(status_lines(report, columns_of(sys.stdout), with_network=with_network)))
     if with_network and not report.status.running:
-        screen.note(NO_NODE)
+        note_stopped_node(context.home.root, screen)
 
 
 def _as_json(report: StatusReport, now: float) -> Json:
