@@ -6,7 +6,7 @@ import os
 import re
 import subprocess
 import threading
-from contextlib import contextmanager, suppress
+from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass
 from http.client import HTTPConnection, HTTPException
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -20,7 +20,7 @@ SECRET = "dummy-token-4711"
 @dataclass
 class WebDav:
     files: Path
-    """The folder that is served, which is the root of the remote."""
+    """The folder that is served, which is the root of the remote. The server caches what it has seen of it."""
     port: int
     config: Path
 
@@ -29,6 +29,12 @@ class WebDav:
         """The variables with which rclone knows the remote, and no other."""
         return {"RCLONE_CONFIG": str(self.config)}
 
+    def change(self, method, path):
+        """Empty ("PUT") or delete a file behind capsa's back. The path is that of a URL."""
+        with closing(HTTPConnection("127.0.0.1", self.port)) as connection:
+            connection.request(method, path)
+            assert connection.getresponse().status in (201, 204)
+
     def configure(self, port):
         """Point the remote at a port, such as that of a proxy in front of the server."""
         self.config.write_text(f"[{REMOTE}]\ntype = webdav\nurl = http://127.0.0.1:{port}\nvendor = other\n")
@@ -36,9 +42,9 @@ class WebDav:
 
 @contextmanager
 def webdav_server(folder):
-    """Yield a running `WebDav` that keeps everything in a folder. It notices changes to its files at once."""
+    """Yield a running `WebDav` that keeps everything in a folder."""
     (files := folder / "files").mkdir(parents=True, exist_ok=True)
-    words = ["rclone", "serve", "webdav", "--addr=127.0.0.1:0", "--dir-cache-time=0", f"--config={os.devnull}", files]
+    words = ["rclone", "serve", "webdav", "--addr=127.0.0.1:0", f"--config={os.devnull}", files]
     with subprocess.Popen(words, stderr=subprocess.PIPE, env={"PATH": os.environ["PATH"], "HOME": folder}) as process:
         draining = threading.Thread(target=process.stderr.read)
         try:

@@ -10,6 +10,7 @@ import signal
 import socket
 import threading
 from pathlib import Path
+from urllib.parse import quote
 
 import pytest
 
@@ -71,9 +72,9 @@ async def test_conformance(check, remote):
 
 async def test_changes_on_the_server_are_seen_at_once(dav, bucket):
     assert await read(bucket) == b"content"
-    (file := dav.files / FOLDER / "id/files/a").write_bytes(b"")
+    dav.change("PUT", path := quote(f"/{FOLDER}/id/files/a"))
     assert await read(bucket) == b""
-    file.unlink()
+    dav.change("DELETE", path)
     assert await read(bucket) is None
 
 

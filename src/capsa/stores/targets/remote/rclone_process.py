@@ -99,8 +99,8 @@ class RcloneProcess:
         """The uploads and deletions that rclone may still be working on, by their paths."""
         self._cancelled_at: dict[Exchange, float] = {}
         """For those of the writes that nobody waits for any more, the loop's time since when."""
-        self._first_uploads: dict[str, Exchange] = {}
-        """For each folder, the upload for which rclone creates that folder if it is missing."""
+        self._last_uploads: dict[str, Exchange] = {}
+        """The latest upload into each folder."""
         self._running = asyncio.create_task(self._run())
 
     @classmethod
@@ -173,7 +173,7 @@ class RcloneProcess:
             self._writes[request.path] = exchange
         try:
             if size:
-                self._first_uploads.setdefault(dirname(request.path), exchange)
+                self._last_uploads[dirname(request.path)] = exchange
                 await self._client.send_body(exchange, request.body)
             await exchange.ended.wait()
         except asyncio.CancelledError:
@@ -190,12 +190,15 @@ class RcloneProcess:
         return exchange
 
     async def _wait_for_folder(self, folder: str) -> None:
-        """Wait until the first upload into a folder has begun, which rclone does once it has created the folder.
+        """Wait until rclone has begun to read the previous upload into a folder.
 
-        A WebDAV server locks a folder while it is created, so a second upload at that moment would fail.
+        Before each upload, rclone asks a WebDAV server to create the folder. The server may lock the folder meanwhile,
+        even if it exists. A second upload at that moment makes rclone slow down all requests, or fails.
         """
-        if (first := self._first_uploads.get(folder)) and first not in self._cancelled_at:
-            await self._client.wait_for_continue(first)
+        while (last := self._last_uploads.get(folder)) and not (
+            last.wants_body or last.ended.is_set() or last in self._cancelled_at
+        ):
+            await self._client.wait_for_continue(last)
 
     async def _wait_for_earlier_write(self, path: str) -> None:
         """Wait until rclone has stopped writing a path, and kill it if a cancelled write does not end.
