@@ -144,7 +144,8 @@ class TargetKeeper(Component, TaskOwner):
     async def _note_attempt(self, site: Site, error: CapsaError | None) -> None:
         """Record how an attempt to reach a target has ended. A server that answers without it needs a warning."""
         is_unreadable = isinstance(error, RemoteAbsentError) or not isinstance(error, AbsentError | EmptiedError | None)
-        await self._note(site.id, is_unreadable=is_unreadable)
+        if not isinstance(error, OutOfReachError):  # an earlier warning stands until the server answers again
+            await self._note(site.id, is_unreadable=is_unreadable)
         with suppress(DiskError, NoSpaceError):
             await self.registry.note_reach(site.id, is_out_of_reach=isinstance(error, OutOfReachError))
 
@@ -542,7 +543,9 @@ class TargetKeeper(Component, TaskOwner):
                 if (data := await self.site(record.id).read(block, short_id(self._config.node))) is not None:
                     return data
             except CapsaError as error:
-                self.site(record.id).has_read_error |= not isinstance(error, AbsentError)
+                # The status looks for disks itself, but would take an absent server for one that was searched in vain.
+                is_unplugged = isinstance(error, AbsentError) and record.address.kind.is_removable
+                self.site(record.id).has_read_error |= not is_unplugged
                 unread += [_naming(error, record.name)] * (record.id in having)
         if unread:
             names = join([record.name for record in records if record.id in having])
