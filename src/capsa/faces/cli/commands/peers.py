@@ -5,6 +5,7 @@ from __future__ import annotations
 import sys
 from argparse import Namespace
 from collections.abc import Sequence
+from contextlib import suppress
 from datetime import datetime
 from pathlib import Path
 from typing import Final
@@ -15,6 +16,7 @@ from capsa.api.results import Peer
 from capsa.core.ids import format_id
 from capsa.core.text.quantities import show_age, show_size
 from capsa.core.text.times import rfc3339, show_return_day
+from capsa.errors import CapsaError
 from capsa.faces.cli.drawing.cells import cells, cut, left
 from capsa.faces.cli.drawing.terminal import columns_of
 from capsa.faces.cli.output import Screen, and_more, safe_line
@@ -88,7 +90,8 @@ def note_stopped_node(root: Path, screen: Screen) -> None:
     """Say that the node of a data directory is not running, and how to start it."""
     from capsa.faces.service.homes import installed_service  # here, since most nodes run
 
-    if installed_service(root):
-        screen.note(advise("The node is not running. Start it with `capsa service start`.").text)
-    else:
-        screen.note(advise("The node is not running. Start it with `capsa up`.").text)
+    advice = advise("Start it with `capsa up`.")
+    with suppress(CapsaError, OSError, RuntimeError):  # a user without a usable home directory has no service
+        if installed_service(root):
+            advice = advise("Start it with `capsa service start`.")
+    screen.note(f"The node is not running. {advice}")
