@@ -30,7 +30,7 @@ class WebDav:
         return {"RCLONE_CONFIG": str(self.config)}
 
     def change(self, method, path):
-        """Empty ("PUT") or delete a file behind capsa's back. The path is that of a URL."""
+        """Change the files by a request without a body, so that the server's cache stays right."""
         with closing(HTTPConnection("127.0.0.1", self.port)) as connection:
             connection.request(method, path)
             assert connection.getresponse().status in (201, 204)

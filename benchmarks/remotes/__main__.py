@@ -11,7 +11,7 @@ import json
 import os
 import shutil
 import tempfile
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 from functools import partial
@@ -39,7 +39,10 @@ _PASSPHRASES = dict.fromkeys(("CAPSA_PASSPHRASE", "RESTIC_PASSWORD"), "only for 
 class Remote:
     """A folder on a running server."""
 
-    folder: Path
+    create: Callable[[], None]
+    """Creates the folder."""
+    delete: Callable[[], None]
+    """Deletes the folder with all that it contains."""
     target: str
     """The folder's location as capsa writes it."""
     repository: str
@@ -57,7 +60,8 @@ class Remote:
 def _sftp(scratch: Path, delay_seconds: float) -> Iterator[Remote]:
     with running_sshd(scratch) as sshd, delayed(sshd.port, delay_seconds) as port:
         folder = scratch / "backup"
-        yield Remote(folder, sshd.url(folder, port), sshd.url(f"/{folder}", port), sshd.environment)
+        delete = partial(shutil.rmtree, folder)
+        yield Remote(folder.mkdir, delete, sshd.url(folder, port), sshd.url(f"/{folder}", port), sshd.environment)
 
 
 @contextmanager
@@ -65,7 +69,8 @@ def _rclone(scratch: Path, delay_seconds: float) -> Iterator[Remote]:
     with webdav_server(scratch) as server, delayed(server.port, delay_seconds) as port:
         server.configure(port)
         location = f"rclone:{REMOTE}:backup"
-        yield Remote(server.files / "backup", location, location, server.environment)
+        create, delete = (partial(server.change, method, "/backup") for method in ("MKCOL", "DELETE"))
+        yield Remote(create, delete, location, location, server.environment)
 
 
 _KINDS = {"sftp": _sftp, "rclone": _rclone}
@@ -98,13 +103,13 @@ def _compare(remote: Remote, photos: Path, restic: Path, options: argparse.Names
     expected = inputs.digest(photos)
     for number in range(options.rounds):
         for name in sorted(programs, reverse=bool(number % 2)):
-            remote.folder.mkdir()
+            remote.create()
             os.sync()
             with tempfile.TemporaryDirectory() as scratch:
                 rounds[name].append(programs[name](remote, photos, Path(scratch)))
                 if inputs.digest(Path(scratch, "restored", photos.name)) != expected:
                     raise FailedError(f"{name} has restored other files than it backed up.")
-            shutil.rmtree(remote.folder)
+            remote.delete()
     return rounds
 
 
