@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from itertools import count
+from pathlib import PurePosixPath
 
 import pytest
 
@@ -13,6 +14,7 @@ from capsa.core.targets.layout import STATES, parse_state_name
 from capsa.testing.world.places import address_of
 from capsa.testing.world.world import simulate
 from tests.scenarios.household import LARGE, Household
+from tests.stores.targets.parity_files import parity_file_of
 
 
 @pytest.fixture
@@ -65,6 +67,13 @@ ROT = {
 
 
 def damage(drive, name, rot):
+    """Change a file and delete its parity, so that nothing can correct it."""
+    if parity := parity_file_of(PurePosixPath(name)):
+        drive.objects.pop(str(parity), None)
+    change_file(drive, name, rot)
+
+
+def change_file(drive, name, rot):
     if (data := rot(drive.objects.pop(name))) is not None:
         drive.objects[name] = data
 

@@ -10,7 +10,7 @@ from capsa.core.targets.layout import StateName
 from capsa.testing.world.bucket import Trouble
 from capsa.testing.world.places import address_of
 from tests.scenarios.household import take_inventory
-from tests.scenarios.targets import ROT, add_file, damage, names_in, prefix_of, tell
+from tests.scenarios.targets import ROT, add_file, change_file, damage, names_in, prefix_of, tell
 
 __all__ = ["tell"]
 pytestmark = pytest.mark.full
@@ -46,6 +46,13 @@ def test_an_import_reports_a_damaged_object(tell, import_at_ben, rot):
     async def story(ann):
         done = await import_at_ben(ann, lambda: damage(ann.usb, largest_object(ann.usb), ROT[rot]))
         assert done.size and done.warnings
+
+
+def test_an_import_corrects_an_object_with_its_parity(tell, import_at_ben):
+    @tell
+    async def story(ann):
+        done = await import_at_ben(ann, lambda: change_file(ann.usb, largest_object(ann.usb), ROT["flipped"]))
+        assert done.size and not done.unreadable and not done.warnings
 
 
 def test_an_import_takes_everything_despite_stray_states(tell, import_at_ben):

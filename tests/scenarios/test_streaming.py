@@ -17,6 +17,7 @@ from capsa.stores.log import SegmentLog
 from capsa.testing.world.places import SimDrive
 from tests.scenarios.household import BIN_DAYS, LARGE, USB, take_inventory
 from tests.scenarios.targets import ROT, damage, names_in, tell
+from tests.stores.targets.parity_files import size_without_parity
 from tests.variants import few
 
 __all__ = ["tell"]
@@ -107,10 +108,10 @@ def test_blocks_wait_at_home_while_one_of_two_drives_is_away(tell, is_noticed):
 def test_trouble_at_any_object_loses_nothing_that_was_confirmed(tell, way, number, trouble):
     @tell
     async def story(ann):
-        finished, quota, used = ann.now, ann.usb.quota, ann.usb.size
+        finished, quota, used = ann.now, ann.usb.quota, size_without_parity(ann.usb)
         troubles = {
             "pulled": lambda: ann.places.pull(ann.usb),
-            "full": lambda: setattr(ann.usb, "quota", ann.usb.size),
+            "full": lambda: setattr(ann.usb, "quota", size_without_parity(ann.usb)),
             "killed": lambda: ann.circle.power_off("ann"),
         }
         names, keys = at_object(ann, number, troubles[trouble]), "abcdef" if "route" in way else "abc"
@@ -189,7 +190,7 @@ def test_the_space_of_a_put_that_is_never_resumed_comes_back(tell, way, monkeypa
 def test_a_drive_that_copies_have_filled_recovers_once_their_files_are_removed(tell):
     @tell
     async def story(ann):
-        ann.usb.quota = ann.usb.size + 3 * SIZE
+        ann.usb.quota = size_without_parity(ann.usb) + 3 * SIZE
         await ann.put(*"abcde", size=SIZE, **WAYS["local copy"])
         for key in "abcde":
             await ann.remove(key)

@@ -9,7 +9,8 @@ from capsa.core.control.targets import Task
 from capsa.core.targets.layout import RESERVE, SIDECARS, SPARES, STATES
 from capsa.testing.world.bucket import Trouble
 from tests.scenarios.household import take_inventory
-from tests.scenarios.targets import ROT, damage, flipped, names_in, remove_old, tell, work
+from tests.scenarios.targets import ROT, change_file, flipped, names_in, remove_old, tell, work
+from tests.stores.targets.parity_files import size_without_parity
 
 __all__ = ["tell"]
 pytestmark = pytest.mark.full
@@ -22,7 +23,7 @@ def files_in(drive, *folders):
 def damage_all(drive, rot, *folders):
     """Damage each file in some folders, and return these files as they were."""
     for name in (before := files_in(drive, *folders)):
-        damage(drive, name, ROT[rot])
+        change_file(drive, name, ROT[rot])
     return before
 
 
@@ -57,7 +58,7 @@ def test_the_next_update_of_another_process_rewrites_what_a_restore_has_correcte
         await ann.put("more", "and more", local_copy=False)
         await ann.update()
         right = ann.usb.objects[name := largest_object(ann.usb)]
-        damage(ann.usb, name, ROT["flipped"])
+        change_file(ann.usb, name, ROT["flipped"])
         assert await ann.at("ann", take_inventory) == ann.now and ann.usb.objects[name] != right
         if is_full:
             ann.usb.quota = ann.usb.size + 5000
@@ -87,8 +88,8 @@ def test_the_daily_scrub_rewrites_objects_and_adds_the_parity_that_is_too_much_f
             return before.items() <= ann.usb.objects.items() and not (await parity_of(ann)).unprotected
 
         before = files_in(ann.usb, OBJECTS, SIDECARS)
-        damage(ann.usb, names_in(ann.usb, OBJECTS)[0], ROT["flipped"])
-        damage(ann.usb, names_in(ann.usb, SIDECARS)[1], ROT["deleted"])
+        change_file(ann.usb, names_in(ann.usb, OBJECTS)[0], ROT["flipped"])
+        change_file(ann.usb, names_in(ann.usb, SIDECARS)[1], ROT["deleted"])
         await ann.update()
         assert (await parity_of(ann)).unprotected == 1
         ann.pass_days(1)
@@ -99,7 +100,7 @@ def test_a_damaged_object_gets_no_sidecar_and_is_not_read_by_every_update(tell):
     @tell
     async def story(ann):
         damage_all(ann.usb, "deleted", SIDECARS)
-        damage(ann.usb, name := largest_object(ann.usb), ROT["flipped"])
+        change_file(ann.usb, name := largest_object(ann.usb), ROT["flipped"])
         assert (await work(ann, Task.UPDATE)).repaired
         asked = []
         ann.usb.trouble = lambda method, name: asked.append(name)
@@ -141,7 +142,7 @@ def test_a_backup_that_fits_only_without_parity_succeeds_and_says_so(tell):
     async def measure(ann):
         await ann.put(*"abc")
         await ann.update()
-        return ann.usb.size - sum(map(len, files_in(ann.usb, SIDECARS, SPARES).values()))
+        return size_without_parity(ann.usb)
 
     async def story(ann):
         ann.usb.quota = needed
@@ -184,7 +185,7 @@ def test_a_computer_corrects_the_objects_of_another_but_leaves_rewriting_to_that
     @tell
     async def story(ann):
         await ann.circle.cut_power("ann")
-        damage(ann.usb, name := largest_object(ann.usb), ROT["flipped"])
+        change_file(ann.usb, name := largest_object(ann.usb), ROT["flipped"])
         damaged = ann.usb.objects[name]
         await ann.recover("next", ann.usb)
         await ann.update("next", check=True)

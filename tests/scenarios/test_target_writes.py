@@ -25,6 +25,7 @@ from capsa.testing.world.world import simulate
 from tests.node.network import noise
 from tests.scenarios.programs import Street
 from tests.scenarios.writes import HTTP, LARGE, REQUESTS, carry, fill, state_of
+from tests.stores.targets.parity_files import size_without_parity
 
 pytestmark = pytest.mark.full
 USB = "/media/usb"
@@ -173,7 +174,7 @@ def test_a_full_drive_refuses_a_write_and_still_takes_one_that_fits(tmp_path, mo
 
     async def main(desk):
         await desk.put("b/k", b"old")
-        desk.usb.quota = desk.usb.size + 60_000
+        desk.usb.quota = size_without_parity(desk.usb) + 60_000
         assert "is full" in await desk.refusal(overwrite)
         await desk.put("b/small", b"fits")
         assert await desk.recovered() == await desk.run("ann", state_of)
@@ -187,10 +188,10 @@ def test_a_full_drive_refuses_a_write_and_still_takes_one_that_fits(tmp_path, mo
 def test_the_space_of_a_refused_upload_can_be_freed_at_once(tmp_path):
     async def main(desk):
         await desk.put("b/k", b"old")
-        before = desk.usb.size
+        before = size_without_parity(desk.usb)
         desk.usb.quota = before + 2_500_000
         assert "is full" in await desk.refusal(lambda program: program.put("b/k", noise(4_000_000)))
-        assert desk.usb.size > before + 500_000
+        assert size_without_parity(desk.usb) > before + 500_000
         [line] = await desk.run("ann", lambda program: ask_targets(program.connection))
         await desk.run("ann", lambda program: run_task(program.connection, Task.EMPTY, line.id))
         await desk.put("b/k", noise(1_800_000)[::-1])

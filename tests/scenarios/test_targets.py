@@ -22,6 +22,7 @@ from capsa.testing.world.inspection import copy_disk
 from capsa.testing.world.places import SimDrive, address_of
 from tests.scenarios.household import BIN_DAYS, LARGE, USB, take_inventory
 from tests.scenarios.targets import ROT, carry_to_ben, damage, names_in, prefix_of, remove_old, tell
+from tests.stores.targets.parity_files import size_without_parity
 from tests.variants import few
 
 __all__ = ["tell"]
@@ -132,13 +133,13 @@ def test_a_collection_is_interrupted(tell, how, first):
         for key in "abc":
             await ann.remove(key)
         await ann.outlast_bin()
-        before, interruption = ann.usb.size, Interruption(ann, how, request)
+        before, interruption = size_without_parity(ann.usb), Interruption(ann, how, request)
         await ann.sync()
         came = await interruption.end()
         await ann.check()
         await ann.outlast_bin()  # an index that has lost its last changes begins the period again
         await ann.update()
-        assert ann.usb.size < before - LARGE - 50_000
+        assert size_without_parity(ann.usb) < before - LARGE - 50_000
         assert not [name for name in ann.usb.objects if name.endswith(".part")]
         await ann.check()
         return came
@@ -175,7 +176,7 @@ def test_a_backup_without_a_local_copy_is_interrupted(tell, how, first):
 def test_a_full_target_keeps_its_last_update(tell, room, local_copy):
     @tell
     async def story(ann):
-        finished, ann.usb.quota = ann.now, ann.usb.size + room
+        finished, ann.usb.quota = ann.now, size_without_parity(ann.usb) + room
         await ann.remove("old")
         await ann.put("a", "b", "c", local_copy=local_copy)
         for _ in range(3):
@@ -198,7 +199,7 @@ def test_a_full_target_gets_space_from_its_bin(tell, room):
         for key in "abcd":
             await ann.remove(key)
         await ann.outlast_bin()
-        ann.usb.quota = ann.usb.size + room
+        ann.usb.quota = size_without_parity(ann.usb) + room
         await ann.put("new")
         await ann.update()
         await ann.check()
@@ -211,7 +212,7 @@ async def fill_up(ann, room=0):
     await ann.update()
     await ann.remove("large")
     await ann.update()
-    ann.usb.quota = ann.usb.size + room
+    ann.usb.quota = size_without_parity(ann.usb) + room
     await ann.put("new", size=3 * LARGE)
     await ann.forget_snapshots()
 
@@ -239,7 +240,7 @@ def test_forgotten_snapshots_make_room_on_a_full_target_after_the_period_of_its_
 def test_a_full_target_keeps_the_last_versions_of_files_that_were_replaced_or_moved(tell, drop_removed):
     @tell
     async def story(ann):
-        finished, ann.usb.quota = ann.now, ann.usb.size
+        finished, ann.usb.quota = ann.now, size_without_parity(ann.usb)
         await remove_old(ann)
         await ann.store({"moved": finished.files["old"]})
         await ann.remove("kept")
@@ -253,7 +254,7 @@ def test_a_full_target_keeps_the_last_versions_of_files_that_were_replaced_or_mo
 def test_a_full_target_keeps_the_last_version_of_a_file_that_was_renamed_and_changed(tell, at_once):
     @tell
     async def story(ann):
-        finished, ann.usb.quota = ann.now, ann.usb.size
+        finished, ann.usb.quota = ann.now, size_without_parity(ann.usb)
         await remove_old(ann)
         await ann.put("large", size=6 * LARGE)
         if not at_once:
@@ -276,7 +277,7 @@ def test_a_full_target_keeps_a_snapshot_whose_files_compaction_has_packed_again(
         await ann.snapshot()
         await ann.remove(names[0])
         await ann.update()
-        finished, ann.usb.quota = ann.now, ann.usb.size
+        finished, ann.usb.quota = ann.now, size_without_parity(ann.usb)
         assert await ann.at("ann", compact, puts=True) != await ann.at("ann", compact, puts=True)
         await ann.put("large", size=9 * LARGE)
         await fail_to_update(ann, 0, *[BIN_DAYS + 1] * 3)
@@ -289,7 +290,7 @@ def test_removed_files_make_room_on_a_full_target_only_on_request(tell):
     async def story(ann):
         await ann.put("large", size=6 * LARGE)
         await ann.update()
-        finished, ann.usb.quota = ann.now, ann.usb.size
+        finished, ann.usb.quota = ann.now, size_without_parity(ann.usb)
         await ann.remove("large")
         await ann.put("new", size=3 * LARGE)
         await fail_to_update(ann, 0, *[BIN_DAYS + 1] * 2)
@@ -335,7 +336,7 @@ def test_a_full_target_with_an_incomplete_update_keeps_its_last_complete_state(t
             await ann.sync()
         await ann.remove("elsewhere")
         await ann.put("new")
-        ann.usb.quota = ann.usb.size
+        ann.usb.quota = size_without_parity(ann.usb)
         for _ in range(3):
             ann.pass_days(BIN_DAYS + 1)
             assert "usb is full." in [one.failure for one in await ann.sync()]
@@ -493,11 +494,11 @@ def test_two_computers_write_at_once_and_each_deletes_only_below_its_prefix(tell
         for name in changed:
             await ann.remove(f"{name} 1", name)
         await asyncio.sleep(30)
-        before = ann.usb.size
+        before = size_without_parity(ann.usb)
         for days in (1, BIN_DAYS + 1, 1):
             ann.pass_days(days)
             await asyncio.gather(ann.update("ann"), ann.update("laptop"))
-        assert ann.usb.size < before - 3 * LARGE
+        assert size_without_parity(ann.usb) < before - 3 * LARGE
         for name, requests in changed.items():
             assert all(prefix_of(ann, name) in path[:24] for method, path in requests if method in {"put", "delete"})
         await ann.check()
@@ -554,9 +555,9 @@ def test_a_replacement_goes_on_below_the_prefix_of_its_predecessor(tell, local_c
         await asyncio.sleep(1)
         await ann.at("next", replace_computer, "ann")
         await ann.put("new", at="next", local_copy=local_copy)
-        before = ann.usb.size
+        before = size_without_parity(ann.usb)
         await ann.update("next")
-        assert ann.usb.size < before + 2 * LARGE
+        assert size_without_parity(ann.usb) < before + 2 * LARGE
         assert not names_in(ann.usb, prefix_of(ann, "next"))
         await ann.check()
         await remove_old(ann, "next")

@@ -12,6 +12,7 @@ from capsa.core.control.targets import Task
 from capsa.core.targets.layout import STATES, StateName
 from tests.scenarios.household import LARGE
 from tests.scenarios.targets import add_file, names_in, prefix_of, remove_old, states_on, tell, work
+from tests.stores.targets.parity_files import size_without_parity
 
 __all__ = ["tell"]
 pytestmark = pytest.mark.full
@@ -101,7 +102,7 @@ def test_only_names_that_capsa_writes_are_deleted(tell):
         strays = {add_file(ann.usb, name) for name in names}
         await ann.outlast_bin()
         await ann.update()
-        ann.usb.quota = ann.usb.size
+        ann.usb.quota = size_without_parity(ann.usb)
         await ann.put("new")
         deleted = []
         ann.places.on_request = lambda method, name: deleted.append(name) if method == "delete" else None

@@ -12,6 +12,7 @@ from capsa.api.keystore.unlock import unlock_with
 from capsa.faces.cli import main
 from tests.faces.cli.inprocess import Capsa
 from tests.node.network import noise
+from tests.stores.targets.parity_files import remove_parity
 
 FILM = noise(300_000)
 
@@ -72,6 +73,7 @@ def largest_segment(folder):
 def rot(folder):
     """Change a byte of the film, but neither the size nor the time of its file."""
     path = largest_segment(folder)
+    remove_parity(path)
     before, data = path.stat(), bytearray(path.read_bytes())
     data[len(FILM) // 2] ^= 1
     path.write_bytes(data)

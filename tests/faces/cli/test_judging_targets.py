@@ -25,6 +25,7 @@ from capsa.node.targets.site import Site
 from tests.faces.cli.disk_owner import FILM, Computer, delete, rot, truncate
 from tests.faces.cli.inprocess import run_well
 from tests.faces.cli.networks import start, until_alive
+from tests.stores.targets.parity_files import remove_parity
 
 pytestmark = pytest.mark.full
 
@@ -234,6 +235,7 @@ def test_a_drill_fails_if_the_newest_state_or_the_catalog_is_unreadable_on_the_t
     ann.back_up()
     for path in ann.usb.glob(f"capsa-target/*/{damaged}"):
         path.write_bytes(bytes(path.stat().st_size))
+        remove_parity(path)
     code, done = ann.last("drill")
     assert (code, done["outcome"]) == (5, "lost")
     assert ann("repair")[0] == 0

@@ -5,6 +5,7 @@ from __future__ import annotations
 import random
 import shutil
 import time
+from contextlib import suppress
 
 import pytest
 from blake3 import blake3
@@ -14,6 +15,7 @@ from capsa.errors import NoSpaceError
 from capsa.faces.cli.exits import Exit
 from capsa.stores.targets.directory import DirectoryBucket
 from tests.faces.cli.commands.target_owner import DAY, Ann, files_of, objects_of
+from tests.stores.targets.parity_files import is_parity
 
 MB = 1_000_000
 EMPTY = ("bin", "empty", "--target", "usb")
@@ -32,7 +34,7 @@ class Owner(Ann):
         write_file = DirectoryBucket.put
 
         async def put_if_it_fits(bucket, name, parts):
-            if self.capacity is not None and self.used + sum(map(len, parts)) > self.capacity:
+            if self.capacity is not None and sum(self._sizes().values()) + sum(map(len, parts)) > self.capacity:
                 raise NoSpaceError("The target is full.")
             return await write_file(bucket, name, parts)
 
@@ -42,7 +44,15 @@ class Owner(Ann):
 
     @property
     def used(self):
-        return sum(path.stat().st_size for path in self.usb.rglob("*") if path.is_file())
+        """The capacity at which the disk is full even after its parity has given way."""
+        return sum(size for path, size in self._sizes().items() if not is_parity(path))
+
+    def _sizes(self):
+        sizes = {}
+        for path in self.usb.rglob("*"):
+            with suppress(FileNotFoundError):  # another upload has just renamed or deleted it
+                sizes[path] = path.stat().st_size if path.is_file() else 0
+        return sizes
 
     @property
     def stored(self):

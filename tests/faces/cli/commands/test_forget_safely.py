@@ -9,6 +9,7 @@ from capsa.client.snapshots.read_back import ReadBack
 from tests.faces.cli.commands.backing import read, write
 from tests.faces.cli.commands.target_owner import ann, film, objects_of
 from tests.faces.cli.inprocess import run
+from tests.stores.targets.parity_files import remove_parity
 
 __all__ = ["ann"]
 pytestmark = pytest.mark.full
@@ -27,6 +28,7 @@ def rot(objects):
     data = bytearray(path.read_bytes())
     data[len(data) // 2] ^= 1
     path.write_bytes(data)
+    remove_parity(path)
 
 
 @pytest.mark.parametrize("deletes_first", [True, False])

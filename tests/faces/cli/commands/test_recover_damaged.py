@@ -9,6 +9,7 @@ from capsa.core.targets.layout import DESCRIPTOR, Descriptor
 from capsa.faces.cli.exits import Exit
 from tests.faces.cli.commands.backing import read, write
 from tests.faces.cli.commands.target_owner import ann
+from tests.stores.targets.parity_files import remove_parity
 from tests.stores.targets.read_errors import make_unreadable
 
 __all__ = ["ann"]
@@ -22,6 +23,7 @@ def test_the_update_before_a_damaged_state_is_recovered_with_a_warning(ann, monk
     write(ann.docs, {"note": "second"})
     ann.backup()
     newest = max(ann.usb.glob("capsa-target/*/states/*"))
+    remove_parity(newest)
     if damage == "unreadable":
         make_unreadable(monkeypatch, newest)
     else:

@@ -15,6 +15,7 @@ from tests.faces.cli.commands.removable_disks import ann
 from tests.faces.cli.commands.target_owner import files_of, objects_of
 from tests.faces.cli.terminals import AtTerminal
 from tests.faces.http.handlers import call_from_page
+from tests.stores.targets.parity_files import remove_parity
 
 __all__ = ["ann"]
 pytestmark = pytest.mark.full
@@ -174,6 +175,7 @@ def test_a_drill_does_not_call_lost_what_is_still_to_be_copied_from_the_disk(ann
     ann("drill")
     for path in objects_of(second):
         path.write_bytes(bytes(path.stat().st_size))
+        remove_parity(path)
     ann("drill", code=5)
 
 

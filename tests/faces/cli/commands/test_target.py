@@ -16,6 +16,7 @@ from capsa.stores.targets.directory import DirectoryBucket
 from tests.faces.cli.commands.backing import read, write
 from tests.faces.cli.commands.target_owner import DAY, Ann, ann, days, files_of, film, objects_of
 from tests.faces.cli.inprocess import run, run_well
+from tests.stores.targets.parity_files import is_parity, remove_parity
 from tests.variants import few
 
 __all__ = ["ann", "days"]
@@ -264,6 +265,7 @@ def flip(path):
     data = bytearray(path.read_bytes())
     data[len(data) // 2] ^= 1
     path.write_bytes(data)
+    remove_parity(path)
 
 
 @pytest.mark.parametrize(
@@ -456,7 +458,8 @@ def test_a_recovery_from_a_disk_that_has_lost_an_object_is_no_success(ann):
 def test_dropping_removed_files_frees_a_full_disk(ann, days, monkeypatch):
     (ann.docs / "large").write_bytes(random.Random(0).randbytes(9_000_000))
     ann.backup("--to", ann.usb)
-    capacity, write_file = sum(map(len, files_of(ann.usb).values())), DirectoryBucket.put
+    capacity = sum(len(data) for path, data in files_of(ann.usb).items() if not is_parity(path))
+    write_file = DirectoryBucket.put
 
     async def put_if_it_fits(self, name, parts):
         if sum(map(len, [*files_of(ann.usb).values(), *parts])) > capacity:

@@ -19,6 +19,7 @@ from capsa.stores.bucket.spool import SpoolDisk
 from tests.faces.cli.commands.small_target import EMPTY, MB, ann, read
 from tests.faces.cli.commands.target_owner import objects_of
 from tests.faces.cli.inprocess import run
+from tests.stores.targets.parity_files import remove_parity
 from tests.stores.targets.read_errors import make_unreadable
 
 __all__ = ["ann"]
@@ -45,13 +46,14 @@ def test_a_clock_that_jumps_ahead_once_deletes_nothing_from_a_full_disk(ann):
 
 
 def remove_large_and_write_a_state(ann):
-    """Leave a disk on which the next day's collection deletes a file; return its newest state."""
+    """Leave a disk on which the next day's collection deletes a file; return its newest state, without a spare."""
     ann.remove_large()
     ann("target", "sync", "--check")
     ann.on(32, "target", "sync")
     ann.make("thesis", 1000)
     ann.backup()
-    return states_of(ann)[-1]
+    remove_parity(newest := states_of(ann)[-1])
+    return newest
 
 
 @pytest.mark.parametrize("damage", ["unreadable", "zeroed"])
