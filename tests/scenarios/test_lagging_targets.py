@@ -91,7 +91,8 @@ class CloudHousehold(Household):
 
 
 @pytest.fixture
-def tell(tmp_path):
+def tell(tmp_path, monkeypatch):
+    monkeypatch.setattr("capsa.node.control.targets._ANSWER_SECONDS", 5.0)  # fewer reports of progress save CPU time
     numbers = count()
 
     def run(story):

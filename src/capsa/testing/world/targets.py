@@ -6,6 +6,7 @@ from capsa.api.home.connection import HomeConnection
 from capsa.api.targets.tasks import run_task
 from capsa.client.catalog.recovery import recover
 from capsa.core.control.targets import AddTarget, TargetAdded, TargetWork, Task
+from capsa.core.targets.layout import parity_path
 from capsa.core.targets.state import state_key
 from capsa.testing.world.places import address_of
 
@@ -21,3 +22,9 @@ async def recover_from_drive(connection: HomeConnection, mount: str) -> TargetWo
     done = await run_task(connection, Task.RECOVER, await add_drive(connection, mount))
     await recover(connection.link, connection.owner())
     return done
+
+
+def parity_file_of(name: str) -> str:
+    """Return the name on a drive of a segment's sidecar, or of a state's spare."""
+    folder, target, path = name.split("/", 2)
+    return f"{folder}/{target}/{parity_path(path)}"

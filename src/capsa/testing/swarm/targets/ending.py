@@ -27,8 +27,10 @@ from capsa.api.schedule.resume import dismiss_backup
 from capsa.api.schedule.targets import stop_using_target
 from capsa.api.snapshots.forget import SnapshotChoice, forget_snapshots
 from capsa.api.snapshots.listing import list_snapshots
+from capsa.api.targets.disks import acknowledge_bad_sectors
 from capsa.api.targets.listing import ask_targets
 from capsa.client.catalog.versions import version_id
+from capsa.core.bucket.objects import short_id
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.drill import Outcome
 from capsa.core.health.diagnosis.findings import Finding
@@ -44,7 +46,7 @@ from capsa.testing.swarm.targets.statements import Statements
 from capsa.testing.swarm.targets.troubles import Troubles
 from capsa.testing.swarm.violations import Invariant, violated
 from capsa.testing.swarm.years.cast import HEARD_SECONDS, QUICK, Cast, Command
-from capsa.testing.swarm.years.plans import Seen
+from capsa.testing.swarm.years.plans import Does, Seen
 from capsa.testing.swarm.years.sentences import named_targets
 
 _ROUNDS_MAX: Final = 3
@@ -112,11 +114,23 @@ class Ending:
             await asyncio.sleep(HEARD_SECONDS)
         if self._troubles.has_harmed:
             await owner.run_verify(how, deep=True)
+        if cast.plan.has(Does.WEAR):
+            await self._rewrite_worn_files(how)
+        if cast.plan.has(Does.WEAR) or cast.plan.has(Does.DAMAGE):
+            await cast.command(how, acknowledge_bad_sectors)
         if isinstance(in_vain := await cast.command(how, follow_remedies), Finding):
             violated(Invariant.NO_FALSE_ALARM, f"{home} has followed {in_vain.remedy!r}, and says {in_vain.message!r}")
         await cast.command(how, partial(self._acknowledge, home))
         if not owner.folder(home).read():
             owner.folder(home).change(self._chance, cast.host(home).clock.now())
+
+    async def _rewrite_worn_files(self, how: Command) -> None:
+        """Run `target sync --check`, which must rewrite all that parity corrects in this computer's own files."""
+        await self._owner.sync_targets(how, check=True)
+        prefix = short_id(self._cast.node(how.home))
+        left = [one.name for medium in self._shelf for one in medium.wear if f"/{prefix}" in one.name]
+        if left and not self._troubles.has_harmed and not self._cast.plan.has(Does.REPLACE):  # that changes the prefix
+            violated(Invariant.BACKUP_HEALS, f"a check by {how.home} has left the bad sectors in {left[0]}")
 
     async def _acknowledge(self, home: str, connection: HomeConnection) -> None:
         """Give up unfinished restores and paused backups, and accept mass changes and late backups."""

@@ -6,6 +6,7 @@ import asyncio
 import random
 from collections import Counter
 from collections.abc import Awaitable, Callable
+from contextlib import nullcontext
 from functools import partial
 from pathlib import Path
 from typing import Final, TypeVar
@@ -17,6 +18,7 @@ from capsa.testing.swarm.sometimes import Reached
 from capsa.testing.swarm.targets.ending import Ending
 from capsa.testing.swarm.targets.media import Medium, Shelf
 from capsa.testing.swarm.targets.owner import Owner
+from capsa.testing.swarm.targets.plans import REMOTE
 from capsa.testing.swarm.targets.recoveries import Recoveries
 from capsa.testing.swarm.targets.statements import Statements
 from capsa.testing.swarm.targets.troubles import Troubles
@@ -30,7 +32,18 @@ R = TypeVar("R")
 _MORNING_SECONDS: Final = 9 * 3600.0
 """When a life begins. Folders are dated to midnight, and a backup skips only those older than a minute."""
 _UNSEEN: Final = frozenset(
-    {Does.UNPLUG, Does.OUTAGE, Does.FILL, Does.ENLARGE, Does.EMPTY, Does.STRAY, Does.DAMAGE, Does.CLONE}
+    {
+        Does.UNPLUG,
+        Does.OUTAGE,
+        Does.FILL,
+        Does.ENLARGE,
+        Does.EMPTY,
+        Does.STRAY,
+        Does.DAMAGE,
+        Does.CLONE,
+        Does.DENY,
+        Does.WEAR,
+    }
 )
 """The acts that a computer learns of only by its next command. A status right after them would only cost time."""
 
@@ -64,12 +77,14 @@ class TargetsLife:
             Does.PULL: troubles.pull,
             Does.UNPLUG: troubles.unplug,
             Does.OUTAGE: troubles.toggle_outage,
+            Does.DENY: troubles.deny,
             Does.DAYS: troubles.pass_days,
             Does.FILL: troubles.fill,
             Does.ENLARGE: troubles.enlarge,
             Does.EMPTY: troubles.empty,
             Does.STRAY: troubles.add_stray,
             Does.DAMAGE: troubles.damage,
+            Does.WEAR: troubles.wear,
             Does.CLONE: troubles.clone,
             Does.USE_CLONE: troubles.use_clone,
             Does.LOSE: troubles.lose,
@@ -108,8 +123,13 @@ class TargetsLife:
 
 def live_with_targets(plan: YearsPlan) -> Account:
     """Live a plan with targets from its beginning to its end."""
-    with mock.patch.multiple(  # the addresses of targets would be looked up on the real machine, in real threads
-        "capsa.api.targets.addresses", in_own_thread=_at_once, mount_of=lambda location: location, disk_of=str
+    # A command asks for its task's progress four times a second, which makes the waits for a remote expensive.
+    patience = mock.patch("capsa.node.control.targets._ANSWER_SECONDS", 5.0) if REMOTE in plan.media else nullcontext()
+    with (
+        patience,
+        mock.patch.multiple(  # the addresses of targets would be looked up on the real machine, in real threads
+            "capsa.api.targets.addresses", in_own_thread=_at_once, mount_of=lambda location: location, disk_of=str
+        ),
     ):
         return live_years(plan, TargetsLife)
 

@@ -1,7 +1,9 @@
-"""The owner's disks and buckets: what is on them, how they are damaged, and which computer has met that damage."""
+"""The owner's media: what is on them, how they are damaged, and which computer has met that damage."""
 
 from __future__ import annotations
 
+import math
+import random
 from collections.abc import Hashable, Iterator, Sequence
 from dataclasses import dataclass, field
 from enum import StrEnum
@@ -10,13 +12,16 @@ from typing import Final
 from capsa.core.bucket.writers import WRITERS
 from capsa.core.targets.layout import FOLDER, RESERVE, is_target_id
 from capsa.stores.bucket.base import ObjectInfo, UnreadableError
-from capsa.testing.swarm.targets.plans import BUCKET
+from capsa.testing.swarm.targets.plans import BUCKET, REMOTE
 from capsa.testing.swarm.years.cast import Cast
 from capsa.testing.swarm.years.plans import Seen
-from capsa.testing.world.bucket import Trouble
+from capsa.testing.world.bucket import SimRemote, SimService, Trouble
 from capsa.testing.world.places import SimDrive
+from capsa.testing.world.sources import dice
 
 _SHARED_MOUNT: Final = "/media/disk"
+_LAG_SECONDS: Final = (2.0, 10.0, 40.0)
+"""The longest delay of a remote is one of these. Among running nodes, whose waits cost CPU time, it is the first."""
 
 
 class Harm(StrEnum):
@@ -40,12 +45,14 @@ class Damage:
 
 
 class Medium:
-    """A disk or a bucket. Damage is kept apart from the `objects`, so that a copy can be made without it."""
+    """A disk, a bucket or a remote. Damage is kept apart from the `objects`, so that a copy can leave it out."""
 
     def __init__(self, name: str) -> None:
         self.name = name
         self.objects: dict[str, bytes] = {}
         self.damage = list[Damage]()
+        self.wear = list[Damage]()
+        """Damage that parity can correct. Every copy has it, and it excuses nothing."""
         self.ids = set[str]()
         """The ids of all targets that were ever on it."""
         self.quota = float("inf")
@@ -53,27 +60,39 @@ class Medium:
         """Whether all requests fail, as during an outage of a bucket's service."""
         self.unaware = set[str]()
         """The computers that have made no request since it was emptied."""
+        self.service = SimService(random.Random(0))
+        """How it delays changes, if it is a remote."""
+        self.writes_left = math.inf
+        """After how many further puts it goes down. An upload to a remote takes two, so it may be left truncated."""
 
     @property
     def is_bucket(self) -> bool:
-        return self.name == BUCKET
+        """Whether all computers reach it over the network, which includes a remote."""
+        return self.name in (BUCKET, REMOTE)
 
     @property
     def location(self) -> str:
         """Return the bucket's address, or the mount point that only this disk uses."""
+        if self.name == REMOTE:
+            return f"rclone:{self.name}:backups"
         return f"s3://backups/{self.name}" if self.is_bucket else f"/media/{self.name}"
 
     @property
     def fingerprint(self) -> Hashable:
         """Return a value that is equal for media from which a recovery gets the same."""
         files = (item for item in self.objects.items() if item[0].split("/")[-2] not in (WRITERS, RESERVE))
-        return self.is_bucket, frozenset(files), tuple((one.harm, one.name, one.place) for one in self.damage)
+        return (
+            self.is_bucket,
+            frozenset(files),
+            tuple((one.harm, one.name, one.place) for one in self.damage + self.wear),
+        )
 
     def copy(self, damage: Sequence[Damage] = ()) -> Medium:
-        """Return another medium with the same files, and only this damage."""
+        """Return another medium with the files that this one shows now, and only this damage."""
         other = Medium(self.name)
-        other.objects, other.ids = dict(self.objects), set(self.ids)
+        other.objects, other.ids = self.service.shown(self.objects), set(self.ids)
         other.damage = [Damage(one.harm, one.name, one.place) for one in damage]
+        other.wear = [Damage(one.harm, one.name, one.place) for one in self.wear]
         return other
 
     def as_known_to(self, home: str) -> Medium:
@@ -97,6 +116,10 @@ class _Attachment(SimDrive):
         self._home = home
 
     def _begin_request(self, method: str, name: str) -> Trouble | None:
+        if method == "put":
+            self.medium.writes_left -= 1
+            if self.medium.writes_left < 0:
+                self.medium.is_down, self.medium.writes_left = True, math.inf
         if self.medium.is_down:
             return Trouble.BUSY
         self.medium.unaware.discard(self._home)
@@ -113,7 +136,7 @@ class _Attachment(SimDrive):
         if (found := await super().get(name, start, stop)) is None:
             return None
         data = bytearray(found[0])
-        for one in self.medium.damage:
+        for one in self.medium.damage + self.medium.wear:
             if one.name == name and start < one.place.stop and one.place.start < stop:
                 self._meet(one)
                 if one.harm is Harm.LOSS:
@@ -143,6 +166,7 @@ class _Attachment(SimDrive):
 
     def _heal(self, name: str) -> None:
         self.medium.damage = [one for one in self.medium.damage if one.name != name]
+        self.medium.wear = [one for one in self.medium.wear if one.name != name]
 
 
 class Shelf:
@@ -152,6 +176,9 @@ class Shelf:
         self._cast = cast
         self.media = {name: Medium(name) for name in cast.plan.media}
         """The media that are in use, by their names."""
+        if remote := self.media.get(REMOTE):
+            remote.service = SimService(chance := dice(cast.plan.seed, "remote of years"))
+            remote.service.misbehave(_LAG_SECONDS[0] if cast.plan.friends else chance.choice(_LAG_SECONDS))
         self.clones: dict[str, Medium] = {}
         """The other one of a disk and its clone, by the name that both have."""
         self.will_be_pulled = set[str]()
@@ -168,7 +195,8 @@ class Shelf:
         """Make a medium available to a computer, and return its place there."""
         places, attachment = self._cast.circle.places(home), _Attachment(self._cast, medium, home)
         if medium.is_bucket:
-            places.buckets.setdefault(medium.location, attachment)
+            bucket = SimRemote(medium.service, attachment) if medium.name == REMOTE else attachment
+            places.buckets.setdefault(medium.location, bucket)
             return medium.location
         self.pull(medium)
         places.plug(attachment, mount := mount or (_SHARED_MOUNT if at_shared_mount else medium.location))

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import random
+import re
 import shutil
 from collections import defaultdict
 from collections.abc import Sequence
@@ -33,14 +34,16 @@ from capsa.core.snapshots.rules import KeepRules
 from capsa.core.targets.layout import DESCRIPTOR
 from capsa.errors import CapsaError
 from capsa.testing.swarm.targets.media import Medium, Shelf
+from capsa.testing.swarm.targets.plans import REMOTE
 from capsa.testing.swarm.targets.recoveries import recover_from
 from capsa.testing.swarm.targets.statements import Sight, Statements
 from capsa.testing.swarm.violations import Invariant, violated
 from capsa.testing.swarm.years.cast import HEARD_SECONDS, Cast, Command, desk_of
 from capsa.testing.swarm.years.folders import Folder
-from capsa.testing.swarm.years.plans import Feature, Seen
+from capsa.testing.swarm.years.plans import Does, Feature, Seen
 
 BIN_DAYS: Final = 1
+_LOSS_WARNING: Final = re.compile("emptied|had lost")
 _STORED: Final = (0, 4)
 """The exit codes by which a backup says that everything is stored."""
 
@@ -108,6 +111,9 @@ class Owner:
             cast.tell(f"  {update.name} is {update.state}. {update.failure}".rstrip())
             if "is full" in update.failure:
                 cast.reached.note(Seen.TARGET_FULL)
+            is_alarmed = update.repaired or any(_LOSS_WARNING.search(warning) for warning in update.warnings)
+            if update.name == REMOTE and is_alarmed and not cast.plan.has(Does.DAMAGE):
+                violated(Invariant.NO_FALSE_ALARM, f"'{command}' has taken a delay for a loss: {update.warnings}")
             if update.freed:
                 cast.reached.note(Seen.TARGET_COLLECTED)
             if update.state == "current":

@@ -12,11 +12,13 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from capsa.testing.swarm.years.plans import DESKS, FRIENDS, Act, Does, Feature, YearsPlan
+from capsa.testing.swarm.years.plans import DESKS, FRIENDS, Act, Does, Feature, YearsPlan, has_remote
 from capsa.testing.world.sources import dice
 
 BUCKET: Final = "cloud"
-"""The name of the medium that is a bucket. All others are disks."""
+"""The name of the medium that is a bucket."""
+REMOTE: Final = "drive"
+"""The name of the medium that is an eventually consistent remote. All others are disks."""
 
 _CYCLE: Final = 12
 _ALONE: Final = frozenset({2, 4, 9, 11})
@@ -31,6 +33,9 @@ _FEATURE_SHARES: Final = {
     Feature.OLD_FILES: 0.8,
     Feature.PACKED_FILES: 0.85,
 }
+_WEAR_CYCLE: Final = 19
+_WITH_WEAR: Final = frozenset({1, 6, 13, 14, 17, 18})
+"""The remainders of the seeds, divided by `_WEAR_CYCLE`, whose disks get damage that parity can correct."""
 _FOLLOWING_SHARE: Final = 0.25
 _CLEARANCE_SHARE: Final = 0.3
 _KILLED: Final = (Does.BACKUP, Does.BACKUP_AGAIN, Does.SYNC, Does.VERIFY, Does.FORGET)
@@ -56,6 +61,8 @@ def draw_with_targets(seed: int) -> YearsPlan:
     chance = dice(seed, "targets of years")
     friends = () if seed % _CYCLE in _ALONE else FRIENDS[:1]
     desks, media = DESKS[: chance.choice((1, 1, 2))], chance.choice(_MEDIA)
+    if has_remote(seed):
+        media = (REMOTE, *media[1:])
     features = [feature for feature, share in _FEATURE_SHARES.items() if chance.random() < share]
     if friends and len(desks) > 1:  # the only copy could be on the other computer, which calls for `copies 2`
         features = [one for one in features if one is not Feature.NO_LOCAL_COPY]
@@ -67,7 +74,20 @@ def draw_with_targets(seed: int) -> YearsPlan:
         steps += episode[2:] if is_done_already else episode
     if not friends and len(desks) > 1 and dice(seed, "shared target").random() < _FOLLOWING_SHARE:
         steps += _following(plan)
-    return replace(plan, acts=tuple(_act(chance, *step) for step in steps))
+    plan = replace(plan, acts=tuple(_act(chance, *step) for step in steps))
+    # On a full disk, parity gives way to backups, so it promises nothing there.
+    return _with_wear(plan) if seed % _WEAR_CYCLE in _WITH_WEAR and not plan.has(Does.FILL) else plan
+
+
+def _with_wear(plan: YearsPlan) -> YearsPlan:
+    """Let disks wear after some updates. This has its own random stream, so that the other acts stay as they are."""
+    chance, acts = dice(plan.seed, "wear of disks"), list[Act]()
+    for act in plan.acts:
+        acts.append(act)
+        if act.does in (Does.BACKUP, Does.SYNC) and act.medium not in (BUCKET, REMOTE) and chance.random() < 0.5:
+            kinds = (Does.WEAR, chance.choice(_READS))[: chance.choice((1, 2))]
+            acts += [_act(chance, does, act.place, act.medium) for does in kinds]
+    return replace(plan, acts=tuple(acts))
 
 
 def ends_with_clearance(plan: YearsPlan) -> bool:
@@ -113,6 +133,9 @@ def _episode(chance: random.Random, plan: YearsPlan) -> list[_Step]:
     if one == BUCKET:
         episodes += [_at(desk, one, (Does.ADD, Does.SYNC, Does.EMPTY, read, Does.BACKUP))] * 4
         episodes += [_at(desk, one, (Does.ADD, Does.OUTAGE, Does.BACKUP, read, Does.OUTAGE))] * 2
+    elif one == REMOTE:
+        episodes += [_at(desk, one, (Does.ADD, Does.BACKUP, Does.DENY, read, Does.BACKUP))] * 3
+        episodes += [_at(desk, one, (Does.ADD, Does.UNPLUG, Does.BACKUP, Does.OUTAGE, read, Does.BACKUP))] * 4
     else:
         episodes.append(_at(desk, one, (Does.PULL, Does.BACKUP, read, Does.DAYS, Does.SWAP)))
         episodes.append(_at(desk, one, (Does.SWAP, Does.UNPLUG, Does.BACKUP, read, Does.SWAP)))

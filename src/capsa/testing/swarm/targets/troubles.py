@@ -17,15 +17,20 @@ from capsa.core.catalog.entries import VersionEntry
 from capsa.core.ids import format_id
 from capsa.core.schedule import DAY
 from capsa.core.targets.layout import DESCRIPTOR, STATES
+from capsa.core.targets.sidecars import PARITIES, SHARD_SIZE
+from capsa.stores.bucket.lag import ABSENCE_SECONDS
 from capsa.stores.targets.directory import UNFINISHED
 from capsa.testing.swarm.targets.media import Damage, Harm, Medium, Shelf
 from capsa.testing.swarm.targets.owner import Owner
+from capsa.testing.swarm.targets.plans import REMOTE
 from capsa.testing.swarm.targets.recoveries import Recoveries
 from capsa.testing.swarm.violations import Invariant, violated
 from capsa.testing.swarm.years.cast import QUICK, Cast, Command
 from capsa.testing.swarm.years.plans import Seen
+from capsa.testing.world.targets import parity_file_of
 
 _REQUESTS_MAX: Final = 60
+_WRITES_MAX: Final = 12
 _SECTOR_SIZE: Final = 32
 """Smaller than a real sector, as the files are: it must fit into the summary of a small segment."""
 _NOTICED_SECONDS: Final = 2 * QUICK.repair_after
@@ -49,6 +54,8 @@ class Troubles:
         for medium in self._shelf:
             self._shelf.pull(medium)
             medium.quota, medium.is_down = float("inf"), False
+            medium.writes_left, medium.service.fault_share = float("inf"), 0.0
+            medium.service.deny((), 0.0)
             for name in self._strays:
                 medium.objects.pop(name, None)
         for home in self._cast.living:
@@ -62,7 +69,10 @@ class Troubles:
         return self._shelf.pull_all(how.home)
 
     async def unplug(self, how: Command, medium: Medium, chance: random.Random) -> bool:
-        """Unplug all disks of a computer at one of its next requests to them."""
+        """Unplug all disks of a computer at one of its next requests to them, or let a remote fail at a write."""
+        if medium.name == REMOTE:
+            medium.writes_left = chance.randrange(_WRITES_MAX)
+            return True
         places, left = self._cast.circle.places(how.home), chance.randrange(_REQUESTS_MAX)
 
         def count(method: str, name: str) -> None:
@@ -78,6 +88,12 @@ class Troubles:
         """Let a bucket's service fail all requests, or answer them again."""
         medium.is_down = not medium.is_down
         return True
+
+    async def deny(self, how: Command, medium: Medium, chance: random.Random) -> bool:
+        """Let a remote leave some segments and states out of its reads and listings, for too short to be a loss."""
+        names = {name for name in (*_names_in(medium, OBJECTS), *_names_in(medium, STATES)) if chance.random() < 0.7}
+        medium.service.deny(names, chance.uniform(0, ABSENCE_SECONDS))
+        return bool(names)
 
     async def pass_days(self, how: Command, medium: Medium, chance: random.Random) -> bool:
         """Let the period of the targets' bins pass, or so many days that targets are overdue."""
@@ -118,7 +134,10 @@ class Troubles:
         return True
 
     async def damage(self, how: Command, medium: Medium, chance: random.Random) -> bool:
-        """Damage the descriptor, a state, a segment or its summary; check what that alone costs a recovery."""
+        """Damage the descriptor, a state, a segment or its summary; check what that alone costs a recovery.
+
+        The file's parity is ruined, too, so that it cannot correct the damage.
+        """
         segments, states = _names_in(medium, OBJECTS), [*set(_names_in(medium, STATES)) - self._strays]
         if not segments or not states:
             return False
@@ -140,14 +159,35 @@ class Troubles:
             start = medium.objects[name].index(payload := self._cast.platters.payloads[block]) + len(payload) // 2
         else:
             return False
-        if any(one.name == name for one in medium.damage) or name not in medium.objects:
+        if any(one.name == name for one in medium.damage + medium.wear) or name not in medium.objects:
             return False
         size = {Harm.ROT: 1, Harm.BAD_SECTOR: _SECTOR_SIZE, Harm.LOSS: len(medium.objects[name])}[harm]
         self.has_harmed = True
         medium.damage.append(damage := Damage(harm, name, range(start, start + size)))
         self._cast.tell(f"  {what} {name.rpartition('/')[2][:28]}: {harm}")
         if harm is not Harm.LOSS:
+            _ruin_parity(medium, name, chance)
             await self._check_salvage(medium, damage, block, is_state=what == "state")
+        return True
+
+    async def wear(self, how: Command, medium: Medium, chance: random.Random) -> bool:
+        """Damage as many sectors of some segments and states as parity can correct; check that nothing is lost."""
+        damaged = {one.name for one in medium.damage + medium.wear}
+        files = (name for folder in (OBJECTS, STATES) for name in _names_in(medium, folder) if name not in damaged)
+        if not (names := [name for name in files if parity_file_of(name) in medium.objects and chance.random() < 0.7]):
+            return False
+        intact = medium.copy()
+        for name in names:
+            for offset in chance.sample(range(len(medium.objects[name])), chance.randint(1, PARITIES)):
+                start = offset - offset % SHARD_SIZE
+                bad_sector = Damage(Harm.BAD_SECTOR, name, range(start, start + SHARD_SIZE))
+                medium.wear.append(chance.choice((bad_sector, Damage(Harm.ROT, name, range(offset, offset + 1)))))
+        worn = medium.copy()  # at once, since a running node may change the medium during the recoveries
+        before, after = await self._recoveries.of(intact), await self._recoveries.of(worn)
+        if after != before:
+            result = after.failure or f"gets {len(after.files)} of {len(before.files)} files, or is incomplete"
+            violated(Invariant.RECOVERY_SALVAGES, f"after damage that parity can correct, a recovery {result}")
+        self._cast.reached.note(Seen.CORRECTED)
         return True
 
     async def _content_blocks(self, medium: Medium, segments: Iterable[str]) -> list[tuple[str, bytes]]:
@@ -248,6 +288,15 @@ class Troubles:
 
 async def _revoke(connection: HomeConnection, name: str) -> object:
     return await revoke(connection, name)
+
+
+def _ruin_parity(medium: Medium, name: str, chance: random.Random) -> None:
+    """Delete a file's parity, if it has any, or overwrite all of that parity but the checksums."""
+    if name == DESCRIPTOR or (parity := medium.objects.pop(parity_file_of(name), None)) is None:
+        return
+    if chance.random() < 0.5:
+        index = parity[:SHARD_SIZE] if f"/{OBJECTS}/" in name else b""
+        medium.objects[parity_file_of(name)] = index + chance.randbytes(len(parity) - 2 * len(index)) + index
 
 
 def _names_in(medium: Medium, folder: str) -> list[str]:

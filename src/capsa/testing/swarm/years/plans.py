@@ -29,6 +29,9 @@ _DEEDS: Final = (2, 5)
 _TROUBLES_MAX: Final = 3
 _SEEDS_PER_THEFT: Final = 6
 _SEEDS_PER_TARGET: Final = 4
+_REMOTE_CYCLE: Final = 17
+_WITH_REMOTE: Final = frozenset({2, 5, 7, 16})
+"""The remainders of the seeds, divided by `_REMOTE_CYCLE`, in whose lives a target is a remote."""
 _CONCURRENT_SHARE: Final = 0.2
 _ROUTINE_STEPS_MAX: Final = 150
 _STEPS_MAX: Final = 60
@@ -88,6 +91,7 @@ class Does(StrEnum):
     PULL = "unplug all disks"
     VERIFY = "verify"
     DAMAGE = "a target is damaged"
+    WEAR = "a disk gets damage that parity can correct"
     STRAY = "a stray file appears on a target"
     FILL = "a target becomes full"
     ENLARGE = "a target has space again"
@@ -95,6 +99,7 @@ class Does(StrEnum):
     USE_CLONE = "plug in the clone"
     EMPTY = "a bucket is emptied"
     OUTAGE = "a bucket's service fails or returns"
+    DENY = "a remote denies having some files for a moment"
 
     OFF = "switched off for a while"
     OFFLINE = "without network for a while"
@@ -143,6 +148,7 @@ class Seen(StrEnum):
     SOME_ON_TARGET = "a status counted the files on a target that is behind"
     DAMAGE_MET = "a read met damage on a target"
     SALVAGED = "a recovery from a damaged target returned the rest"
+    CORRECTED = "a recovery lost nothing to damage that parity can correct"
     CLONE_REFUSED = "a clone was refused"
     TARGET_FULL = "an update found its target full"
     TARGET_SHARED = "two computers updated one target"
@@ -161,6 +167,7 @@ class Feature(StrEnum):
     SPARSE_PACKS = "one file outlives the others in its pack"
     NO_ALLOWANCE = "full friends also refuse catalog pages"
     TARGET = "a drive is a target"
+    REMOTE = "that target is an eventually consistent remote"
 
 
 MUST_HAPPEN: Final = (*Does, *Seen)
@@ -260,6 +267,11 @@ def draw_years(seed: int) -> YearsPlan:
     return _with_target(plan) if seed % _SEEDS_PER_TARGET == _SEEDS_PER_TARGET - 1 else plan
 
 
+def has_remote(seed: int) -> bool:
+    """Whether one target of a seed's life is a remote, if that life has any target."""
+    return seed % _REMOTE_CYCLE in _WITH_REMOTE
+
+
 def _with_target(plan: YearsPlan) -> YearsPlan:
     """Add acts with a target. They have a random stream of their own, so that the other acts stay as they are."""
     chance, acts = dice(plan.seed, "target of years"), list[Act]()
@@ -274,7 +286,8 @@ def _with_target(plan: YearsPlan) -> YearsPlan:
         desk = chance.choice(plan.desks)
         acts += [Act(0.0, does, desk, chance.randrange(2**32), routine=True) for does in _COLLECTION]
     acts.sort(key=lambda act: (not act.routine, act.at))
-    return replace(plan, acts=tuple(acts), features=(*plan.features, Feature.TARGET))
+    features = (Feature.TARGET, Feature.REMOTE) if has_remote(plan.seed) else (Feature.TARGET,)
+    return replace(plan, acts=tuple(acts), features=(*plan.features, *features))
 
 
 def draw_without_target(seed: int) -> YearsPlan:

@@ -1,5 +1,7 @@
 """A drive that the owner carries between the computers, and recovers from in the end.
 
+In some lives, the drive is the storage of an eventually consistent remote, which one computer at a time can reach.
+
 The other rules compare with the members' disks alone. So the computers give up the target when the faults end, and take
 it again only once these rules were checked.
 """
@@ -19,18 +21,25 @@ from capsa.api.home.connection import HomeConnection
 from capsa.api.snapshots.listing import Snapshot, list_snapshots
 from capsa.api.targets.listing import ask_targets
 from capsa.api.targets.tasks import remove_target
+from capsa.core.bucket.objects import OBJECTS
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.control.targets import TargetWork
 from capsa.core.ids import format_id
+from capsa.core.targets.layout import STATES
+from capsa.stores.targets.directory import OutOfReachError
 from capsa.testing.swarm.violations import Invariant, violated
 from capsa.testing.swarm.years.book import Book
 from capsa.testing.swarm.years.cast import Cast, Command, desk_of
-from capsa.testing.swarm.years.plans import Does, Seen
+from capsa.testing.swarm.years.plans import Does, Feature, Seen
 from capsa.testing.swarm.years.restores import Restores
+from capsa.testing.world.bucket import SimRemote, SimService
 from capsa.testing.world.places import SimDrive
-from capsa.testing.world.targets import add_drive, recover_from_drive
+from capsa.testing.world.sources import dice
+from capsa.testing.world.targets import add_drive, parity_file_of, recover_from_drive
 
 _MOUNTS: Final = ("/media/usb", "/media/usb1")
+_REMOTE: Final = "rclone:drive:usb"
+_LAG_SECONDS: Final = 2.0
 _REQUESTS_MAX: Final = 40
 
 
@@ -51,6 +60,8 @@ class Targets:
         self._book = book
         self._restores = restores
         self._drive = book.drive
+        self._service = SimService(dice(cast.plan.seed, "remote of years"))
+        self._service.misbehave(_LAG_SECONDS)
         self._copied: dict[str, Snapshot] = {}
         """The snapshots that a computer had made when it was told that the drive has everything, by their ids."""
         self._promises = list[_Promise]()
@@ -58,8 +69,30 @@ class Targets:
     async def plug(self, how: Command, chance: random.Random) -> bool:
         """Carry the drive to a computer, and run `target add`."""
         self._pull()
-        self._cast.circle.places(how.home).plug(self._drive, mount := chance.choice(_MOUNTS))
+        mount = self._connect(how.home, chance.choice(_MOUNTS))
         return isinstance(await self._cast.command(how, partial(add_drive, mount=mount, bin_days=1)), str)
+
+    def _connect(self, home: str, mount: str, copy: SimDrive | None = None) -> str:
+        """Let a computer reach the target or a `copy` of it, and return its location."""
+        places, drive = self._cast.circle.places(home), copy or self._drive
+        places.plug(drive, mount)
+        if Feature.REMOTE not in self._cast.plan.features:
+            return mount
+
+        def check_connection(method: str, name: str) -> None:
+            places.on_request(method, name)
+            if not places.mounted:
+                raise OutOfReachError
+
+        remote = places.buckets[_REMOTE] = SimRemote(SimService(self._service.chance) if copy else self._service, drive)
+        remote.on_request = check_connection
+        return _REMOTE
+
+    def _copy(self) -> SimDrive:
+        """Return a drive with the files that a new computer would find on the target now."""
+        copy = SimDrive()
+        copy.objects = self._service.shown(self._drive.objects)
+        return copy
 
     async def unplug(self, how: Command, chance: random.Random) -> bool:
         """Pull the drive at one of a computer's next requests to it."""
@@ -97,7 +130,7 @@ class Targets:
     def expect(self, files: list[VersionEntry], snapshots: set[str]) -> None:
         """Keep a copy of the drive. The status has just said that these files and snapshots are on it."""
         digests = {one.key: one.digest for one in files}
-        promise = _Promise(self._drive.copy(), snapshots, digests, may_have_more=True)
+        promise = _Promise(self._copy(), snapshots, digests, may_have_more=True)
         same_drives = (one for one in self._promises if one.drive.objects == promise.drive.objects)
         if not any((one.files, one.snapshots) == (digests, snapshots) for one in same_drives):
             self._promises.append(promise)
@@ -111,12 +144,13 @@ class Targets:
                 await remove_target(connection, line.id, force=True)
 
         self._pull()
+        self._service.fault_share = 0.0
         if self._copied:
             kept = {one.id for one in self._copied.values() if one.prefix not in book.ruled} - book.forgotten
-            self._promises.append(_Promise(self._drive.copy(), set() if cast.plan.has(Does.STEAL) else kept))
+            self._promises.append(_Promise(self._copy(), set() if cast.plan.has(Does.STEAL) else kept))
         for home in cast.living:
             cast.switch_on(home)
-            cast.circle.places(home).plug(self._drive, _MOUNTS[0])
+            self._connect(home, _MOUNTS[0])
             await cast.command(Command(home), remove)
             self._pull()
 
@@ -131,18 +165,20 @@ class Targets:
         listed = await cast.command(Command(cast.living[-1]), list_snapshots)
         assert isinstance(listed, list)
         files = {one.key: one.digest for one in look.files}
-        self._promises.append(_Promise(self._drive.copy(), {one.id for one in listed if not one.damaged}, files))
+        self._promises.append(_Promise(self._copy(), {one.id for one in listed if not one.damaged}, files))
 
     async def check(self) -> None:
         """Raise a `ViolationError` unless a computer without network recovers what each copy of the drive must have."""
+        chance = dice(self._cast.plan.seed, "wear of disks")
         for promise in self._promises:
+            _wear(promise.drive, chance)
             cast = self._cast
             home = cast.add_computer(desk_of(cast.homes[0]))
             cast.tell(f"{home} recovers from the target")
             cast.set_offline(home, offline=True)
-            cast.circle.places(home).plug(promise.drive, _MOUNTS[0])
+            mount = self._connect(home, _MOUNTS[0], promise.drive)
             cast.start(home)
-            done = await cast.command(Command(home), partial(recover_from_drive, mount=_MOUNTS[0]))
+            done = await cast.command(Command(home), partial(recover_from_drive, mount=mount))
             listed = await cast.command(Command(home), list_snapshots)
             if not isinstance(done, TargetWork) or not isinstance(listed, list):
                 violated(Invariant.TARGET_RECOVERS, f"{home} cannot recover: {done!r}, {listed!r}")
@@ -158,6 +194,14 @@ class Targets:
                     violated(Invariant.TARGET_RECOVERS, f"{home} has {found!r}, not {promise.files!r}")
             cast.reached.note(Seen.TARGET_RECOVERED)
             await cast.cut_power(home)
+
+
+def _wear(drive: SimDrive, chance: random.Random) -> None:
+    """Flip a bit in some of the files that have parity. That must cost a recovery nothing."""
+    for name, data in sorted(drive.objects.items()):
+        if name.split("/")[-2] in (OBJECTS, STATES) and parity_file_of(name) in drive.objects and chance.random() < 0.3:
+            at = chance.randrange(len(data))
+            drive.objects[name] = data[:at] + bytes([data[at] ^ 1]) + data[at + 1 :]
 
 
 async def _digests(connection: HomeConnection) -> dict[str, bytes]:
