@@ -79,6 +79,20 @@ def close_pipes(process: Process) -> None:
         pipe.close()
 
 
+def enlarge_pipes(process: Process, size: int) -> None:
+    """Let the pipes to a process's stdin and stdout hold `size` bytes, if the system allows it. Only Linux does.
+
+    With the usual 64 KiB, both processes spend much of a large transfer on waking each other.
+    """
+    if sys.platform == "linux":
+        import fcntl
+
+        transport: asyncio.SubprocessTransport = vars(process)["_transport"]
+        for pipe in filter(None, map(transport.get_pipe_transport, (0, 1))):
+            with suppress(OSError, ValueError):  # the user's limit is reached, or the pipe is closed already
+                fcntl.fcntl(pipe.get_extra_info("pipe"), fcntl.F_SETPIPE_SZ, size)
+
+
 def find_program(name: str) -> str | None:
     """Return the path of a program in the absolute folders of `PATH`; None if it is not installed.
 

@@ -16,12 +16,15 @@ from capsa.core.targets.layout import Descriptor, parse_state_names
 from capsa.core.targets.rclone_location import parse_rclone_location
 from capsa.core.targets.sidecars import SHARD_SIZE, ShardIndex, decode_object, encode_sidecar, is_intact_sidecar
 from capsa.core.targets.state import open_state
+from capsa.stores.targets.remote.http2 import Http2Client
 from capsa.stores.targets.remote.rclone_log import RcloneLog
 from tests.fuzz.target import Target
 from tests.fuzz.targets.notes import vectors_of
 
 _VECTORS: Final = vectors_of("bucket")
 _TARGET: Final = vectors_of("targets")
+_FRAMES: Final = "000006040000000000 000400100000 000001010400000001 88 000003000100000001 616263"
+"""Settings, the status 200, and a body."""
 _NAME: Final = parse_name(_VECTORS["name"])
 _OBJECT: Final = bytes.fromhex(_VECTORS["object"])
 _STATE: Final = vectors_of("network_state")
@@ -77,6 +80,14 @@ def _rclone_log(data: bytes) -> None:
     assert "SECRET" not in log.explain_exit().message
 
 
+def _http2(data: bytes) -> None:
+    client = Http2Client(lambda _: None)
+    exchange = client.begin("GET", "/a", {}, body_size=0, size_max=3)
+    for piece in (data[:20], data[20:]):
+        client.receive(piece)
+    assert not exchange.status or len(b"".join(exchange.body)) <= 3
+
+
 def _credentials(data: bytes) -> None:
     assert parse_credentials(data).secret.isascii()
 
@@ -90,6 +101,7 @@ TARGETS: Final = [
     Target("members in a bucket", _network_state, lambda: [bytes.fromhex(_STATE["sealed"])], 1_000),
     Target("address of a bucket", _address, lambda: [b"s3://pool/a/b", b"https://example.net:9000/s3"], 1_000),
     Target("location for rclone", _rclone_location, lambda: [b"rclone:my drive:/a/b"], 1_000),
+    Target("frames from rclone", _http2, lambda: [bytes.fromhex(_FRAMES)], 1_000),
     Target("log of rclone", _rclone_log, lambda: [b'{"level":"error","msg":"dial tcp SECRET","object":""}'], 1_000),
     Target("key of a bucket", _credentials, lambda: [b"[default]\naccess_key = a\nsecret_key = 'b' # c\n"], 1_000),
 ]

@@ -82,6 +82,15 @@ async def test_one_process_starts_on_demand_and_again_after_it_was_closed(monkey
         assert child.has_exited and await get(bucket)
 
 
+@pytest.mark.full
+@virtual
+async def test_downloads_go_on_beyond_the_first_window():
+    async with opened() as (rclone, bucket):
+        rclone.files["id/large"] = data = bytes(5 << 20)
+        for _ in range(8):
+            assert (await bucket.get("large", 0, len(data)))[0] == data
+
+
 @virtual
 async def test_a_drive_of_windows_is_no_remote(monkeypatch):
     monkeypatch.setattr("capsa.stores.targets.remote.rclone_process.PurePath", PureWindowsPath)

@@ -10,7 +10,7 @@ from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from typing import Final
 
-from capsa.platform.processes import close_pipes, find_program, kill_group, start_group
+from capsa.platform.processes import close_pipes, enlarge_pipes, find_program, kill_group, start_group
 from capsa.runtime import shielded
 
 STDERR_SIZE_MAX: Final = 8192
@@ -30,6 +30,7 @@ class Child:
 
     def __init__(self, process: Process, on_stderr_line: Callable[[bytes], None] | None = None) -> None:
         assert process.stdin and process.stdout and process.stderr
+        enlarge_pipes(process, _BUFFER_SIZE)
         self.stdin: asyncio.StreamWriter = process.stdin
         self.stdout: asyncio.StreamReader = process.stdout
         self._process = process

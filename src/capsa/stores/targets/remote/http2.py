@@ -1,27 +1,42 @@
-"""An HTTP/2 client on a pair of pipes. The library h2 implements the protocol, and this module does the waiting."""
+"""An HTTP/2 client (RFC 9113) on a pair of pipes, with the features that rclone needs.
+
+The library hpack codes the headers. The frames are handled here, because the library h2 takes several times as much CPU
+time for the small frames that rclone sends. h2 also ends the whole connection if one body is shorter than announced,
+which happens whenever a download fails. The tests run this client against a server that is built with h2.
+"""
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Iterable, Mapping, Sequence
+import struct
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from typing import Final
 
-from h2 import events
-from h2.config import H2Configuration
-from h2.connection import H2Connection
-from h2.errors import ErrorCodes
-from h2.exceptions import H2Error
-from h2.settings import SettingCodes
-from hpack import Decoder, HeaderTuple
+from hpack import Decoder, Encoder, HPACKError
 
 from capsa.core.batches import batched
+from capsa.errors import ProtocolError
 from capsa.runtime import loop_time
 
-DECLARED_LENGTH: Final = b"declared-length"
-"""The name under which `Exchange.headers` has the response's Content-Length. The caller must check the length."""
-_WINDOW_SIZE: Final = 16 * 1024 * 1024
-_FRAME_SIZE: Final = 256 * 1024
+_PREFACE: Final = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
+_FRAME_HEADER: Final = struct.Struct(">IBI")
+"""The payload's length in three bytes with the frame's type in the fourth, then the flags, and the stream's id."""
+_SETTING: Final = struct.Struct(">HI")
+_NUMBER: Final = struct.Struct(">I")
+_NUMBER_MAX: Final = 2**31 - 1
+
+# The types of frames, their flags, and the settings (section 6).
+_DATA, _HEADERS, _RST_STREAM, _SETTINGS, _PING, _GOAWAY, _WINDOW_UPDATE = 0, 1, 3, 4, 6, 7, 8
+_ACK, _END_STREAM, _END_HEADERS, _PADDED, _PRIORITY = 0x1, 0x1, 0x4, 0x8, 0x20
+_ENABLE_PUSH, _INITIAL_WINDOW_SIZE, _MAX_FRAME_SIZE = 2, 4, 5
+_CANCEL: Final = 8
+_DEFAULT_WEIGHT: Final = b"\x0f"
+_DEFAULT_WINDOW: Final = 65_535
+_DEFAULT_FRAME_SIZE: Final = 16_384
+
+_FRAME_SIZE_MAX: Final = 256 * 1024
+_RECEIVE_WINDOW: Final = 16 * 1024 * 1024
 
 
 class Exchange:
@@ -29,14 +44,19 @@ class Exchange:
 
     def __init__(self, stream: int, size_max: int) -> None:
         self.stream = stream
-        self.size_max = size_max
-        """The longest body that is accepted, in bytes. A longer one ends the exchange as incomplete."""
         self.headers: dict[bytes, bytes] = {}
-        self.body = bytearray()
+        self.body = list[bytes]()
+        """The pieces of the response's body. The caller must check whether they have the announced length."""
+        self.size_left = size_max
+        """How many more bytes of the body are accepted. A longer body ends the exchange as incomplete."""
+        self.window_used = 0
+        """The bytes of the request's body that were sent, less those that the server has granted again."""
+        self.is_sent = False
+        """Whether the end of the request was sent."""
         self.wants_body = False
         """Whether the server has answered "100 Continue"."""
         self.is_complete = False
-        """Whether the whole response has arrived."""
+        """Whether the end of the response has arrived."""
         self.ended = asyncio.Event()
         """Is set once the response is complete, the stream is reset, or the connection is lost."""
 
@@ -47,49 +67,41 @@ class Exchange:
         return int(text) if self.is_complete and len(text) == len("200") and text.isdigit() else 0
 
 
-class _LenientDecoder(Decoder):
-    """Hides Content-Length from h2, which would end the whole connection if one body has another length.
-
-    rclone sends such a body whenever a download fails after it has looked up the file's size.
-    """
-
-    def decode(self, data: bytes, raw: bool = False) -> Iterable[HeaderTuple]:
-        headers = super().decode(data, raw)
-        return [HeaderTuple(DECLARED_LENGTH, one[1]) if one[0] == b"content-length" else one for one in headers]
-
-
 class Http2Client:
     """One connection, which works while `run` runs. A failure is never raised: it ends exchanges as incomplete.
 
     `write` need not wait for the server, because flow control limits the bytes that are under way.
     """
 
-    def __init__(self, reader: asyncio.StreamReader, write: Callable[[bytes], None]) -> None:
-        self._reader = reader
+    def __init__(self, write: Callable[[bytes], None]) -> None:
         self._write = write
+        self._encoder, self._decoder = Encoder(), Decoder()
         self._exchanges: dict[int, Exchange] = {}
+        self._next_stream = 1
+        self._unparsed = b""
+        self._server_settings = {_INITIAL_WINDOW_SIZE: _DEFAULT_WINDOW, _MAX_FRAME_SIZE: _DEFAULT_FRAME_SIZE}
+        self._send_window = _DEFAULT_WINDOW
+        self._received = 0
+        """The bytes of bodies that have arrived since the last window update."""
         self._changed = asyncio.Event()
         self._turn = asyncio.Lock()
         """Makes uploads take turns. Otherwise the first one would take the whole window each time that it opens."""
         self.is_closed = False
         self.heard_at: float | None = None
         """The loop's time when the server last sent anything; None until it has."""
-        self._connection = H2Connection(H2Configuration(client_side=True))
-        self._connection.decoder = _LenientDecoder()
-        self._connection.initiate_connection()
-        self._connection.update_settings({SettingCodes.INITIAL_WINDOW_SIZE: _WINDOW_SIZE, SettingCodes.ENABLE_PUSH: 0})
-        self._connection.increment_flow_control_window(_WINDOW_SIZE)
-        self._flush()
+        write(_PREFACE)
+        # Each response has its own limit, so the window of a stream can be so large that it needs no updates.
+        settings = {_ENABLE_PUSH: 0, _INITIAL_WINDOW_SIZE: _NUMBER_MAX, _MAX_FRAME_SIZE: _FRAME_SIZE_MAX}
+        self._send(_SETTINGS, 0, 0, b"".join(_SETTING.pack(*one) for one in settings.items()))
+        self._send(_WINDOW_UPDATE, 0, 0, _NUMBER.pack(_RECEIVE_WINDOW))
 
-    async def run(self) -> None:
+    async def run(self, reader: asyncio.StreamReader) -> None:
         """Receive responses until the connection ends, or the server breaks the protocol."""
         try:
-            with suppress(OSError, H2Error):
-                while not self.is_closed and (data := await self._reader.read(_FRAME_SIZE)):
+            with suppress(OSError, ProtocolError):
+                while not self.is_closed and (data := await reader.read(_RECEIVE_WINDOW)):
                     self.heard_at = loop_time()
-                    for event in self._connection.receive_data(data):
-                        self._handle(event)
-                    self._flush()
+                    self.receive(data)
         finally:
             self.close()
 
@@ -99,23 +111,23 @@ class Http2Client:
         for exchange in list(self._exchanges.values()):
             self.end(exchange)
 
+    # --- sending
+
     def begin(self, method: str, path: str, headers: Mapping[str, str], *, body_size: int, size_max: int) -> Exchange:
         """Send the head of a request. If `body_size` is not 0, `send_body` must follow."""
         head = {":method": method, ":scheme": "http", ":authority": "localhost", ":path": path, **headers}
         if body_size:
             # All uploads share one window. A body that the server does not read yet would block the others.
             head |= {"content-length": str(body_size), "expect": "100-continue"}
-        exchange = Exchange(0, size_max)
-        try:
-            exchange.stream = self._connection.get_next_available_stream_id()
-            self._connection.send_headers(exchange.stream, list(head.items()), end_stream=not body_size)
-        except H2Error:
+        # Unless each stream depends on the one before it, rclone 1.60 serves the newest first, and starves the oldest.
+        priority = _NUMBER.pack(max(self._exchanges, default=0)) + _DEFAULT_WEIGHT
+        exchange = self._exchanges[self._next_stream] = Exchange(self._next_stream, size_max)
+        exchange.is_sent = not body_size
+        self._next_stream += 2
+        if self.is_closed or exchange.stream > _NUMBER_MAX:
             self.close()
-        if self.is_closed:
-            exchange.ended.set()
-        else:
-            self._exchanges[exchange.stream] = exchange
-            self._flush()
+        flags = _END_HEADERS | _PRIORITY | (_END_STREAM if exchange.is_sent else 0)
+        self._send(_HEADERS, flags, exchange.stream, priority + self._encoder.encode(head, huffman=False))
         return exchange
 
     async def send_body(self, exchange: Exchange, pieces: Sequence[bytes]) -> None:
@@ -126,29 +138,41 @@ class Http2Client:
         """
         try:
             await self.wait_for_continue(exchange)
-            for batch in batched(pieces, size_max=_FRAME_SIZE, size=len):
+            for batch in batched(pieces, size_max=_FRAME_SIZE_MAX, size=len):
                 rest = memoryview(b"".join(batch))
                 while rest and not exchange.ended.is_set():
-                    rest = rest[await self._send_frame(exchange, rest) :]
+                    rest = rest[await self._send_data(exchange, rest) :]
         finally:
             if not exchange.ended.is_set():
-                self._connection.end_stream(exchange.stream)
-                self._flush()
+                exchange.is_sent = True
+                self._send(_DATA, _END_STREAM, exchange.stream, b"")
 
     async def wait_for_continue(self, exchange: Exchange) -> None:
         """Wait until the server asks for a request's body, or the exchange ends."""
         await self._wait_until(exchange, lambda: exchange.wants_body)
 
-    async def _send_frame(self, exchange: Exchange, data: memoryview) -> int:
-        """Send as many bytes as flow control allows at once, and return their number."""
-        connection, stream = self._connection, exchange.stream
+    def end(self, exchange: Exchange, *, is_reset: bool = False) -> None:
+        """End an exchange, and cancel its request unless that is finished or the stream `is_reset` by the server."""
+        if self._exchanges.pop(exchange.stream, None):
+            if not (is_reset or (exchange.is_sent and exchange.is_complete)):
+                self._send(_RST_STREAM, 0, exchange.stream, _NUMBER.pack(_CANCEL))
+            exchange.ended.set()
+            self._changed.set()
+
+    async def _send_data(self, exchange: Exchange, data: memoryview) -> int:
+        """Send one frame with as many bytes as flow control allows, and return their number."""
+
+        def allowed() -> int:
+            stream_window = self._server_settings[_INITIAL_WINDOW_SIZE] - exchange.window_used
+            return min(self._send_window, stream_window, self._server_settings[_MAX_FRAME_SIZE], _FRAME_SIZE_MAX)
+
         async with self._turn:
-            if not await self._wait_until(exchange, lambda: connection.local_flow_control_window(stream) > 0):
+            if not await self._wait_until(exchange, lambda: allowed() > 0):
                 return 0
-            size = min(len(data), _FRAME_SIZE, connection.max_outbound_frame_size)
-            size = min(size, connection.local_flow_control_window(stream))
-            connection.send_data(stream, data[:size])
-            self._flush()
+            size = min(len(data), allowed())
+            self._send_window -= size
+            exchange.window_used += size
+            self._send(_DATA, 0, exchange.stream, data[:size])
             return size
 
     async def _wait_until(self, exchange: Exchange, condition: Callable[[], bool]) -> bool:
@@ -158,35 +182,70 @@ class Http2Client:
             await self._changed.wait()
         return not exchange.ended.is_set()
 
-    def end(self, exchange: Exchange) -> None:
-        """End an exchange. If its stream is still open, the server is told to cancel the request."""
-        if self._exchanges.pop(exchange.stream, None):
-            with suppress(H2Error):  # the stream is closed already
-                self._connection.reset_stream(exchange.stream, ErrorCodes.CANCEL)
-            self._flush()
-            exchange.ended.set()
-            self._changed.set()
+    def _send(self, kind: int, flags: int, stream: int, payload: bytes | memoryview) -> None:
+        if not self.is_closed:
+            self._write(_FRAME_HEADER.pack(len(payload) << 8 | kind, flags, stream) + payload)
 
-    def _handle(self, event: events.Event) -> None:
+    # --- receiving
+
+    def receive(self, data: bytes) -> None:
+        """Handle the next bytes from the server. Raises `ProtocolError`."""
+        data, offset = self._unparsed + data, 0
+        while (start := offset + _FRAME_HEADER.size) <= len(data):
+            length_and_kind, flags, stream = _FRAME_HEADER.unpack_from(data, offset)
+            length, kind = divmod(length_and_kind, 256)
+            if length > _FRAME_SIZE_MAX:
+                raise ProtocolError("An HTTP/2 frame is too long.")
+            if start + length > len(data):
+                break
+            offset = start + length
+            try:
+                if stream:
+                    self._handle_stream_frame(kind, flags, self._exchanges.get(stream), data[start:offset])
+                else:
+                    self._handle_connection_frame(kind, flags, data[start:offset])
+            except (struct.error, HPACKError):
+                raise ProtocolError("An HTTP/2 frame is malformed.") from None
+        self._unparsed = data[offset:]
+        if 2 * self._received >= _RECEIVE_WINDOW:
+            self._send(_WINDOW_UPDATE, 0, 0, _NUMBER.pack(self._received))
+            self._received = 0
         self._changed.set()
-        exchange = self._exchanges.get(getattr(event, "stream_id", 0))
-        match event:
-            case events.ConnectionTerminated():
-                self.close()
-            case events.DataReceived():
-                self._connection.acknowledge_received_data(event.flow_controlled_length, event.stream_id)
-                if exchange and len(exchange.body) + len(event.data) > exchange.size_max:
-                    self.end(exchange)
-                elif exchange:
-                    exchange.body += event.data
-            case events.InformationalResponseReceived() if exchange:
-                exchange.wants_body = True
-            case events.ResponseReceived() if exchange:
-                exchange.headers = dict(event.headers)
-            case events.StreamEnded() | events.StreamReset() if exchange:
-                exchange.is_complete = isinstance(event, events.StreamEnded)
-                self.end(exchange)
 
-    def _flush(self) -> None:
-        if (data := self._connection.data_to_send()) and not self.is_closed:
-            self._write(data)
+    def _handle_connection_frame(self, kind: int, flags: int, payload: bytes) -> None:
+        if kind == _WINDOW_UPDATE:
+            self._send_window += _NUMBER.unpack(payload)[0]
+        elif kind == _SETTINGS and not flags & _ACK:
+            self._server_settings.update(_SETTING.iter_unpack(payload))
+            self._send(_SETTINGS, _ACK, 0, b"")
+        elif kind == _PING and not flags & _ACK:
+            self._send(_PING, _ACK, 0, payload)
+        elif kind in (_GOAWAY, _DATA, _HEADERS):
+            raise ProtocolError("The HTTP/2 server has ended the connection, or has responded without a stream.")
+
+    def _handle_stream_frame(self, kind: int, flags: int, exchange: Exchange | None, payload: bytes) -> None:
+        if kind in (_DATA, _HEADERS):
+            self._handle_response_frame(kind, flags, exchange, payload)
+        elif exchange and kind == _WINDOW_UPDATE:
+            exchange.window_used -= _NUMBER.unpack(payload)[0]
+        elif exchange and kind == _RST_STREAM:
+            self.end(exchange, is_reset=True)
+
+    def _handle_response_frame(self, kind: int, flags: int, exchange: Exchange | None, payload: bytes) -> None:
+        if flags & (_PADDED | _PRIORITY) or (kind == _HEADERS and not flags & _END_HEADERS):
+            raise ProtocolError("An HTTP/2 response has padding, a priority, or headers that need several frames.")
+        # The late frames of an ended exchange still change the table of headers, and use up the connection's window.
+        headers = dict(self._decoder.decode(payload, raw=True)) if kind == _HEADERS else {}
+        self._received += len(payload) if kind == _DATA else 0
+        if exchange is None:
+            return
+        if headers.get(b":status") == b"100":
+            exchange.wants_body = True
+        elif kind == _HEADERS:
+            exchange.headers = exchange.headers or headers  # later ones are trailers
+        elif payload:
+            exchange.body.append(payload)
+            exchange.size_left -= len(payload)
+        if flags & _END_STREAM or exchange.size_left < 0:
+            exchange.is_complete = exchange.size_left >= 0
+            self.end(exchange)

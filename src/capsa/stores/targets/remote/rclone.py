@@ -21,7 +21,6 @@ from capsa.core.targets.rclone_location import parse_rclone_location
 from capsa.stores.bucket.base import BucketError, BucketRefusedError, ObjectInfo
 from capsa.stores.targets.directory import RemoteAbsentError
 from capsa.stores.targets.remote.child import Child
-from capsa.stores.targets.remote.http2 import DECLARED_LENGTH
 from capsa.stores.targets.remote.rclone_log import CHECK_HINT
 from capsa.stores.targets.remote.rclone_process import RcloneProcess, Request, Response, StartChild
 
@@ -140,7 +139,7 @@ class RcloneBucket:
     async def _size_of(self, name: str) -> int | None:
         """Return the size of a file, or None if there is no such file."""
         response = await self._remote.ask(Request("HEAD", self._prefix + name))
-        if response.is_success and (size := _SIZE.fullmatch(response.headers.get(DECLARED_LENGTH, b""))):
+        if response.is_success and (size := _SIZE.fullmatch(response.headers.get(b"content-length", b""))):
             return int(size[0])
         await self._raise_unless_missing(name, response)
         return None

@@ -91,7 +91,7 @@ class RcloneProcess:
     def __init__(self, child: Child, log: RcloneLog) -> None:
         self._child = child
         self._log = log
-        self._client = Http2Client(child.stdout, self._write)
+        self._client = Http2Client(self._write)
         self._started_at = loop_time()
         self._failure: CapsaError | None = None
         """Why we have ended the process; None while it runs, or if it has exited by itself."""
@@ -157,7 +157,7 @@ class RcloneProcess:
         return Response(
             exchange.status,
             exchange.headers,
-            bytes(exchange.body),
+            b"".join(exchange.body),
             is_success=is_success,
             is_missing=exchange.status == HTTPStatus.NOT_FOUND and cause == NOT_FOUND,
             is_explained=bool(cause),
@@ -230,5 +230,5 @@ class RcloneProcess:
             self._child.stdin.write(data)
 
     async def _run(self) -> None:
-        await self._client.run()
+        await self._client.run(self._child.stdout)
         await self._child.close()
