@@ -97,14 +97,14 @@ class ParityUpkeep:
             async for name, _ in self._states.oldest_first():
                 await self._repair_state(name)
 
-    async def complete(self) -> None:
-        """Add the spare of the newest state and a few sidecars if they are missing, and record what still is."""
+    async def complete(self, newest: StateName | None = None) -> None:
+        """Add the spare of the `newest` state and a few sidecars if they are missing, and record what still is."""
         with _postponing():
-            missing, newest = await self.count_missing(), self._states.newest
+            missing = await self.count_missing()
             if not self._context.is_on():
                 return
-            if newest and parity_path(str(newest.name)) not in await list_sizes(self._plain, SPARES):
-                await self._repair_state(newest.name)
+            if newest and parity_path(str(newest)) not in await list_sizes(self._plain, SPARES):
+                await self._repair_state(newest)
             if missing and sum(name.size for name in missing.values()) <= _CATCH_UP_SIZE:
                 for path, name in missing.items():
                     if not self._is_full:

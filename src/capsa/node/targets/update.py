@@ -603,10 +603,14 @@ class TargetUpdater(Component):
 
     async def complete_parity(self, site: Site, *, only_count: bool = False) -> None:
         """Finish the parity of an update as `ParityUpkeep.complete` does, or `only_count` what has none."""
-        if site.address.kind.has_parity:
-            async with self.writing(site, compare=False) as (store, _, states):
-                if parity := ParityUpkeep.of(site, store, states):
-                    await (parity.count_missing() if only_count else parity.complete())
+        if not site.address.kind.has_parity:
+            return
+        # The record names the newest state, which saves reading back what the update has just written.
+        newest = None if only_count else self._recorded_state(site)
+        prefix = newest.prefix if newest else (await self.own_states(site, use_cache=True)).prefix
+        async with site.using(prefix, self._members.roster.predecessors(self._config.node)) as store:
+            if parity := ParityUpkeep.of(site, store, States(site.requests, self._registry.key, prefix, ())):
+                await (parity.count_missing() if only_count else parity.complete(newest))
 
     async def scrub(
         self, store: TargetStore, position: int, size: int | None, parity: ParityUpkeep | None = None
