@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from capsa.testing.swarm.targets.plans import ends_with_clearance
+from capsa.testing.swarm.targets.plans import REMOTE, ends_with_clearance
 from capsa.testing.swarm.violations import Invariant
 from capsa.testing.swarm.workloads import YEARS as WORKLOAD
 from capsa.testing.swarm.years.plans import Does, Feature, YearsPlan
@@ -136,6 +136,37 @@ TARGETS: Final[tuple[Mutant, ...]] = (
 """,
         ),
         needs=_is_alone,
+        workload=WORKLOAD,
+    ),
+    mutant(
+        "a state is written before a remote lists its objects",
+        {Invariant.NAMED_PLACES_RECOVER},
+        Edit(
+            "node/targets/update.py",
+            """
+            await store.flush()
+            await store.wait_until_listed()
+""",
+            """
+            await store.flush()
+""",
+        ),
+        needs=lambda plan: _is_alone(plan) and REMOTE in plan.media,
+        workload=WORKLOAD,
+    ),
+    mutant(
+        "parity corrects unreadable sectors, but not wrong bytes",
+        {Invariant.RECOVERY_SALVAGES},
+        Edit(
+            "stores/targets/correction.py",
+            """
+        if found and latest.lost.issuperset(latest.index.mismatches(shards, found[0])):
+""",
+            """
+        if found:
+""",
+        ),
+        needs=lambda plan: _is_alone(plan) and plan.has(Does.WEAR),
         workload=WORKLOAD,
     ),
 )
