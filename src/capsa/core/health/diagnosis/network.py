@@ -276,7 +276,7 @@ def check_damage(damaged: int) -> Finding:
             "blocks",
             Level.ERROR,
             f"Data on this disk is damaged ({count_of(damaged, 'block')}).",
-            "Check the disk: it has lost data. Meanwhile, files are read from other nodes.",
+            "Check the disk, which may be failing. Meanwhile, files are read from their other copies.",
         )
     return Finding("blocks", Level.OK, "No damaged data is known.")
 
