@@ -38,7 +38,7 @@ def attributes(entry):
 class FakeServer:
     """Serves the folder `/nas`. Its attributes can be changed at any time."""
 
-    def __init__(self, extensions=("fsync", "posix-rename", "statvfs")):
+    def __init__(self, extensions=("fsync", "posix-rename", "statvfs", "limits")):
         self.entries = {"/nas": FOLDER}
         self.extensions, self.greeting = extensions, b""
         self.read_size_max, self.free_blocks, self.mount_flags = 1 << 20, 10**6, 0
@@ -103,7 +103,7 @@ class FakeSsh:
 
     def _answer(self, packet):
         server = self._server
-        assert int.from_bytes(packet[:4]) + 4 == len(packet) <= 34000
+        assert int.from_bytes(packet[:4]) + 4 == len(packet) <= (101_000 if "limits" in server.extensions else 34_000)
         if packet[4] == 1:
             offers = (string(f"{name}@openssh.com".encode()) + string(b"1") for name in server.extensions)
             return server.greeting + string(b"\2\0\0\0\3" + b"".join(offers))
@@ -172,6 +172,9 @@ class FakeSsh:
 
     def _fsync(self, handle, rest):
         return None if "fsync" in self._server.extensions and handle in self.handles else status(4)
+
+    def _limits(self, nothing, rest):
+        return 201, struct.pack(">4Q", 101_000, 100_000, 100_000, 0)
 
     def _statvfs(self, path, rest):
         server = self._server

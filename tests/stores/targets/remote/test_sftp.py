@@ -22,7 +22,9 @@ from tests.stores.targets.remote.fake_sftp import FOLDER, LINK, FakeServer, Fake
 
 DATA = random.Random(0).randbytes(70_000)
 STATE = "states/0123456789abcdef-0000000001-000000000001"
-EXTENSIONS = pytest.mark.parametrize("extensions", [("fsync", "posix-rename", "statvfs"), ()], ids=["openssh", "plain"])
+EXTENSIONS = pytest.mark.parametrize(
+    "extensions", [("fsync", "posix-rename", "statvfs", "limits"), ()], ids=["openssh", "plain"]
+)
 
 
 @pytest.fixture
@@ -253,11 +255,20 @@ async def test_calls_take_few_round_trips(server):
 
 
 @simulated
+async def test_a_fast_connection_uses_the_largest_requests_that_the_server_allows(server):
+    await server.bucket.put("a", [DATA])
+    server.requests.clear()
+    await server.bucket.put("a", [DATA] * 10)
+    assert server.requests.count("write") == 7 and server.files == {"a": 10 * DATA}
+
+
+@simulated
 async def test_a_slow_connection_is_kept_and_serves_small_requests_during_uploads(server):
     server.bytes_per_second, server.round_trip_seconds = 50_000, 0.2
     uploads = asyncio.create_task(concurrently(server.bucket.put(name, [bytes(2_000_000)]) for name in "abc"))
     await asyncio.sleep(10)
-    await retrying(server).put("small", [b"x"])
+    async with asyncio.timeout(24):  # the third of four attempts has this limit
+        await server.bucket.put("small", [b"x"])
     assert not uploads.done()
     await uploads
     assert len(server.connections) == 1

@@ -178,11 +178,11 @@ class SftpBucket:
                     return
         aside = text(self._unfinished(path))
         # Nothing is awaited between the two renames, so a cancellation cannot separate them.
-        session.send(Kind.RENAME, text(path), aside)
+        session.send_and_forget(Kind.RENAME, text(path), aside)
         try:
             await session.expect(Status, upload.rename(path))
         except StatusError:
-            session.send(Kind.RENAME, aside, text(path))
+            session.send_and_forget(Kind.RENAME, aside, text(path))
             raise
         await session.reply(session.send(Kind.REMOVE, aside))
 

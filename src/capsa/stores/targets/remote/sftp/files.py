@@ -13,7 +13,6 @@ from typing import Final
 
 from capsa.stores.bucket.base import BucketError, BucketRefusedError
 from capsa.stores.targets.remote.sftp.packets import (
-    CHUNK_SIZE,
     FOR_CREATING,
     FOR_READING,
     FSYNC,
@@ -30,6 +29,7 @@ from capsa.stores.targets.remote.sftp.packets import (
     text,
 )
 from capsa.stores.targets.remote.sftp.session import SERVER_HINT, Pending, Session, StatusError
+from capsa.stores.targets.remote.sftp.window import Window
 
 ENTRIES_MAX: Final = 2_000_000
 """The most entries of one folder. With objects of 16 MiB, that is over 30 TB."""
@@ -69,7 +69,7 @@ def _closing(session: Session, opening: Pending) -> Iterator[Pending]:
 
     def close(_: object) -> None:
         if isinstance(handle := opening.result(), Handle):
-            session.send(Kind.CLOSE, handle.field)
+            session.send_and_forget(Kind.CLOSE, handle.field)
 
     try:
         yield opening
@@ -115,12 +115,13 @@ async def read_range(session: Session, handle: Handle, start: int, stop: int, si
         if len(data) < length:  # a server may send less than it was asked for anywhere in a file
             ask(offset + len(data), length - len(data))
 
-    for offset in range(start, stop, CHUNK_SIZE):
+    while start < stop:
         if asked:
             await session.downloads.wait_for_room(asked[-1][2])
         while asked and asked[0][2].done():
             await receive()
-        ask(offset, min(CHUNK_SIZE, stop - offset))
+        ask(start, length := min(session.downloads.chunk_size, stop - start))
+        start += length
     while asked:
         await receive()
     if isinstance(opened := await session.reply(status), Attributes) and opened.size not in (size, None):
@@ -185,16 +186,17 @@ class Upload:
         """Write, sync and close the file. Raises `WriteError` if the server fails in one of these steps."""
         session = self._session
         handle = await session.expect(Handle, self._creation)
-        unconfirmed = deque[Pending]()
+        unconfirmed, offset = deque[Pending](), 0
         try:
-            for number, parts in enumerate(_chunks(pieces)):
+            for parts in _chunks(pieces, session.uploads):
                 if unconfirmed:
                     await session.uploads.wait_for_room(unconfirmed[-1])
                 while unconfirmed and unconfirmed[0].done():
                     await session.expect(Status, unconfirmed.popleft())
                 size = sum(map(len, parts))
-                unconfirmed.append(session.send(Kind.WRITE, handle.field, extent(number * CHUNK_SIZE, size), *parts))
+                unconfirmed.append(session.send(Kind.WRITE, handle.field, extent(offset, size), *parts))
                 session.uploads.occupy(size, unconfirmed[-1])
+                offset += size
             sync = session.send(Kind.EXTENDED, text(FSYNC), handle.field) if session.offers(FSYNC) else None
             self._is_open = False
             for pending in (*unconfirmed, session.send(Kind.CLOSE, handle.field)):
@@ -219,18 +221,18 @@ class Upload:
     def _discard(self, last: Pending) -> None:
         if isinstance(handle := self._creation.result(), Handle) and last.result() != Status(Code.OK):
             if self._is_open:
-                self._session.send(Kind.CLOSE, handle.field)
-            self._session.send(Kind.REMOVE, text(self._path))
+                self._session.send_and_forget(Kind.CLOSE, handle.field)
+            self._session.send_and_forget(Kind.REMOVE, text(self._path))
 
 
-def _chunks(pieces: Sequence[bytes]) -> Iterator[list[memoryview]]:
-    """Regroup pieces into chunks of `CHUNK_SIZE` bytes, without copying them. The last chunk may be shorter."""
-    parts, room = list[memoryview](), CHUNK_SIZE
+def _chunks(pieces: Sequence[bytes], window: Window) -> Iterator[list[memoryview]]:
+    """Regroup pieces into chunks of the size that suits a window, without copying them."""
+    parts, room = list[memoryview](), window.chunk_size
     for piece in pieces:
         rest = memoryview(piece)
         while len(rest) >= room:
             yield [*parts, rest[:room]]
-            parts, rest, room = [], rest[room:], CHUNK_SIZE
+            parts, rest, room = [], rest[room:], window.chunk_size
         if rest:
             parts.append(rest)
             room -= len(rest)

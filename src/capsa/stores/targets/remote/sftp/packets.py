@@ -18,10 +18,11 @@ from capsa.errors import ProtocolError
 INIT: Final = struct.pack(">IBI", 5, 1, 3)
 """The first packet of a client, which asks for version 3."""
 FSYNC: Final = "fsync@openssh.com"
+LIMITS: Final = "limits@openssh.com"
 POSIX_RENAME: Final = "posix-rename@openssh.com"
 STATVFS: Final = "statvfs@openssh.com"
 CHUNK_SIZE: Final = 32768
-"""The most data in one read or write. The specification asks every server to accept this size."""
+"""The data in one read or write that every server should accept. A server can allow more by `LIMITS`."""
 PACKET_SIZE_MAX: Final = 1 << 20
 GREETING_SIZE_MAX: Final = 1 << 16
 
@@ -31,6 +32,7 @@ FOR_CREATING: Final = struct.pack(">I", 0x02 | 0x08 | 0x20)
 NO_ATTRIBUTES: Final = bytes(4)
 
 _VERSION_START: Final = re.compile(rb"\x00\x00..\x02\x00\x00\x00\x03", re.DOTALL)
+_LIMITS: Final = struct.Struct(">8xQQ8x")
 _HANDLE_SIZE_MAX: Final = 256
 _NAME_SIZE_MAX: Final = 1024
 _MESSAGE_LENGTH_MAX: Final = 200
@@ -121,7 +123,16 @@ class Space(Struct, frozen=True):
     is_read_only: bool
 
 
-Reply: TypeAlias = Status | Handle | Attributes | Names | Space | bytes
+class Limits(Struct, frozen=True):
+    """The reply to `LIMITS`."""
+
+    read_size: int
+    """The most data in one read; 0 if the server does not say."""
+    write_size: int
+    """The most data in one write; 0 if the server does not say."""
+
+
+Reply: TypeAlias = Status | Limits | Handle | Attributes | Names | Space | bytes
 """A decoded reply. The data of a file is plain `bytes`."""
 
 
@@ -220,13 +231,15 @@ def _read_reply(kind: int, fields: _Fields) -> Reply:
             code = fields.integer()
             return Status(code, _printable(fields.string()) if code and fields.rest else "")
         case Kind.DATA:
-            return fields.string(CHUNK_SIZE)
+            return fields.string()
         case Kind.HANDLE:
             return Handle(_string(fields.string(_HANDLE_SIZE_MAX)))
         case Kind.ATTRS:
             return _read_attributes(fields)
         case Kind.NAME:
             return Names([_read_entry(fields) for _ in range(fields.integer())])
+        case Kind.EXTENDED_REPLY if len(fields.rest) == _LIMITS.size:  # a reply does not name its extension
+            return Limits(*_LIMITS.unpack(fields.rest))
         case Kind.EXTENDED_REPLY:
             return _read_space(fields)
     raise ProtocolError("The target's server has sent a packet of an unknown type.")

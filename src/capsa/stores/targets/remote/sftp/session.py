@@ -12,7 +12,19 @@ from capsa.errors import ProtocolError
 from capsa.runtime import loop_time, shielded
 from capsa.stores.bucket.base import BucketError, BucketRefusedError, fresh
 from capsa.stores.targets.remote.child import Child
-from capsa.stores.targets.remote.sftp.packets import INIT, Code, Decoder, Kind, Reply, Status, encode_request
+from capsa.stores.targets.remote.sftp.packets import (
+    CHUNK_SIZE,
+    INIT,
+    LIMITS,
+    Code,
+    Decoder,
+    Kind,
+    Limits,
+    Reply,
+    Status,
+    encode_request,
+    text,
+)
 from capsa.stores.targets.remote.sftp.ssh import NETWORK_HINT, explain_failed_login, explain_lost_connection
 from capsa.stores.targets.remote.sftp.window import Window
 
@@ -82,6 +94,10 @@ class Session:
             self._child.stdin.write(encode_request(kind, number, *fields))
         return pending
 
+    def send_and_forget(self, kind: Kind, *fields: bytes) -> None:
+        """Send a request whose outcome does not matter to the caller."""
+        _ = self.send(kind, *fields)
+
     async def reply(self, pending: Pending) -> Reply:
         """Wait for any reply. Raises `BucketError` if the session ends first."""
         if (reply := await shielded(pending)) is None:
@@ -146,7 +162,19 @@ class Session:
             if self._decoder.extensions is not None:
                 if not self._login.done():
                     self._login.set_result(Status(Code.OK))
+                    self._ask_for_limits()
                 self._renew_deadline()
+
+    def _ask_for_limits(self) -> None:
+        """Allow larger requests once the server has agreed to them. No call waits for that."""
+
+        def apply(pending: Pending) -> None:
+            if isinstance(limits := pending.result(), Limits):
+                self.downloads.chunk_size_max = max(CHUNK_SIZE, limits.read_size)
+                self.uploads.chunk_size_max = max(CHUNK_SIZE, limits.write_size)
+
+        if self.offers(LIMITS):
+            self.send(Kind.EXTENDED, text(LIMITS)).add_done_callback(apply)
 
     def _explain_end(self, child: Child) -> BucketError:
         if self._login.done():

@@ -6,8 +6,10 @@ import asyncio
 from typing import Any, Final
 
 from capsa.runtime import Signal, loop_time
+from capsa.stores.targets.remote.sftp.packets import CHUNK_SIZE
 
 _DELAY_SECONDS: Final = 1.0
+_CHUNKS_IN_WINDOW: Final = 16
 _SIZE_MIN: Final = 128 * 1024
 _SIZE_MAX: Final = 4 * 1024 * 1024
 """Twice the window of an OpenSSH channel, so that ssh never waits for capsa."""
@@ -21,9 +23,16 @@ class Window:
     """
 
     def __init__(self) -> None:
+        self.chunk_size_max = CHUNK_SIZE
+        """The most data that the server accepts in one request."""
         self._size: float = _SIZE_MIN
         self._used = 0
         self._freed = Signal()
+
+    @property
+    def chunk_size(self) -> int:
+        """The size for the next request. Large ones save CPU time, but would block a slow connection for too long."""
+        return min(self.chunk_size_max, max(CHUNK_SIZE, int(self._size) // _CHUNKS_IN_WINDOW))
 
     async def wait_for_room(self, previous: asyncio.Future[Any]) -> None:
         """Wait for room, or for the reply to the caller's `previous` request, so that no transfer starves."""
