@@ -23,3 +23,12 @@ def fail_reads(monkeypatch, fails):
 def make_unreadable(monkeypatch, path):
     spoilt = path.stat()
     fail_reads(monkeypatch, lambda status, start, stop: os.path.samestat(status, spoilt))
+
+
+def invert(path, offset=0, size=4096):
+    """Make the bytes of a file's sector or of a longer range wrong. A second call undoes that."""
+    with path.open("r+b") as file:
+        file.seek(offset)
+        wrong = file.read(size).translate(bytes(range(255, -1, -1)))
+        file.seek(offset)
+        file.write(wrong)

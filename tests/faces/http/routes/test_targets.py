@@ -8,9 +8,11 @@ import pytest
 
 import capsa
 from capsa.faces.cli.demo.processes import NodeProcess
+from capsa.faces.http.routes.monitoring import write_metrics
 from tests.faces.http.conftest import Site
 from tests.node.network import until
 from tests.stores.bucket.service import KEY, s3_service
+from tests.stores.targets.read_errors import invert
 
 pytestmark = pytest.mark.full
 TARGETS = "/local/targets"
@@ -86,3 +88,29 @@ async def test_a_friend_imports_a_disk(tmp_path):
         state, outcome = await last_job(site, "")
         assert state == "done", outcome
         assert site.local("GET", f"{TARGETS}/jobs").json["jobs"][0]["copied"] > 0
+
+
+async def test_bad_sectors_reach_the_metrics_and_the_banner_whose_buttons_work(site, tmp_path):
+    def buttons():
+        messages = site.local("GET", "/health/banner").json["messages"]
+        return {button["label"]: button for one in messages if "bad sector" in one["text"] for button in one["buttons"]}
+
+    def press(label, **body):
+        return site.local("POST", "/local/remedies", {"remedy": buttons()[label]["remedy"], **body}).json["to_confirm"]
+
+    site.file("PUT", "note", b"hello")
+    (disk := tmp_path / "USB").mkdir()
+    for parity in (False, True):
+        target = site.local("POST", TARGETS, {"place": str(disk), "parity": parity}).json["target"]
+        await last_job(site, target["id"])
+        assert target["parity"] == any(disk.glob("*/*/*/parity/*")) == parity
+    invert(min(disk.glob("*/*/*/segments/*")))
+    site.local("POST", f"{TARGETS}/sync", {"name": "USB", "check": True})
+    assert await last_job(site, target["id"]) == ("done", "USB was repaired: 1 bad sector corrected.")
+    async with capsa.AsyncClient(site.home) as client:
+        metrics = write_metrics(await client.figures())
+    assert f'capsa_target_corrected_sectors_total{{target="{target["id"]}",name="USB"}} 1\n' in metrics
+
+    press("Check the disks")
+    assert await last_job(site, target["id"]) == ("done", "USB was checked, and no further damage was found.")
+    assert press("Acknowledge …", confirmed=press("Acknowledge …")) == [] and not buttons()
