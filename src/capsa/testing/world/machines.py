@@ -18,6 +18,8 @@ T = TypeVar("T")
 
 PATIENCE_SECONDS: Final = 90.0
 """After which a user ends a command."""
+REMOTE_PATIENCE_SECONDS: Final = 900.0
+"""The same for the user of a remote target, for which a command may have to wait many times."""
 
 
 class Machines:
@@ -26,6 +28,7 @@ class Machines:
     def __init__(self, world: World, circle: Circle) -> None:
         self.world = world
         self.circle = circle
+        self.patience_s = PATIENCE_SECONDS
         self.locks: defaultdict[str, asyncio.Lock] = defaultdict(asyncio.Lock)
         """Hold a home's while its machine is stopped and started."""
         self.observer: CommandObserver | None = None
@@ -86,7 +89,7 @@ class Machines:
 
         async def main(client: SimulatedClient) -> None:
             with suppress(TimeoutError):
-                async with asyncio.timeout(PATIENCE_SECONDS):
+                async with asyncio.timeout(self.patience_s):
                     outcomes.append(await work(client))
 
         host = self.circle.command(home, main, failed=outcomes.append)

@@ -16,6 +16,7 @@ from capsa.testing.swarm.targets.plans import BUCKET, REMOTE
 from capsa.testing.swarm.years.cast import Cast
 from capsa.testing.swarm.years.plans import Seen
 from capsa.testing.world.bucket import SimRemote, SimService, Trouble
+from capsa.testing.world.machines import REMOTE_PATIENCE_SECONDS
 from capsa.testing.world.places import SimDrive
 from capsa.testing.world.sources import dice
 
@@ -177,6 +178,7 @@ class Shelf:
         self.media = {name: Medium(name) for name in cast.plan.media}
         """The media that are in use, by their names."""
         if remote := self.media.get(REMOTE):
+            cast.patience_s = REMOTE_PATIENCE_SECONDS
             remote.service = SimService(chance := dice(cast.plan.seed, "remote of years"))
             remote.service.misbehave(_LAG_SECONDS[0] if cast.plan.friends else chance.choice(_LAG_SECONDS))
         self.clones: dict[str, Medium] = {}

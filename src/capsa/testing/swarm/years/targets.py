@@ -33,6 +33,7 @@ from capsa.testing.swarm.years.cast import Cast, Command, desk_of
 from capsa.testing.swarm.years.plans import Does, Feature, Seen
 from capsa.testing.swarm.years.restores import Restores
 from capsa.testing.world.bucket import SimRemote, SimService
+from capsa.testing.world.machines import REMOTE_PATIENCE_SECONDS
 from capsa.testing.world.places import SimDrive
 from capsa.testing.world.sources import dice
 from capsa.testing.world.targets import add_drive, parity_file_of, recover_from_drive
@@ -62,6 +63,8 @@ class Targets:
         self._drive = book.drive
         self._service = SimService(dice(cast.plan.seed, "remote of years"))
         self._service.misbehave(_LAG_SECONDS)
+        if Feature.REMOTE in cast.plan.features:
+            cast.patience_s = REMOTE_PATIENCE_SECONDS
         self._copied: dict[str, Snapshot] = {}
         """The snapshots that a computer had made when it was told that the drive has everything, by their ids."""
         self._promises = list[_Promise]()
