@@ -299,3 +299,15 @@ def test_two_computers_that_create_a_target_at_once_end_with_the_same_one(tell, 
         assert first == second and first.encode() in ann.usb.objects[DESCRIPTOR]
 
     tell(story)
+
+
+def test_concurrent_readers_find_the_target_and_its_states_only_once(tell):
+    async def story(ann):
+        await ann.back_up(local_copy=False)
+        await ann.restart()
+        asked = []
+        ann.remote.on_request = lambda method, name: asked.append(name)
+        assert await asyncio.gather(*(ann.at("ann", take_inventory) for _ in range(4))) == [ann.now] * 4
+        assert (asked.count(DESCRIPTOR), sum(name.endswith(STATES) for name in asked)) == (1, 1)
+
+    tell(story)

@@ -130,6 +130,8 @@ class Site(Component):
         )
         self._open: dict[str, _OpenStore] = {}
         self._opening = asyncio.Lock()
+        self._locating = asyncio.Lock()
+        self._listing = asyncio.Lock()
         self._unused = asyncio.Event()
         self._absent_until = -math.inf
         self._prefixes: Sequence[str] | None = None
@@ -345,7 +347,9 @@ class Site(Component):
         if not self.is_present:
             if loop_time() < self._absent_until:
                 raise absence_of(self.address.kind)
-            await self.locate()
+            async with self._one_reader_first(self._locating):
+                if not self.is_present:
+                    await self.locate()
         try:
             data = await self._search(block, own_prefix)
         except AbsentError:
@@ -357,6 +361,20 @@ class Site(Component):
             with suppress(BucketError):  # a failed request is no loss, and must not cost the block that was read
                 await self.report_losses(own_prefix=own_prefix)
         return data
+
+    @asynccontextmanager
+    async def _one_reader_first(self, lock: asyncio.Lock) -> AsyncIterator[None]:
+        """Let concurrent readers wait for the first one, so that they do not all ask a server the same question.
+
+        They then enter together. If the server hangs, they would otherwise time out one after the other.
+        """
+        if self.address.kind.uses_network:
+            is_first = not lock.locked()
+            async with lock:
+                if is_first:
+                    yield
+                    return
+        yield
 
     async def _search(self, block: BlockId, own_prefix: str | None) -> Buffer | None:
         failure: BucketError | None = None
@@ -377,10 +395,11 @@ class Site(Component):
         return None
 
     async def _searched_prefixes(self, own_prefix: str | None) -> list[str]:
-        if (prefixes := self._prefixes) is None:
-            listing = await self.states(use_cache=True, salvaging=True)
-            used = await self.used_prefixes() if own_prefix else []
-            prefixes = self._prefixes = [*listing.authentic, *(one for one in used if one in listing.doubtful)]
+        async with self._one_reader_first(self._listing):
+            if (prefixes := self._prefixes) is None:
+                listing = await self.states(use_cache=True, salvaging=True)
+                used = await self.used_prefixes() if own_prefix else []
+                prefixes = self._prefixes = [*listing.authentic, *(one for one in used if one in listing.doubtful)]
         return list(dict.fromkeys((own_prefix, *prefixes) if own_prefix else prefixes))
 
     async def used_prefixes(self) -> list[str]:

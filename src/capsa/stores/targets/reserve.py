@@ -3,19 +3,22 @@
 from __future__ import annotations
 
 from contextlib import suppress
-from itertools import count
+from itertools import count, islice
 from typing import Final
 
 from blake3 import blake3
 
 from capsa.core.targets.layout import RESERVE, prefix_of
 from capsa.errors import NoSpaceError
+from capsa.runtime import in_parallel
 from capsa.stores.bucket.base import BucketRefusedError
 from capsa.stores.bucket.requests import Requests
 from capsa.stores.targets.contents import delete_files
 
 _PIECES: Final = 4
 """The reserve grows once it lacks one of so many pieces."""
+_CLOUD_PIECES_AT_ONCE: Final = 5
+"""Each upload to a cloud drive takes several round trips, whatever its size."""
 _PIECE_SIZE_MIN: Final = 512
 _PIECE_SIZE_MAX: Final = 4 * 1024 * 1024
 _UPLOAD_RATE_MIN: Final = 50_000
@@ -27,13 +30,20 @@ async def fill_reserve(requests: Requests, prefix: str, size: int) -> None:
     sizes = {one.name: one.size for one in await requests.page(folder) if prefix_of(one.name)}
     names = (name for number in count() if (name := f"{folder}/{number}") not in sizes)
     lacking = size - sum(sizes.values())
+    at_once = _CLOUD_PIECES_AT_ONCE if requests.may_lag else 1
+
+    async def try_to_write(name: str) -> bool:
+        noise = blake3(name.encode()).digest(piece_size)  # a file system may compress zeros
+        with suppress(NoSpaceError):
+            await requests.send(name, [noise], piece_size / _UPLOAD_RATE_MIN)
+            return True
+        return False
+
     with suppress(BucketRefusedError):  # the update reports it, if it has anything to write
         while lacking >= piece_size >= _PIECE_SIZE_MIN:
-            noise = blake3((name := next(names)).encode()).digest(piece_size)  # a file system may compress zeros
-            try:
-                await requests.send(name, [noise], piece_size / _UPLOAD_RATE_MIN)
-                lacking -= piece_size
-            except NoSpaceError:  # take the rest, or each use would leave a whole piece to new content
+            written = await in_parallel(try_to_write, list(islice(names, min(at_once, lacking // piece_size))), at_once)
+            lacking -= sum(written) * piece_size
+            if not all(written):  # take the rest, or each use would leave a whole piece to new content
                 piece_size //= 4
         await requests.wait_until_listed(folder)  # or the next call would write the same pieces again
 
