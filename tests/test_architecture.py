@@ -13,6 +13,7 @@ from collections import Counter
 from collections.abc import Collection, Iterator
 from functools import lru_cache
 from importlib import import_module
+from importlib.util import find_spec
 from pathlib import Path
 from types import BuiltinMethodType, MethodType, ModuleType
 
@@ -26,7 +27,7 @@ PURE = {
     *("__future__", "base64", "binascii", "bisect", "collections", "dataclasses", "datetime", "enum", "errno"),
     *("fractions", "functools", "hashlib", "heapq", "hmac", "html", "itertools", "json", "math", "operator", "re"),
     *("shlex", "statistics", "string", "struct", "textwrap", "types", "typing", "unicodedata", "zlib"),
-    *("contextlib.suppress", "csv"),
+    *("contextlib.suppress", "csv", "zlib_ng"),
     *(
         "blake3",
         "cryptography",
@@ -42,6 +43,8 @@ PURE = {
 """What `core` may import, with what lies below."""
 OF_OTHER_PYTHONS = "backports" if sys.version_info >= (3, 14) else "compression"
 """Where zstd is imported from in a branch that this Python does not take."""
+NOT_INSTALLED = {OF_OTHER_PYTHONS} | (set() if find_spec("zlib_ng") else {"zlib_ng"})
+"""zlib-ng is a dependency only on the platforms for which it has wheels."""
 IMPURE_METHODS = {"now", "today", "utcnow", "generate", "generate_key"}
 """Clocks and random sources within what is pure otherwise."""
 IMPURE_BUILTINS = {"open", "input", "print", "breakpoint", "exec", "eval", "getattr", "vars", "globals", "__import__"}
@@ -136,7 +139,7 @@ def _bindings(tree: ast.AST) -> Iterator[tuple[str, str, object]]:
                         import_module(alias.name.partition(".")[0]),
                     )
                 )
-        elif isinstance(node, ast.ImportFrom) and node.module and node.module != OF_OTHER_PYTHONS:
+        elif isinstance(node, ast.ImportFrom) and node.module and node.module not in NOT_INSTALLED:
             home = import_module(node.module)
             for alias in node.names:
                 full = f"{node.module}.{alias.name}"

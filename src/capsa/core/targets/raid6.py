@@ -15,6 +15,8 @@ from functools import cache
 from itertools import accumulate
 from typing import Final
 
+from capsa.core.ids import Buffer
+
 _POLYNOMIAL: Final = 0x11D
 _POWERS: Final = bytes(accumulate(range(254), lambda x, _: x << 1 ^ (_POLYNOMIAL if x & 0x80 else 0), initial=1))
 """The powers of the generator. They are all elements of the field except zero."""
@@ -22,7 +24,7 @@ _NUMPY_ROW_SIZE_MIN: Final = 64 * 1024
 """Importing numpy takes as long as encoding 14 MB without it. Rows of this size belong to objects of about 3 MB."""
 
 
-def compute_parities(last_row_first: Iterable[bytes], row_size: int) -> tuple[bytes, bytes]:
+def compute_parities(last_row_first: Iterable[Buffer], row_size: int) -> tuple[bytes, bytes]:
     """Return P and Q, of `row_size` bytes each. The rows come in reverse order, as Horner's rule needs them."""
     if row_size >= _NUMPY_ROW_SIZE_MIN and _has_numpy():
         return _compute_with_numpy(last_row_first, row_size)
@@ -49,7 +51,7 @@ def recover_rows(rows: Sequence[bytes | None], p: bytes | None, q: bytes | None,
     return {number: row.to_bytes(row_size, "little") for number, row in zip(lost, found, strict=True)}
 
 
-def _to_number(row: bytes) -> int:
+def _to_number(row: Buffer) -> int:
     """Return a row as one integer, because Python can XOR integers in one step, but not bytes."""
     return int.from_bytes(row, "little")
 
@@ -73,16 +75,16 @@ def _has_numpy() -> bool:
     return True
 
 
-def _compute_with_numpy(last_row_first: Iterable[bytes], row_size: int) -> tuple[bytes, bytes]:
+def _compute_with_numpy(last_row_first: Iterable[Buffer], row_size: int) -> tuple[bytes, bytes]:
     import numpy as np
 
     p, q, overflow = np.zeros((3, row_size), np.uint8)
     for data in last_row_first:
-        row = np.frombuffer(data.ljust(row_size, b"\0"), np.uint8)
+        row = np.frombuffer(data, np.uint8)
         np.greater(q, 0x7F, out=overflow.view(np.bool_))
         overflow *= _POLYNOMIAL & 0xFF
         q += q
         q ^= overflow
-        q ^= row
-        p ^= row
+        q[: len(row)] ^= row
+        p[: len(row)] ^= row
     return p.tobytes(), q.tobytes()

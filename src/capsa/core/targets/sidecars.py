@@ -10,9 +10,10 @@ A sidecar is not authenticated. Only the object's own hashes decide whether its 
 from __future__ import annotations
 
 import struct
-from collections.abc import Iterator, Mapping, Sequence
+import zlib
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from functools import cache
 from typing import Final
-from zlib import crc32
 
 from blake3 import blake3
 from msgspec import Struct
@@ -91,7 +92,7 @@ class ShardIndex(Struct, frozen=True):
     def encode(self, name: ObjectName) -> bytes:
         header = _HEADER.pack(_MAGIC, _VERSION, blake3(str(name).encode()).digest(16))
         padded = (header + self.checksums).ljust(Geometry.of(name).index_size - _CRC.size, b"\0")
-        return padded + _CRC.pack(crc32(padded))
+        return padded + _CRC.pack(zlib.crc32(padded))
 
     def mismatches(self, shards: range, data: Buffer) -> list[int]:
         """Return those of some consecutive shards that are wrong or missing in `data`, which begins with the first."""
@@ -111,11 +112,16 @@ def encode_sidecar(name: ObjectName, pieces: Sequence[bytes]) -> list[bytes]:
     assert sum(map(len, pieces)) == name.size
     row_size, checksums = Geometry.of(name).columns * SHARD_SIZE, list[bytes]()
 
-    def last_row_first() -> Iterator[bytes]:
-        # Only one row is joined at a time. It stays in the processor's cache for both checksums and parities.
-        for row in map(b"".join, reversed(_cut_into_rows(pieces, row_size))):
-            checksums.append(_checksums(row))
-            yield row
+    def last_row_first() -> Iterator[Buffer]:
+        # All rows pass through one buffer, which stays in the processor's cache for both checksums and parities.
+        buffer = memoryview(bytearray(row_size))
+        for row in reversed(_cut_into_rows(pieces, row_size)):
+            size = 0
+            for piece in row:
+                buffer[size : size + len(piece)] = piece
+                size += len(piece)
+            checksums.append(_checksums(buffer[:size]))
+            yield buffer[:size]
 
     p, q = compute_parities(last_row_first(), row_size)
     index = ShardIndex(b"".join([*reversed(checksums), _checksums(p), _checksums(q)])).encode(name)
@@ -175,9 +181,20 @@ def _join(name: ObjectName, shards: Mapping[int, bytes]) -> bytes:
 
 
 def _checksums(data: Buffer) -> bytes:
-    view = memoryview(data)
+    view, crc32 = memoryview(data), _fastest_crc32()
     sums = [crc32(view[at : at + SHARD_SIZE]) for at in range(0, len(view), SHARD_SIZE)]
     return struct.pack(f"<{len(sums)}I", *sums)
+
+
+@cache
+def _fastest_crc32() -> Callable[[Buffer], int]:
+    """Return zlib-ng's CRC-32, which is six times as fast as zlib's, or zlib's on a platform without that package."""
+    try:
+        from zlib_ng import zlib_ng
+    except ImportError:
+        return zlib.crc32
+    crc32: Callable[[Buffer], int] = zlib_ng.crc32
+    return crc32
 
 
 def _cut_into_rows(pieces: Sequence[bytes], row_size: int) -> list[list[memoryview]]:
