@@ -81,5 +81,5 @@ def _parse_path(path: str) -> str:
 
 
 def _invalid(fault: str, hint: str = "") -> UsageError:
-    forms = f"Write it as {SCHEME}USER@HOST/PATH or {SCHEME}USER@HOST:PORT/PATH. In PATH, ~ is your home folder."
+    forms = f"Write it as {SCHEME}USER@HOST/PATH or {SCHEME}USER@HOST:PORT/PATH. In PATH, ~ is the login folder."
     return UsageError(f"The SFTP location {fault}.", hint or forms)
