@@ -18,6 +18,7 @@ from benchmarks.processes import FailedError, Finished, run, telling_failures
 from benchmarks.telling import load, mb, tell
 from capsa.core.text.quantities import parse_size
 from capsa.faces.cli.demo.processes import command
+from capsa.faces.cli.exits import Exit
 
 RATIO_MAX: Final = 1.15
 _FILE_SIZE: Final = 4_000_000
@@ -28,10 +29,10 @@ def back_up(source: Path, parity: str, local_copy: str) -> tuple[Finished, int]:
     with ground.room(source.parent / "run") as folder:
         home, disk = folder / "home", folder / "disk"
         disk.mkdir()
-        # With no copies wanted, a target on the disk of the files is enough for the exit status.
-        run(command(home, "init", "--no-passphrase", "--copies", "0"))
+        run(command(home, "init", "--no-passphrase"))
         run(command(home, "target", "add", str(disk), "--parity", parity))
-        done = run(command(home, "backup", str(source), "--to", str(disk), "--copies", "0", "--local-copy", local_copy))
+        backup = command(home, "backup", str(source), "--to", str(disk), "--local-copy", local_copy)
+        done = run(backup, accepted=(Exit.DONE, Exit.FEWER_COPIES))  # the target shares its disk with the files
         objects, sidecars = (list(disk.glob(f"*/*/*/{name}/*")) for name in ("segments", "parity"))
         if len(sidecars) != (len(objects) if parity == "on" else 0):
             raise FailedError(f"With parity {parity}, {len(objects)} objects have {len(sidecars)} sidecars.")

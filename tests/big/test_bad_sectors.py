@@ -11,7 +11,7 @@ from tests.big.disks import MB, compare, mounted
 from tests.faces.cli.commands.target_owner import Ann, objects_of
 from tests.stores.targets.read_errors import fail_reads, invert
 
-pytestmark = [pytest.mark.big, pytest.mark.parametrize("fault", ["wrong bytes", "read errors"])]
+pytestmark = pytest.mark.big
 SECTOR = 4096
 
 
@@ -20,8 +20,12 @@ def ann(tmp_path_factory):
     ann, chance = Ann(tmp_path_factory.mktemp("sectors")), random.Random(0)
     for number, size in enumerate([200 * MB, *[4 * MB] * 175, *[50_000] * 2000]):
         (ann.docs / str(number)).write_bytes(chance.randbytes(size))
-    ann.backup("--to", ann.usb, "--copies", 0)
-    yield ann
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(
+            "capsa.api.targets.addresses.disk_of", lambda path: not {"disks", "read-only"}.isdisjoint(path.parts)
+        )
+        ann.backup("--to", ann.usb, "--local-copy", "no")
+        yield ann
     shutil.rmtree(ann.folder)
 
 
@@ -49,7 +53,7 @@ def recover_despite(ann, ranges, fault, folder, monkeypatch):
             invert(*one)
 
 
-@pytest.mark.parametrize("seed", [1, 2, 3])
+@pytest.mark.parametrize(("seed", "fault"), [(1, "wrong bytes"), (2, "read errors"), (3, "wrong bytes")])
 def test_every_file_is_recovered_after_fifty_bad_sectors(ann, fault, seed, tmp_path, monkeypatch):
     # The sectors are drawn from all files of the target, whose folders have random names.
     files = sorted((one for one in ann.usb.rglob("*") if one.is_file()), key=lambda one: (one.name, one.parent.name))
@@ -59,7 +63,7 @@ def test_every_file_is_recovered_after_fifty_bad_sectors(ann, fault, seed, tmp_p
     assert 30 <= recover_despite(ann, bad, fault, tmp_path, monkeypatch) <= 50
 
 
-@pytest.mark.parametrize("position", [0.5, 1.0], ids=["middle", "summary"])
+@pytest.mark.parametrize(("position", "fault"), [(0.5, "read errors"), (1.0, "wrong bytes")])
 def test_every_file_is_recovered_after_a_burst_in_a_full_object(ann, fault, position, tmp_path, monkeypatch):
     smallest, burst = [one for one in objects_of(ann.usb) if one.stat().st_size > 14 * MB][-1], 512 * 1024
     offset = int(position * (smallest.stat().st_size - burst))

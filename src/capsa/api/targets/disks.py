@@ -12,7 +12,7 @@ from capsa.advice import advise, at_terminal
 from capsa.api.home.connection import HomeConnection
 from capsa.api.targets.listing import ask_targets
 from capsa.core.control.commands import Done
-from capsa.core.control.targets import AcknowledgeCorrections, TargetAddress, TargetLine
+from capsa.core.control.targets import AcknowledgeCorrections, SeenCorrections, TargetAddress, TargetLine
 from capsa.core.health.fat32 import warn_of_fat32
 from capsa.core.health.parity import check_corrections
 from capsa.core.targets.layout import FOLDER
@@ -58,6 +58,6 @@ async def warn_of_file_system(line: TargetLine, stored: int) -> tuple[str, ...]:
 async def acknowledge_bad_sectors(connection: HomeConnection) -> list[str]:
     """End the warnings about the sectors that were corrected so far, and return the names of their targets."""
     if lines := [line for line in await ask_targets(connection) if check_corrections([line])]:
-        counts = tuple((line.id, line.parity.corrected) for line in lines)
+        counts = tuple(SeenCorrections(line.id, line.parity.corrected) for line in lines)
         await connection.link.ask(AcknowledgeCorrections(counts), Done)
     return [line.name for line in lines]

@@ -333,6 +333,15 @@ class TargetKinds(Message, frozen=True, array_like=True):
     names: Annotated[tuple[Text, ...], Meta(max_length=64)]
 
 
+class SeenCorrections(Struct, frozen=True, array_like=True):
+    """The corrections on one target that the owner has seen."""
+
+    id: Text
+    """The target's id."""
+    sectors: Count
+    """Its `ParityStatus.corrected` at that time."""
+
+
 class AcknowledgeCorrections(Message, frozen=True, array_like=True):
     """End the warnings about the bad sectors that parity has corrected so far. The reply is `Done`.
 
@@ -340,5 +349,4 @@ class AcknowledgeCorrections(Message, frozen=True, array_like=True):
     """
 
     code = 340
-    counts: Annotated[tuple[tuple[Text, Count], ...], Meta(max_length=TARGETS_MAX)] = ()
-    """The ids of targets, each with the `ParityStatus.corrected` that the owner has seen."""
+    counts: Annotated[tuple[SeenCorrections, ...], Meta(max_length=TARGETS_MAX)] = ()

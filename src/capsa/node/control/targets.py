@@ -169,8 +169,8 @@ class TargetHandlers(Component):
         return Done(), ()
 
     async def _acknowledge(self, session: Session, message: t.AcknowledgeCorrections, payload: memoryview) -> Answer:
-        for target, sectors in message.counts:
-            await self._keeper.parity.acknowledge(self._registry.get(target).id, sectors)
+        for seen in message.counts:
+            await self._keeper.parity.acknowledge(self._registry.get(seen.id).id, seen.sectors)
         return Done(), ()
 
     # --- adding

@@ -37,7 +37,11 @@ class HelpFormatter(argparse.RawDescriptionHelpFormatter):
 
     def _format_usage(self, *args: Any, **more: Any) -> str:
         """Indent less where an option would otherwise not fit into a narrow terminal."""
-        lines = super()._format_usage(*args, **more).split("\n")
+        lines = []
+        for line in super()._format_usage(*args, **more).split("\n"):
+            # Before Python 3.13, argparse breaks no line within a group of exclusive options.
+            is_too_long, indent = len(line.lstrip()) > _width(), line.removesuffix(line.lstrip())
+            lines += line.replace(" | ", f" |\n{indent}").split("\n") if is_too_long else [line]
         return "\n".join(line.lstrip().rjust(_width()) if len(line) > _width() else line for line in lines)
 
     def _format_args(self, action: argparse.Action, default_metavar: str) -> str:
