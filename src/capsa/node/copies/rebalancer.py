@@ -341,7 +341,7 @@ class Rebalancer(Component):
         With `hand_over`, those computers also agree to count without this node. Until it has deleted the blocks, the
         caller must then deny that it holds them. After any failure, the result is empty.
         """
-        with _staying():
+        try:
             free, surveyed = set(await self._store.claimed(sorted(blocks))), list[tuple[ClaimPart, _Elsewhere]]()
             sharing = await self._storage.segments.parts_sharing(part.digest, sorted(blocks))
             for digest in await self._on_disk(self._state.copies.unknown, sharing):
@@ -355,9 +355,11 @@ class Rebalancer(Component):
             for other, found in surveyed if hand_over else ():
                 if indexes := [index for index in found.ready if other.ids[index] in free]:
                     await self._let_go(other, found, indexes)
-            # The survey leaves out released claims, but a retention outlasts the release.
-            return free, {item.claim for other, _ in surveyed for item in other.items if not item.retain_until}
-        return set(), set()
+        except CapsaError as error:
+            _log.debug("blocks that another computer claims stay here for now: %s", error.message)
+            return set(), set()
+        # The survey leaves out released claims, but a retention outlasts the release.
+        return free, {item.claim for other, _ in surveyed for item in other.items if not item.retain_until}
 
     async def _leave_behind(self, part: ClaimPart, departure: Backlog) -> set[int]:
         """Have others hold what is not deleted here, such as retained blocks; return the indexes that too few hold."""
