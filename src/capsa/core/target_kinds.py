@@ -34,6 +34,11 @@ class TargetKind(Struct, frozen=True, kw_only=True):
     The node then sends requests only when it has work to do. It does not poll or scrub the target, prefers other
     targets for reading, and does not update it during an automatic pause. A mounted share counts as a disk.
     """
+    has_slow_requests: bool = False
+    """Whether each request takes several round trips, so that their number limits the speed of a restore.
+
+    The node then stores small blocks next to each other, and uses more memory for reading ahead.
+    """
     may_be_absent: bool = False
     """Whether the location can look empty while the target still exists, as when a volume is not mounted.
 
@@ -66,10 +71,20 @@ S3_KIND: Final = TargetKind(
     holds_node_stores=True,
 )
 SFTP_KIND: Final = TargetKind(
-    name="sftp", prefix="sftp://", form="sftp://USER@HOST/PATH", uses_network=True, may_be_absent=True
+    name="sftp",
+    prefix="sftp://",
+    form="sftp://USER@HOST/PATH",
+    uses_network=True,
+    has_slow_requests=True,
+    may_be_absent=True,
 )
 RCLONE_KIND: Final = TargetKind(
-    name="rclone", prefix="rclone:", form="rclone:REMOTE:PATH", uses_network=True, may_be_absent=True
+    name="rclone",
+    prefix="rclone:",
+    form="rclone:REMOTE:PATH",
+    uses_network=True,
+    has_slow_requests=True,
+    may_be_absent=True,
 )
 KINDS: Final = (FOLDER_KIND, S3_KIND, SFTP_KIND, RCLONE_KIND)
 """All kinds that this version can use."""

@@ -268,6 +268,7 @@ class Site(Component):
             entropy=self._entropy,
             segment_size=min(SEGMENT_SIZE, config.segment_size),
             doubted_at=doubted_at,
+            has_slow_requests=self.address.kind.has_slow_requests,
         )
         try:
             await store.open()

@@ -486,7 +486,12 @@ class TargetUpdater(Component):
     ) -> None:
         """Store these blocks of a part, then the part, and note in the `copy` whether it has all that is needed."""
         wanted = {block: blocks[block] for block in await store.missing(list(blocks))}
-        lacking = await self._copy_blocks(store, wanted, part.sizes, progress)
+        lacking = list[BlockId]()
+        if site.address.kind.has_slow_requests:
+            # A recovery downloads all small blocks. Between the large ones, each of them would cost it a request.
+            small = {block: wanted.pop(block) for block in list(wanted) if part.sizes[block] <= self._config.page_size}
+            lacking += await self._copy_blocks(store, small, part.sizes, progress)
+        lacking += await self._copy_blocks(store, wanted, part.sizes, progress)
         await store.claim(part)
         if lacking and (unneeded := await self._last_count.find_unneeded(part) - copy.still_listed):
             released = set(await self._segments.released_in(part.digest)) - copy.still_listed

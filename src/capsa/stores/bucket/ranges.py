@@ -21,6 +21,8 @@ from capsa.stores.bucket.table import StoredObject
 _WINDOW_SIZE: Final = 4 * 1024 * 1024
 _WINDOWS_AHEAD: Final = 6
 _WINDOWS_MAX: Final = 8
+_WIDE_WINDOWS_MAX: Final = 16
+"""Enough for the 32 MiB that a restore asks for at once, and for the windows ahead of these."""
 OBJECTS_AHEAD: Final = 2
 _IDLE_SECONDS: Final = 5.0
 """After which a window is dropped that no read came near."""
@@ -35,12 +37,20 @@ _Key: TypeAlias = tuple[ObjectName, int]
 
 
 class RangeReader(TaskOwner):
-    """Keeps a few windows in memory, for seconds."""
+    """Keeps a few windows in memory, for seconds.
 
-    def __init__(self, requests: Requests, segment_size: int) -> None:
+    A block that finds no room for its window costs a request of its own. A reader that `is_wide` avoids that with
+    twice the memory. It does not download more windows at once.
+    """
+
+    def __init__(self, requests: Requests, segment_size: int, *, is_wide: bool = False) -> None:
         self._requests = requests
         self._segment_size = segment_size
         self._size = min(_WINDOW_SIZE, segment_size // _WINDOWS_JUDGED)
+        self._windows_max = _WIDE_WINDOWS_MAX if is_wide else _WINDOWS_MAX
+        self._trail_size = self._size * (2 * _WIDE_WINDOWS_MAX if is_wide else _WINDOWS_JUDGED)
+        """A read drops the windows that it has passed by less than this. Earlier ones may serve another reader."""
+        self._downloading = asyncio.Semaphore(_WINDOWS_MAX)
         self._history = deque[tuple[int, int, float]](maxlen=_HISTORY)
         """Position in the whole log, size and time of the last reads."""
         self._windows: dict[_Key, tuple[int, asyncio.Task[bytes], asyncio.TimerHandle]] = {}
@@ -61,7 +71,7 @@ class RangeReader(TaskOwner):
             return await self.read(stored, start, stop)
         offsets, span = range(start - start % self._size, stop, self._size), _WINDOWS_JUDGED * self._size
         for key, (at, task, timer) in list(self._windows.items()):
-            if position - span < at <= position - 2 * self._size and task.done():
+            if position - self._trail_size < at <= position - 2 * self._size and task.done():
                 timer.cancel()
                 del self._windows[key]
         if sum(size for at, size in recent.items() if -self._size < position - at <= span) >= _DENSE_SHARE * span:
@@ -95,7 +105,7 @@ class RangeReader(TaskOwner):
         key = (stored.name, offset)
         if key in self._windows:
             task = self._drop(key)
-        elif self._tasks is not None and len(self._windows) < _WINDOWS_MAX:
+        elif self._tasks is not None and len(self._windows) < self._windows_max:
             task = self._tasks.create_task(self._fetch(stored, offset))
         else:
             return
@@ -115,6 +125,7 @@ class RangeReader(TaskOwner):
 
     async def _fetch(self, stored: StoredObject, offset: int) -> bytes:
         try:
-            return await self.read(stored, offset, min(offset + self._size, stored.name.segment_size))
+            async with self._downloading:
+                return await self.read(stored, offset, min(offset + self._size, stored.name.segment_size))
         except BucketError:  # the reader asks for itself, and gets the error
             return b""

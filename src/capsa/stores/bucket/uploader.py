@@ -32,6 +32,8 @@ _SPOOL_SECONDS: Final = 10.0
 """They also wait while it takes longer to upload: a home waits 30 seconds for its receipt."""
 _SPOOL_SIZE_MIN: Final = 1024 * 1024
 _AT_ONCE: Final = 3
+_LAGGING_AT_ONCE: Final = 5
+"""In place of that, for a bucket that may lag. Each upload to it spends about six round trips without sending data."""
 _FIRST_RATE: Final = 2_000_000
 """Bytes a second that are assumed until an upload has shown them."""
 _RATE_MIN: Final = 50_000
@@ -58,7 +60,8 @@ class Uploader:
         self._unseen = 0
         """Bytes written since `size` was measured."""
         self._uploading = set[int]()
-        self._sending = asyncio.Semaphore(_AT_ONCE)
+        self._at_once = _LAGGING_AT_ONCE if context.requests.may_lag else _AT_ONCE
+        self._sending = asyncio.Semaphore(self._at_once)
         self._wanted = 0
         """The last segment that is not to wait until it is full."""
         self._has_repairs = False
@@ -135,7 +138,7 @@ class Uploader:
         return ready
 
     def _look(self, busy: frozenset[int], wanted: int, limit: float) -> tuple[int, list[SegmentState]]:
-        segments, free = self._segments, _AT_ONCE + 1 - len(busy)  # one more waits, so that the line never does
+        segments, free = self._segments, self._at_once + 1 - len(busy)  # one more waits, so that the line never does
         segments.guard.check_pins()
         states = [state for number in sorted(self._disk.spooled) if (state := segments.index.segment(number))]
         for number in self._disk.spooled - {state.number for state in states}:  # emptied, or never committed

@@ -22,6 +22,7 @@ from capsa.errors import NotFoundError
 from capsa.runtime import Clock, Entropy, Lane, Workers, flat_task_group
 from capsa.stores.bucket.base import FOLDER, Bucket, BucketError, fresh
 from capsa.stores.bucket.listing import Listing
+from capsa.stores.bucket.ranges import RangeReader
 from capsa.stores.bucket.spool import SPOOL
 from capsa.stores.bucket.store import BucketStore
 from capsa.stores.bucket.table import TABLE_NAME
@@ -98,6 +99,8 @@ class TargetStore(BucketStore):
 
     A store that only reads ignores the markers of writers. With `checks_format`, it lists them all the same, and
     refuses those of a newer capsa. That is for a store without a target's descriptor, which has the version.
+
+    `has_slow_requests` is that property of the target's `TargetKind`.
     """
 
     def __init__(
@@ -114,6 +117,7 @@ class TargetStore(BucketStore):
         segment_size: int = SEGMENT_SIZE,
         doubted_at: int | None = None,
         checks_format: bool = False,
+        has_slow_requests: bool = False,
     ) -> None:
         async def find_predecessors() -> Collection[NodeId]:
             return predecessors or ()
@@ -134,6 +138,7 @@ class TargetStore(BucketStore):
             settle_s=0.0,  # a second process of this home is found out by the states, before anything is deleted
         )
         self.reserve = Reserve(disk, f"{FOLDER}/reserve", _RESERVE_SIZE)
+        self._ranges = RangeReader(self.requests, segment_size, is_wide=has_slow_requests)
         self._lease.ignores_markers = predecessors is None and not checks_format
         self._doubted_at = doubted_at
         self._unlisted_objects: Sequence[str] = ()

@@ -1,0 +1,69 @@
+"""The requests and the bytes that a restore costs, which asks for many blocks at once."""
+
+from __future__ import annotations
+
+import asyncio
+from random import Random
+
+import pytest
+
+from capsa.core.bucket.objects import ObjectName
+from capsa.runtime import in_parallel
+from capsa.stores.bucket.ranges import OBJECTS_AHEAD, RangeReader
+from capsa.stores.bucket.table import StoredObject
+from tests.stores.bucket.steps import virtual
+
+pytestmark = pytest.mark.full
+
+# These sizes are a thousandth of the real ones, so the objects stand for 1 GB.
+BLOCK_SIZE, OBJECT_SIZE, WINDOWS_IN_OBJECT = 1000, 16_000, 4
+OBJECTS = [StoredObject(number, ObjectName(number, "node", OBJECT_SIZE, 0, ""), "", b"") for number in range(64)]
+READERS = 30
+
+
+class Server:
+    """Answers reads out of order, and records their sizes."""
+
+    def __init__(self):
+        self._chance = Random(0)
+        self.contents = {str(one.name): self._chance.randbytes(OBJECT_SIZE) for one in OBJECTS}
+        self.sizes = []
+        self.windows_at_once = self._windows = 0
+
+    async def get(self, name, start, stop):
+        self.sizes.append(stop - start)
+        self._windows += (is_window := stop - start > BLOCK_SIZE)
+        self.windows_at_once = max(self.windows_at_once, self._windows)
+        await asyncio.sleep(self._chance.uniform(0.1, 0.4))
+        self._windows -= is_window
+        return self.contents[name][start:stop], None
+
+
+async def restore(every):
+    server = Server()
+    reader = RangeReader(server, 16 * 1024, is_wide=True)
+
+    async def read(block):
+        stored, start = block
+        data = await reader.read_block(stored, start, start + BLOCK_SIZE, OBJECTS[stored.number + 1 :][:OBJECTS_AHEAD])
+        assert data == server.contents[str(stored.name)][start : start + BLOCK_SIZE]
+
+    blocks = [(one, start) for one in OBJECTS for start in range(0, OBJECT_SIZE, every * BLOCK_SIZE)]
+    async with asyncio.TaskGroup() as group:
+        running = group.create_task(reader.run())
+        await in_parallel(read, blocks, READERS)
+        running.cancel()
+    return server
+
+
+@virtual
+async def test_a_wide_reader_needs_about_one_request_for_each_window():
+    server = await restore(every=1)
+    assert len(server.sizes) <= WINDOWS_IN_OBJECT * len(OBJECTS) + READERS
+    assert sum(server.sizes) <= 1.01 * OBJECT_SIZE * len(OBJECTS)
+    assert server.windows_at_once == 8  # more would exceed their time limits on a slow connection
+
+
+@virtual
+async def test_a_wide_reader_of_every_other_block_downloads_only_these():
+    assert sum((await restore(every=2)).sizes) == OBJECT_SIZE * len(OBJECTS) // 2
