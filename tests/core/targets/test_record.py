@@ -96,5 +96,6 @@ def test_a_folder_of_windows_is_recorded_with_a_slash_and_shown_as_it_is_typed(t
 def test_a_target_of_an_unknown_kind_is_named_and_hides_no_other(location):
     record = replace(RECORD, targets=(USB, later := replace(BUCKET, location=location)))
     in_one_list = msgspec.msgpack.encode(replace(record, targets=(later, USB)))
-    assert TargetsRecord.parse(record.encode()) == TargetsRecord.parse(in_one_list) == record
+    assert TargetsRecord.parse(record.encode()) == record
+    assert TargetsRecord.parse(in_one_list).encode() == record.encode()
     assert "upgrade capsa" in advise_on_target(later).text

@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Final
 
 import msgspec
+from msgspec.structs import astuple
 
 from capsa.api.home.schedule_settings import folder_table
 from capsa.core.backups import SettingsRecord, describe_backup
@@ -149,7 +150,7 @@ def _settings(data: bytes) -> None:
 
 def _targets(data: bytes) -> None:
     record = TargetsRecord.parse(data)
-    assert TargetsRecord.parse(record.encode()) == record
+    assert astuple(TargetsRecord.parse(record.encode())) == astuple(record)  # a `MixedRecord` changes its class
     assert all(advise_on_target(one).text.isprintable() for one in record.targets)
 
 
