@@ -12,8 +12,9 @@ import subprocess
 import sys
 import time
 from asyncio.subprocess import Process
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import suppress
+from itertools import chain
 from pathlib import Path
 from typing import Any, Final, NoReturn
 
@@ -28,6 +29,11 @@ if sys.platform == "win32":
 _CMD_LITERALS: Final = re.compile(r'\^.|"[^"]*"?|\|\|')
 """The parts of a command in which cmd.exe does not take `|` for a pipe."""
 _CMD_SPECIAL: Final = re.compile(r'[&|<>^%()"]')
+_USUAL_FOLDERS: Final = (
+    *("~/.local/bin", "~/bin", "~/go/bin", "~/.nix-profile/bin"),
+    *("/usr/local/bin", "/opt/homebrew/bin", "/home/linuxbrew/.linuxbrew/bin", "/snap/bin"),
+)
+"""Folders that a login shell often has in its `PATH`, while a service or a cron job does not."""
 
 
 def start_detached(words: Sequence[str], **options: Any) -> subprocess.Popen[bytes]:
@@ -94,14 +100,22 @@ def enlarge_pipes(process: Process, size: int) -> None:
 
 
 def find_program(name: str) -> str | None:
-    """Return the path of a program in the absolute folders of `PATH`; None if it is not installed.
+    """Return the path of a program in the absolute folders of `PATH`, or else in `_USUAL_FOLDERS`; None if missing.
 
     Windows itself would also search the current folder, and run batch files, whose arguments cmd.exe interprets.
     """
     if sys.platform == "win32":
         name = f"{name.removesuffix('.exe')}.exe"
-    paths = (Path(folder, name) for folder in os.get_exec_path())
+    paths = (Path(folder, name) for folder in chain(os.get_exec_path(), _trusted_usual_folders()))
     return next((str(path) for path in paths if path.is_absolute() and shutil.which(str(path))), None)
+
+
+def _trusted_usual_folders() -> Iterator[str]:
+    """Yield the `_USUAL_FOLDERS` that belong to this user or to root. Another user's programs must not be run."""
+    for folder in map(os.path.expanduser, _USUAL_FOLDERS):
+        with suppress(OSError):
+            if sys.platform != "win32" and Path(folder).stat().st_uid in (0, os.geteuid()):
+                yield folder
 
 
 async def start_shell(command: str, **options: Any) -> Process:

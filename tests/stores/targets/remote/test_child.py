@@ -59,5 +59,15 @@ async def test_a_child_that_does_not_exit_is_killed_although_its_pipes_are_full(
 async def test_a_program_in_the_current_folder_is_not_run(monkeypatch):
     monkeypatch.chdir(Path(sys.executable).parent)
     monkeypatch.setenv("PATH", ".")
+    monkeypatch.setattr("capsa.platform.processes._USUAL_FOLDERS", ())
     with pytest.raises(FileNotFoundError):
         await Child.start([Path(sys.executable).name])
+
+
+async def test_a_program_in_the_home_folder_is_found_with_the_path_of_a_service(monkeypatch, tmp_path):
+    (tmp_path / "bin").mkdir()
+    (tmp_path / "bin/own-program").symlink_to(sys.executable)
+    monkeypatch.setenv("HOME", str(tmp_path))
+    child = await Child.start(["own-program", "--version"])
+    await child.close(60)
+    assert child.exit_status == 0
