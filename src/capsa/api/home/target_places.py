@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager
 from functools import partial
 from pathlib import Path
@@ -36,6 +36,8 @@ class Adapter(Struct, frozen=True):
     """Checks a typed location, and returns a value whose `str` is its one stored spelling. Raises `UsageError`."""
     make: Callable[[str], Remote]
     """Returns the `Remote` for a stored location, without connecting."""
+    find_local_folder: Callable[[str], Awaitable[Path | None]]
+    """Returns the folder of this computer to which a stored location leads; None if it is not known to lead here."""
 
 
 def _sftp_remote(location: str) -> Remote:
@@ -50,9 +52,21 @@ def _rclone_remote(location: str) -> Remote:
     return RcloneRemote(location)
 
 
+async def _sftp_folder(location: str) -> Path | None:
+    from capsa.stores.targets.remote.local_folders import find_sftp_folder
+
+    return await find_sftp_folder(parse_sftp_location(location))
+
+
+async def _rclone_folder(location: str) -> Path | None:
+    from capsa.stores.targets.remote.local_folders import find_rclone_folder
+
+    return await find_rclone_folder(parse_rclone_location(location))
+
+
 ADAPTERS: Final[Mapping[TargetKind, Adapter]] = {
-    SFTP_KIND: Adapter(parse_sftp_location, _sftp_remote),
-    RCLONE_KIND: Adapter(parse_rclone_location, _rclone_remote),
+    SFTP_KIND: Adapter(parse_sftp_location, _sftp_remote, _sftp_folder),
+    RCLONE_KIND: Adapter(parse_rclone_location, _rclone_remote, _rclone_folder),
 }
 
 

@@ -149,14 +149,22 @@ def with_known_service(address: TargetAddress, known: Sequence[TargetAddress]) -
 async def is_on_same_disk(address: TargetAddress, path: Path) -> bool:
     """Whether a target would be lost together with a path; False if that cannot be found out.
 
-    The folder `capsa-target` decides once it exists, because it may be a link or a mount point.
+    The folder `capsa-target` decides once it exists, because it may be a link or a mount point. A remote
+    location is judged like a folder if it leads to this computer. Raises `UsageError` if it stores nothing durably.
     """
 
-    def compare() -> bool:
-        place = Path(os.fsdecode(address.location))
+    def compare(place: Path) -> bool:
+        if not address.kind.is_path:  # rclone creates missing folders, and those of another account may be hidden
+            place = next(filter(os.path.exists, (place, *place.parents)), place)
         return disk_of(place / FOLDER if os.path.lexists(place / FOLDER) else place) == disk_of(path)
 
     with suppress(OSError, TimeoutError):
         async with asyncio.timeout(_ANSWER_SECONDS):
-            return address.kind.is_path and await in_own_thread(compare)
+            folder = Path(os.fsdecode(address.location)) if address.kind.is_path else await _follow_remote(address)
+            return folder is not None and await in_own_thread(partial(compare, folder))
     return False
+
+
+async def _follow_remote(address: TargetAddress) -> Path | None:
+    adapter = ADAPTERS.get(address.kind)
+    return await adapter.find_local_folder(os.fsdecode(address.location)) if adapter else None

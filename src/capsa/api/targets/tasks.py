@@ -367,8 +367,8 @@ async def note_shared_disks(connection: HomeConnection, source: Path) -> list[st
     """Note which targets turn out to be on the disk of a folder that is backed up; return their names."""
     names = []
     for line in await ask_targets(connection):
-        if line.is_present and not line.shares_disk and await is_on_same_disk(line.address, source):
-            with suppress(CapsaError):
+        with suppress(CapsaError):
+            if line.is_present and not line.shares_disk and await is_on_same_disk(line.address, source):
                 await connection.link.ask(
                     AddTarget(line.address, state_key(connection.keys), shares_disk=True), TargetAdded
                 )

@@ -198,7 +198,7 @@ class LocalCopyEviction(Component):
         if await self.size_only_on(site.id) > await self._storage.store.room_to_spare():
             raise NoSpaceError(
                 "Some of your files are only on this target, and do not fit on this computer.",
-                "Add another target first, and update it while both are plugged in.",
+                "Add another target first, and update it while both are connected.",
             )
         lost = 0
         async for sizes in self._only_on(site.id):

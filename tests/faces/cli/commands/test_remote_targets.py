@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 import zipfile
+from unittest.mock import AsyncMock
 
 import pytest
 from msgspec.structs import replace
 
 import capsa
 from capsa.api.home import target_places
+from capsa.core.encoding import encode
+from capsa.core.targets.record import TargetsRecord
 from capsa.faces.cli.exits import Exit
 from capsa.stores.bucket.base import BucketRefusedError
 from capsa.stores.targets.directory import AbsentError, DirectoryBucket, OutOfReachError, RemoteAbsentError
@@ -58,7 +61,8 @@ class RemoteFolder(DirectoryBucket):
 def server(ann, monkeypatch):
     server = Server(ann.disk("server"))
     for kind, adapter in target_places.ADAPTERS.items():
-        monkeypatch.setitem(target_places.ADAPTERS, kind, replace(adapter, make=lambda _: FakeRemote(server)))
+        fake = replace(adapter, make=lambda _: FakeRemote(server), find_local_folder=AsyncMock(return_value=None))
+        monkeypatch.setitem(target_places.ADAPTERS, kind, fake)
     yield server
     assert not server.connections, "a command has left its connection open"
 
@@ -178,3 +182,13 @@ def test_a_support_bundle_names_no_server_or_account(ann, server):
     with zipfile.ZipFile(bundle) as archive:
         text = b"".join(map(archive.read, archive.namelist()))
     assert b"zelda" not in text and b"quokka" not in text
+
+
+def test_a_list_of_targets_from_an_older_command_line_is_stored_again_once(ann, server, monkeypatch):
+    written, encode_today = [], TargetsRecord.encode
+    monkeypatch.setattr(TargetsRecord, "encode", encode)
+    ann.backup("--to", NAS)
+    monkeypatch.setattr(TargetsRecord, "encode", lambda record: written.append(record) or encode_today(record))
+    for _ in range(2):
+        ann.backup()
+        assert len(written) == 1

@@ -85,6 +85,13 @@ class Response(NamedTuple):
     """The error to raise if the response is of no use."""
 
 
+def rclone_environment() -> dict[str, str | None]:
+    """Return the variables to set for rclone. Those that it must not inherit have the value None."""
+    ignored = [name for name in os.environ if name.startswith("RCLONE_") and not _INHERITED.fullmatch(name)]
+    defaults = {name: os.environ.get(name, value) for name, value in _DEFAULTS.items()}
+    return {**dict.fromkeys(ignored), **defaults}
+
+
 class RcloneProcess:
     """A running rclone. Once it `has_ended`, all requests fail. Its owner must `close` it in any case."""
 
@@ -111,11 +118,9 @@ class RcloneProcess:
                 "On Windows, rclone takes a remote whose name is one letter for a drive.", "Rename the remote."
             )
         words = ["rclone", "serve", "restic", *_OPTIONS, "--", f"{location.remote}:{location.path}"]
-        ignored = [name for name in os.environ if name.startswith("RCLONE_") and not _INHERITED.fullmatch(name)]
-        defaults = {name: os.environ.get(name, value) for name, value in _DEFAULTS.items()}
         log = RcloneLog()
         try:
-            return cls(await start_child(words, {**dict.fromkeys(ignored), **defaults}, log.add_line), log)
+            return cls(await start_child(words, rclone_environment(), log.add_line), log)
         except FileNotFoundError:
             raise BucketRefusedError(
                 "This target needs the program rclone, which was not found.",
