@@ -191,3 +191,23 @@ def test_a_computer_corrects_the_objects_of_another_but_leaves_rewriting_to_that
         await ann.update("next", check=True)
         assert ann.usb.objects[name] == damaged
         assert ((parity := await parity_of(ann, "next")).corrected, parity.unrepaired) == (1, 0)
+
+
+@pytest.mark.parametrize("is_damage_known", [False, True])
+def test_a_failed_request_for_a_sidecar_does_not_cost_the_blocks_that_it_corrects(tell, is_damage_known):
+    async def story(ann):
+        change_file(ann.usb, largest_object(ann.usb), ROT["flipped"])
+        if is_damage_known:
+            assert await ann.at("ann", take_inventory) == ann.now
+        await ann.restart()
+        ann.usb.trouble = lambda method, name: Trouble.BUSY if method == "get" and f"/{SIDECARS}/" in name else None
+        await ann.sync(check=not is_damage_known)
+        ann.usb.trouble = lambda method, name: None
+        for _ in range(2):
+            ann.pass_days(2)
+            await ann.sync()
+        await ann.restart()
+        await ann.update(check=True)
+        await ann.check()
+
+    tell(story, local_copy=False)
