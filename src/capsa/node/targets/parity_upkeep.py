@@ -98,7 +98,7 @@ class ParityUpkeep:
                 await self._repair_state(name)
 
     async def complete(self, newest: StateName | None = None) -> None:
-        """Add the spare of the `newest` state and a few sidecars if they are missing, and record what still is."""
+        """Add a missing spare of the `newest` state and a few missing sidecars, and count the unprotected objects."""
         with _postponing():
             missing = await self.count_missing()
             if not self._context.is_on():

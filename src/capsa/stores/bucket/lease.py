@@ -234,7 +234,7 @@ class Lease:
                 if other.node != own.node:
                     raise _taken(other.node)
                 raise RefusedError(
-                    "A copy of this data directory already uses the bucket's prefix.",
+                    "A copy of this data directory already writes to the same location.",
                     "Stop that node, or delete this copy.",
                 )
 

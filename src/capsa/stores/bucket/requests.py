@@ -32,12 +32,12 @@ AT_ONCE: Final = 32
 _ANSWER_SECONDS: Final = (6.0, 12.0, 24.0, 30.0)
 """How long each attempt may wait for an answer, besides the time for its size."""
 _LAGGING_FACTOR: Final = 5
-"""A bucket that may lag has so many times as long. Its client waits out rate limits within a request."""
+"""Multiplies `_ANSWER_SECONDS` for an eventually consistent bucket, whose client waits out rate limits by itself."""
 _TAIL_SIZE: Final = 4096
 """The bytes that are read back from the end of a new object, to tell it from a truncated or an earlier one."""
 _PAGE_SECONDS: Final = 2.0
 _LAGGING_OBJECTS_SECONDS: Final = 30.0
-"""In place of that, for the objects of a bucket that may lag. A cloud drive lists the whole folder for each page."""
+"""The extra time for listing an eventually consistent bucket's objects. A cloud drive lists all of them at once."""
 _DOWNLOAD_RATE: Final = 200_000
 """Bytes a second that a first attempt must reach. Each further one has twice the time."""
 _PAUSES: Final = (0.25, 1.0, 4.0)
@@ -97,7 +97,7 @@ class Requests:
         return etag
 
     async def publish(self, name: str, pieces: Sequence[bytes], seconds: float = 0.0) -> None:
-        """Do as `put`, and also wait until the object is listed. This is for objects in small folders."""
+        """Write an object, and wait until it can be read and is listed. Its folder should be small."""
         await self.send(name, pieces, seconds)
         if self.may_lag:
             async with flat_task_group() as group:
@@ -105,7 +105,7 @@ class Requests:
                 group.create_task(self.wait_until_listed(name.rpartition("/")[0]))
 
     async def send(self, name: str, pieces: Sequence[bytes], seconds: float = 0.0) -> str:
-        """Do as `put`, but return as soon as the bucket has accepted the object."""
+        """Write an object, and return its ETag as soon as the bucket has accepted it. It may not be readable yet."""
 
         async def attempt() -> str:
             self.usage.puts += 1

@@ -179,7 +179,7 @@ class CorrectingReader:
 
 
 def _cut(found: _Found, start: int, stop: int) -> _Found:
-    """Return a range of bytes, given the whole shards that it touches."""
+    """Trim the result of reading whole shards to the bytes from `start` to `stop` of the object."""
     skipped = start % SHARD_SIZE
     return found and (found[0][skipped : skipped + stop - start], found[1])
 

@@ -42,11 +42,11 @@ _OPTIONS: Final = (
     "--exclude=/no-file-of-capsa",
 )
 _DEFAULTS: Final = {"RCLONE_DRIVE_USE_TRASH": "false", "RCLONE_B2_HARD_DELETE": "true"}
-"""A target has its own bin. If the service kept deleted files, too, a full target could not free any space."""
+"""These variables make deletions permanent. If the service kept deleted files, a full target could free no space."""
 _INHERITED: Final = re.compile(
     r"RCLONE_(CONFIG(_.+)?|PASSWORD_COMMAND|BWLIMIT|TPSLIMIT(_BURST)?|CA_CERT|CLIENT_(CERT|KEY)|USER_AGENT)"
 )
-"""Each option of rclone has a variable. The others could skip uploads, open a port, or redirect the log."""
+"""The `RCLONE_*` variables that rclone inherits. Others could skip uploads, open a port, or redirect the log."""
 _WRITES: Final = ("POST", "DELETE")
 _ERROR_SIZE_MAX: Final = 4096
 _START_SECONDS: Final = 60.0
@@ -105,7 +105,7 @@ class RcloneProcess:
         self._writes: dict[str, Exchange] = {}
         """The uploads and deletions that rclone may still be working on, by their paths."""
         self._cancelled_at: dict[Exchange, float] = {}
-        """For those of the writes that nobody waits for any more, the loop's time since when."""
+        """The loop's time at which each unfinished write was cancelled by its caller."""
         self._last_uploads: dict[str, Exchange] = {}
         """The latest upload into each folder."""
         self._running = asyncio.create_task(self._run())
