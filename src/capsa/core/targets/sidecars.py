@@ -113,15 +113,11 @@ def encode_sidecar(name: ObjectName, pieces: Sequence[bytes]) -> list[bytes]:
     row_size, checksums = Geometry.of(name).columns * SHARD_SIZE, list[bytes]()
 
     def last_row_first() -> Iterator[Buffer]:
-        # All rows pass through one buffer, which stays in the processor's cache for both checksums and parities.
-        buffer = memoryview(bytearray(row_size))
-        for row in reversed(_cut_into_rows(pieces, row_size)):
-            size = 0
-            for piece in row:
-                buffer[size : size + len(piece)] = piece
-                size += len(piece)
-            checksums.append(_checksums(buffer[:size]))
-            yield buffer[:size]
+        # One row at a time stays in the processor's cache for both checksums and parities. Most rows need no copy.
+        for parts in reversed(_cut_into_rows(pieces, row_size)):
+            row = parts[0] if len(parts) == 1 else b"".join(parts)
+            checksums.append(_checksums(row))
+            yield row
 
     p, q = compute_parities(last_row_first(), row_size)
     index = ShardIndex(b"".join([*reversed(checksums), _checksums(p), _checksums(q)])).encode(name)
