@@ -500,7 +500,8 @@ def test_two_computers_write_at_once_and_each_deletes_only_below_its_prefix(tell
             await asyncio.gather(ann.update("ann"), ann.update("laptop"))
         assert size_without_parity(ann.usb) < before - 3 * LARGE
         for name, requests in changed.items():
-            assert all(prefix_of(ann, name) in path[:24] for method, path in requests if method in {"put", "delete"})
+            own = tuple(folder + prefix_of(ann, name) for folder in ("", "states/", "spare-states/"))
+            assert all(path.startswith(own) for method, path in requests if method in {"put", "delete"})
         await ann.check()
 
 
