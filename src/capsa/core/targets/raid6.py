@@ -18,7 +18,9 @@ from typing import Final
 from capsa.core.ids import Buffer
 
 _POLYNOMIAL: Final = 0x11D
-_POWERS: Final = bytes(accumulate(range(254), lambda x, _: x << 1 ^ (_POLYNOMIAL if x & 0x80 else 0), initial=1))
+_POWERS: Final = bytes(
+    list[int](accumulate(range(254), lambda x, _: x << 1 ^ (_POLYNOMIAL if x & 0x80 else 0), initial=1))
+)
 """The powers of the generator. They are all elements of the field except zero."""
 _NUMPY_ROW_SIZE_MIN: Final = 64 * 1024
 """Importing numpy takes as long as encoding 14 MB without it. Rows of this size belong to objects of about 3 MB."""

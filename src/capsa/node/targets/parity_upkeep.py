@@ -178,14 +178,14 @@ class ParityUpkeep:
 
     async def _read_parity(self, path: str, size: int) -> bytes | None:
         """Return the parity file of a file, up to one byte more than its right size; no bytes if it is unreadable."""
+        found = None
         with _skipping_refused():
             try:
                 found = await self._plain.get(parity_path(path), 0, size + 1)
             except UnreadableError:
                 await self._context.note_corrected(parity_path(path), [0])
                 return b""
-            return found[0] if found else None
-        return None
+        return found[0] if found else None
 
     async def _add_parity(self, path: str, pieces: Sequence[bytes]) -> None:
         try:

@@ -262,7 +262,7 @@ class Lease:
         if stranger:
             raise _taken(stranger)
         # The empty listing of a bucket that may lag proves nothing. The alarm has each object looked up instead.
-        if not self._requests.may_lag and await self._context.run(Lane.READ, self._context.table.highest):
+        if not self._requests.may_lag and await self._context.run(Lane.READ, self._context.table.highest) > 0:
             raise BucketRefusedError(
                 "The bucket has none of this node's objects.",
                 advise(

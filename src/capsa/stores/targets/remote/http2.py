@@ -127,7 +127,7 @@ class Http2Client:
         if self.is_closed or exchange.stream > _NUMBER_MAX:
             self.close()
         flags = _END_HEADERS | _PRIORITY | (_END_STREAM if exchange.is_sent else 0)
-        self._send(_HEADERS, flags, exchange.stream, priority + self._encoder.encode(head, huffman=False))
+        self._send(_HEADERS, flags, exchange.stream, priority + self._encoder.encode(head.items(), huffman=False))
         return exchange
 
     async def send_body(self, exchange: Exchange, pieces: Sequence[bytes]) -> None:

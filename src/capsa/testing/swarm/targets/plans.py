@@ -26,7 +26,15 @@ _ALONE: Final = frozenset({2, 4, 9, 11})
 _AMONG_FRIENDS: Final = frozenset({3, 7})
 """The remainders of the seeds with both friends and targets. In every other cycle, their plans are drawn by
 `draw_years`, which carries a drive through all the troubles of a network."""
-_MEDIA: Final = (("usb",), ("usb",), ("usb", "spare"), ("usb", "spare"), ("usb", "spare"), (BUCKET,), ("usb", BUCKET))
+_MEDIA: Final[tuple[tuple[str, ...], ...]] = (
+    ("usb",),
+    ("usb",),
+    ("usb", "spare"),
+    ("usb", "spare"),
+    ("usb", "spare"),
+    (BUCKET,),
+    ("usb", BUCKET),
+)
 _FEATURE_SHARES: Final = {
     Feature.KEEP_LAST: 0.3,
     Feature.NO_LOCAL_COPY: 0.5,
