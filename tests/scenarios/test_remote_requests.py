@@ -11,8 +11,8 @@ from capsa.testing.world.bucket import SimRemote, SimService
 from capsa.testing.world.places import SimDrive
 from capsa.testing.world.targets import recover_from_drive
 from capsa.testing.world.world import simulate
+from tests.scenarios.cloud_household import PLACE, CloudHousehold
 from tests.scenarios.household import take_inventory
-from tests.scenarios.test_lagging_targets import PLACE, CloudHousehold
 from tests.stores.rigs import BucketRig
 
 pytestmark = pytest.mark.full
