@@ -14,6 +14,7 @@ from typing import Final
 from blake3 import blake3
 from msgspec import Struct
 
+from capsa.core.bucket.objects import OBJECTS
 from capsa.errors import NoSpaceError
 from capsa.runtime import loop_time
 from capsa.stores.bucket.base import BucketError, BucketRefusedError, ObjectInfo
@@ -136,12 +137,13 @@ class SimService:
         self.denies = lambda name: name in names and loop_time() < end
 
     def misbehave(self, lag_s: float) -> None:
-        """Delay many changes by up to `lag_s` seconds, listings more often than reads, and let a few requests fail."""
+        """Delay changes by up to `lag_s` seconds, most often in the listing of segments. Let a few requests fail."""
 
         def delay(share: float) -> float:
             return self.chance.uniform(0, lag_s) if self.chance.random() < share else 0.0
 
-        self.lag, self.fault_share = lambda name: (delay(0.1), delay(0.4)), 0.02
+        self.lag = lambda name: (delay(0.1), delay(0.9 if f"/{OBJECTS}/" in name else 0.2))
+        self.fault_share = 0.02
 
     async def travel(self) -> None:
         """Carry a request or an answer over the network."""
