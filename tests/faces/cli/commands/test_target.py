@@ -261,6 +261,10 @@ def test_the_replacement_of_two_computers_takes_in_what_a_newer_disk_has_of_both
     assert {"docs/late", "pictures/late"} <= {one.get("key") for one in ann("find", "late").documents}
 
 
+def size_without_parity(disk):
+    return sum(len(data) for path, data in files_of(disk).items() if not is_parity(path))
+
+
 def flip(path):
     data = bytearray(path.read_bytes())
     data[len(data) // 2] ^= 1
@@ -374,7 +378,7 @@ def test_bad_input_gets_one_sentence(ann, monkeypatch, words, code, said):
 @pytest.mark.full
 def test_a_full_disk_is_not_blocked_by_what_did_not_fit_once_that_is_removed(ann, monkeypatch):
     ann.backup("--to", ann.usb)
-    before, write_file = sum(map(len, files_of(ann.usb).values())), DirectoryBucket.put
+    before, write_file = size_without_parity(ann.usb), DirectoryBucket.put
 
     async def put_if_small(self, name, parts):
         if sum(map(len, parts)) > 100_000:
@@ -388,7 +392,7 @@ def test_a_full_disk_is_not_blocked_by_what_did_not_fit_once_that_is_removed(ann
     run(ann.home, "backup", str(ann.docs), "--keep-last", "1")
     ann("bin", "empty", "--yes")
     ann("target", "sync")
-    assert sum(map(len, files_of(ann.usb).values())) < before + 100_000
+    assert size_without_parity(ann.usb) < before + 100_000
     ann.recover(ann.usb)
     assert ann.restored() == read(ann.docs)
     assert ann("status").last["targets"][0]["current"]
@@ -458,7 +462,7 @@ def test_a_recovery_from_a_disk_that_has_lost_an_object_is_no_success(ann):
 def test_dropping_removed_files_frees_a_full_disk(ann, days, monkeypatch):
     (ann.docs / "large").write_bytes(random.Random(0).randbytes(9_000_000))
     ann.backup("--to", ann.usb)
-    capacity = sum(len(data) for path, data in files_of(ann.usb).items() if not is_parity(path))
+    capacity = size_without_parity(ann.usb)
     write_file = DirectoryBucket.put
 
     async def put_if_it_fits(self, name, parts):
