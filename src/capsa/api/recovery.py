@@ -17,7 +17,7 @@ from capsa.api.results import RecoveredHome
 from capsa.api.schedule.backups import list_backups
 from capsa.api.targets.addresses import BucketArguments, parse_address
 from capsa.api.targets.other_stores import find_other_store
-from capsa.api.targets.recovery import find_target_source
+from capsa.api.targets.recovery import IF_DESCRIPTOR_IS_LOST, find_target_source
 from capsa.client.scan.jobs import Progress, ignore_progress
 from capsa.core.keys import OwnerKeys
 from capsa.core.members.cards import ContactCard, parse_card_or_invite
@@ -84,14 +84,19 @@ async def find_source(
 ) -> tuple[RecoverySource, ContactCard]:
     """Return the store at a place, and the card of its network: the given one, which may be newer, or its own."""
     address = await parse_address(place, service)
-    if (target := await find_target_source(address, OwnerKeys.from_entropy(entropy), progress)) is None:
+    keys = OwnerKeys.from_entropy(entropy)
+    if (target := await find_target_source(address, keys, progress, last_name=Path(place).name)) is None:
         if not address.kind.holds_node_stores:
-            raise NotFoundError(f"There is no target in {place}.", "Give the folder that has the folder capsa-target.")
+            raise NotFoundError(
+                f"There is no target in {place}.",
+                f"Give the folder that has the folder capsa-target. {IF_DESCRIPTOR_IS_LOST}",
+            )
         if other := await find_other_store(address, card, progress):
             return other, other.card
         raise NotFoundError(
             f"There is no target in {place}, and no store of a node.",
-            "Give the folder that has the folder capsa-target in it, a data directory, or a bucket node's prefix.",
+            "Give the folder that has the folder capsa-target in it, a data directory, or a bucket node's prefix. "
+            + IF_DESCRIPTOR_IS_LOST,
         )
     if card is not None and card.network != target.card.network:
         raise RefusedError("The card and the target belong to different networks.", "Leave out the card.")

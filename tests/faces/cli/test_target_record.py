@@ -269,7 +269,7 @@ def test_a_clone_is_refused_as_a_second_target_but_a_moved_disk_is_not(ann):
     ann.back_up()
     clone = shutil.copytree(ann.usb, ann.usb.with_name("usb2"))
     assert ann("target", "add", str(clone))[0] == 7
-    assert "copy" in ann.stderr
+    assert "copy" in ann.stderr and "--name" not in ann.stderr
     with ann.unplugged():
         assert ann("target", "add", str(clone), "--name", "Office")[0] == 7
         assert ann("target", "add", str(clone))[0] == 0

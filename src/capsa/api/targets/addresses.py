@@ -12,13 +12,13 @@ from typing import Final, TypedDict
 
 from msgspec.structs import replace
 
-from capsa.advice import at_terminal
+from capsa.advice import Advice, at_terminal
 from capsa.api.home.bucket_settings import check_endpoint, check_region, check_store
 from capsa.api.home.places import absolute
 from capsa.api.home.target_places import ADAPTERS
 from capsa.api.keywords import check_keywords
 from capsa.core.control.targets import TargetAddress
-from capsa.core.target_kinds import S3_KIND
+from capsa.core.target_kinds import S3_KIND, SFTP_KIND
 from capsa.core.targets.layout import DESCRIPTOR, DESCRIPTOR_COPY, FOLDER, is_target_id
 from capsa.core.targets.typed_places import looks_remote, missing_prefix, not_a_target, read_typed_place
 from capsa.errors import UnreachableError, UsageError
@@ -104,6 +104,13 @@ def _enclosing_prefix(store: str) -> str:
     parts = store.split("/")
     inside = [at for at in range(_PREFIX_PART, len(parts) - 1) if parts[at] == FOLDER and is_target_id(parts[at + 1])]
     return "/".join(parts[: inside[-1]]) if inside else store
+
+
+def advise_on_missing_folder(address: TargetAddress) -> Advice:
+    """Explain an absolute SFTP path, which may have been meant as relative. Other addresses get empty advice."""
+    if address.kind is not SFTP_KIND or b"/~/" in address.location + b"/":
+        return Advice()
+    return Advice.of("This path starts at the server's root. For a path in your login folder, put /~/ before it.")
 
 
 def with_known_service(address: TargetAddress, known: Sequence[TargetAddress]) -> TargetAddress:

@@ -7,12 +7,14 @@ from contextlib import aclosing
 from dataclasses import dataclass
 from typing import Final
 
+import msgspec
+
 from capsa.advice import Hint, advise
 from capsa.api.home.connection import HomeConnection
 from capsa.api.home.create import SourceReport
 from capsa.api.home.target_places import SystemPlaces
 from capsa.api.runtime import SystemClock, SystemEntropy
-from capsa.api.targets.addresses import is_on_same_disk
+from capsa.api.targets.addresses import advise_on_missing_folder, is_on_same_disk
 from capsa.api.targets.listing import ask_targets, check_node_knows
 from capsa.api.targets.tasks import run_task
 from capsa.client.scan.jobs import Progress, ignore_progress
@@ -21,17 +23,25 @@ from capsa.core.health.parity import check_corrections
 from capsa.core.keys import OwnerKeys
 from capsa.core.members.cards import ContactCard, make_card
 from capsa.core.signatures import decode_signed
+from capsa.core.targets.layout import DESCRIPTOR, FOLDER, VERSION, Descriptor, is_target_id
 from capsa.core.targets.skipped import describe_skipped
 from capsa.core.targets.state import state_key
 from capsa.core.text.quantities import count_of, show_age
 from capsa.core.text.times import rfc3339, show_moment
-from capsa.errors import IntegrityError, NotFoundError, RefusedError
+from capsa.errors import FormatError, IntegrityError, NotFoundError, RefusedError
+from capsa.stores.bucket.base import UnreadableError
 from capsa.stores.bucket.requests import Requests
 from capsa.stores.targets.contents import Places, read_descriptor
 from capsa.stores.targets.directory import AbsentError, OutOfReachError
 from capsa.stores.targets.states import list_states
 
 _TRY_ANOTHER: Final = advise("If you have another target, run `capsa recover --from PLACE` with that one, too.")
+IF_DESCRIPTOR_IS_LOST: Final = (
+    f"If {DESCRIPTOR} and its copy are lost, try again with the full location of the folder in {FOLDER} whose name "
+    "has 16 letters and digits."
+)
+_REBUILT_NAME: Final = "recovered"
+_REBUILT_BIN_DAYS: Final = 30
 
 
 @dataclass(frozen=True, slots=True)
@@ -76,18 +86,21 @@ class TargetSource:
 
 
 async def find_target_source(
-    address: TargetAddress, keys: OwnerKeys, progress: Progress = ignore_progress
+    address: TargetAddress, keys: OwnerKeys, progress: Progress = ignore_progress, *, last_name: str = ""
 ) -> TargetSource | None:
     """Return the target at an address, ready to recover from; None if there is none. It is only read.
 
     Raises `RefusedError` if it is somebody else's, and `NotFoundError` if no backup on it was ever finished.
+
+    `last_name` is the last part of the location as it was typed. If that is the id of a target without a usable
+    descriptor, this raises an `IntegrityError` whose advice contains a new descriptor.
     """
     async with aclosing(SystemPlaces()) as places:
-        card = await _read_card(places, address, keys)
+        card = await _read_card(places, address, keys, last_name)
     return None if card is None else TargetSource(address, card, progress)
 
 
-async def _read_card(places: Places, address: TargetAddress, keys: OwnerKeys) -> ContactCard | None:
+async def _read_card(places: Places, address: TargetAddress, keys: OwnerKeys, last_name: str) -> ContactCard | None:
     """Return a card for the network that the newest state of a target names; None if there is no target."""
     place = os.fsdecode(address.location)
     try:
@@ -96,8 +109,20 @@ async def _read_card(places: Places, address: TargetAddress, keys: OwnerKeys) ->
         raise
     except AbsentError:
         hint = "Plug in its disk, and check the path." if address.kind.is_removable else "Check the path."
-        raise NotFoundError(f"There is no folder {place}.", hint) from None
+        raise NotFoundError(f"There is no folder {place}.", hint + advise_on_missing_folder(address)) from None
+    except (FormatError, UnreadableError) as error:
+        if not is_target_id(last_name):
+            error.advice += IF_DESCRIPTOR_IS_LOST
+            raise
+        descriptor = None
     if descriptor is None:
+        if is_target_id(last_name) and not place.endswith(last_name):  # else it is not inside a target
+            try:
+                card = await _read_newest_card(places, address, keys, f"{FOLDER}/{last_name}")
+            except IntegrityError as error:
+                error.advice = "Check the recovery words, because wrong words have the same effect." + error.advice
+                raise
+            raise _offer_descriptor(last_name, keys, card)
         return None
     if descriptor.owner != keys.owner.hex():
         raise RefusedError(
@@ -105,7 +130,23 @@ async def _read_card(places: Places, address: TargetAddress, keys: OwnerKeys) ->
             "Check the words. If you backed up to a folder inside that place, for example after you got new words, "
             "give that folder instead.",
         )
-    requests = Requests(places.open(address, descriptor.folder), SystemClock(), SystemEntropy())
+    return await _read_newest_card(places, address, keys, descriptor.folder)
+
+
+def _offer_descriptor(target: str, keys: OwnerKeys, card: ContactCard) -> IntegrityError:
+    """Return an error with a new descriptor. The owner saves it, because a recovery never writes to a failing disk."""
+    descriptor = Descriptor(VERSION, target, _REBUILT_NAME, keys.owner.hex(), card.network.hex(), _REBUILT_BIN_DAYS)
+    text = msgspec.json.format(descriptor.encode(), indent=-1).decode()
+    return IntegrityError(
+        f"This target has a backup of yours, but its file {DESCRIPTOR} is damaged or missing.",
+        f"If the disk may be failing, copy {FOLDER} to another disk, and continue there. Save the following text as "
+        f"that file, in one line, and recover again. The target then keeps removed files for {_REBUILT_BIN_DAYS} days. "
+        f"{text}",
+    )
+
+
+async def _read_newest_card(places: Places, address: TargetAddress, keys: OwnerKeys, folder: str) -> ContactCard:
+    requests = Requests(places.open(address, folder), SystemClock(), SystemEntropy())
     listing = await list_states(requests, state_key(keys), salvaging=True)
     if not listing.authentic and not listing.doubtful:
         raise NotFoundError(

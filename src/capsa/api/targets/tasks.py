@@ -14,7 +14,13 @@ from msgspec.structs import replace
 
 from capsa.advice import Advice, advise, at_terminal
 from capsa.api.home.connection import HomeConnection
-from capsa.api.targets.addresses import BucketArguments, is_on_same_disk, parse_address, with_known_service
+from capsa.api.targets.addresses import (
+    BucketArguments,
+    advise_on_missing_folder,
+    is_on_same_disk,
+    parse_address,
+    with_known_service,
+)
 from capsa.api.targets.disks import check_parity_choice, warn_of_file_system
 from capsa.api.targets.inheritance import count_carried, count_inherited
 from capsa.api.targets.listing import Target, ask_targets, check_node_knows, describe_targets, find_target, named_target
@@ -51,6 +57,10 @@ from capsa.errors import (
 from capsa.stores.targets.directory import is_absence, is_missing_folder
 
 _BIN_DAYS_MAX: Final = 3650
+_IF_DAMAGED: Final = (
+    "That data is damaged, or is only in a place that is not connected. "
+    "Another backup replaces the damaged data that is still in your folders."
+)
 
 MayDelete = Callable[[], Awaitable[bool]]
 """Returns whether anything may be deleted from a target now. It is asked at most once a day for each."""
@@ -167,8 +177,7 @@ async def add_target(
         added = await connection.link.ask(request, TargetAdded)
     except CapsaError as error:
         if is_missing_folder(error):
-            first = "Plug in its disk" if address.kind.is_removable else "Check the path"
-            raise NotFoundError(f"There is no folder {place}.", f"{first}, or create the folder.") from None
+            raise _refuse_missing_folder(os.fspath(place), address, lines) from None
         raise
     if not added.line.is_present and source is None:
         raise _refuse_empty_place(os.fspath(place), address.kind, added.line.name)
@@ -185,6 +194,18 @@ def _find_on_server(lines: Sequence[TargetLine], address: TargetAddress) -> Targ
     """Return the only known target at an address, if that address has no mount point or settings that may change."""
     there = [line for line in lines if line.address == address]
     return there[0] if len(there) == 1 and not (address.kind.is_path or address.kind.needs_credentials) else None
+
+
+def _refuse_missing_folder(place: str, address: TargetAddress, lines: Sequence[TargetLine]) -> NotFoundError:
+    """Return the error for adding a folder that does not exist, or a known target by its name."""
+    if (known := find_target(lines, place)) and known.address.location != address.location:
+        return NotFoundError(
+            f"{place} names one of your targets, but a location is needed here.",
+            f"To change that target, give its location instead: {known.address.location.decode(errors='replace')}",
+        )
+    first = "Plug in its disk" if address.kind.is_removable else "Check the path"
+    hint = f"{first}, or create the folder." + advise_on_missing_folder(address)
+    return NotFoundError(f"There is no folder {place}.", hint)
 
 
 def _refuse_empty_place(place: str, kind: TargetKind, name: str) -> RefusedError:
@@ -277,6 +298,8 @@ async def _update(
             freed = done.freed
     except CapsaError as error:
         state = "absent" if is_absence(error) else "failed"
+        if isinstance(error, NoSpaceError):
+            outcome = partial(outcome, parity_advice=await _ask_parity_advice(connection, line.id))
         return outcome(state).with_failure(error.message, _advise_on_failure(line, error))
     corrected_before = line.parity.corrected
     [line] = [one for one in await ask_targets(connection) if one.id == line.id] or [line]
@@ -295,9 +318,10 @@ async def _update(
         )
         return outcome("failed", done.copied, done.repaired, elsewhere=done.elsewhere).with_failure(failure, advice)
     if done.lacking:
-        advice = advise(
-            "Connect your other targets, or switch on the other computers, and run `capsa target sync`.",
-            web="Connect your other targets, or switch on the other computers, and choose Update now under Backups.",
+        advice = _IF_DAMAGED + advise(
+            "For the rest, connect your other targets, or switch on the other computers, and run `capsa target sync`.",
+            web="For the rest, connect your other targets, or switch on the other computers, and choose Update now "
+            "under Backups.",
         )
         if done.lacking == done.elsewhere:
             advice = advise(
@@ -322,6 +346,13 @@ async def _update(
     return outcome("current", done.copied, done.repaired, freed, lacks_other_computers=line.lacks_other_computers)
 
 
+async def _ask_parity_advice(connection: HomeConnection, target: str) -> str:
+    """Return the advice on a target's missing parity. This never raises, so it cannot hide why an update failed."""
+    with suppress(CapsaError):
+        return advise_on_missing_parity(named_target(await ask_targets(connection), target)).text
+    return ""
+
+
 def _advise_on_failure(line: TargetLine, error: CapsaError) -> Advice:
     if not is_missing_folder(error):
         return error.advice
@@ -340,6 +371,8 @@ def _warn_of_findings(name: str, done: TargetWork) -> tuple[str, ...]:
         warnings.append(f"{name} had been emptied. If that was not you, check who or which rule deletes its files.")
     elif done.found_fault is Condition.DAMAGED:
         warnings.append(f"{name} had lost data, or is an older copy of itself. Its disk may be failing.")
+    elif done.repaired:
+        warnings.append(f"{name} had damaged or missing data, which was written again. Its disk may be failing.")
     if done.lacks_recovered:
         warnings.append(
             f"{name} lacks data of the computer that you recovered from, and this computer cannot find that data. "

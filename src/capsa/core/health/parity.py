@@ -26,11 +26,19 @@ def _report(line: TargetLine) -> Finding:
     advice = advise(
         "Replace the disk: keep it plugged in, and add a new one with `capsa target add FOLDER`.",
         web="Replace the disk: keep it plugged in, and add a new one under Backups.",
-    ) + advise(
-        "To keep using it, run `capsa target sync --check`, and then: `capsa acknowledge --bad-sectors`",
-        web="To keep using it, check it, and then acknowledge this warning.",
     )
     message = f"Parity has corrected {sectors} on {line.name}, so its disk may be failing."
+    if parity.unrepaired:
+        advice += advise(
+            "To keep using it, run `capsa target sync --check`, and then: `capsa acknowledge --bad-sectors`",
+            web="To keep using it, check it, and then acknowledge this warning.",
+        )
+    else:
+        message += " Any affected files of this computer have been rewritten."
+        advice += advise(
+            "To keep using it, run: `capsa acknowledge --bad-sectors`",
+            web="To keep using it, acknowledge this warning.",
+        )
     return Finding("target", Level.WARNING, message, advice)
 
 
@@ -51,9 +59,13 @@ def advise_on_missing_parity(line: TargetLine) -> Advice:
     """
     if not line.parity.unprotected:
         return Advice()
+    if line.parity.lacks_space:
+        return at_terminal(
+            "Some or all data on {name} has no parity against bad sectors, because capsa deletes parity when a backup "
+            "needs the space. To add it, free some space on {name}, and run: `capsa target sync --check {name}`",
+            name=line.name,
+        )
     return at_terminal(
-        "Some data on {name} has no parity against bad sectors. To add it, {first}run: "
-        "`capsa target sync --check {name}`",
+        "Some data on {name} has no parity against bad sectors. To add it, run: `capsa target sync --check {name}`",
         name=line.name,
-        first="free some space on it, and " if line.parity.lacks_space else "",
     )

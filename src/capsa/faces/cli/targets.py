@@ -62,6 +62,8 @@ def show_updates(updates: Sequence[TargetUpdate], wanted: Collection[str], scree
             )
         else:
             screen.warn(f"{one.failure} The update of {one.name} is not complete. {one.advice}".strip())
+            if one.parity_advice:
+                screen.warn(one.parity_advice)
 
 
 def show_checks(updates: Sequence[TargetUpdate], screen: Screen) -> None:

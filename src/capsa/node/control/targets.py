@@ -254,7 +254,8 @@ class TargetHandlers(Component):
                 "For a second target, add an empty folder."
                 + at_terminal(
                     "To use this place instead of the old one, disconnect the old one or remove it with "
-                    "`capsa target remove NAME`, and add this one without --name."
+                    "`capsa target remove NAME`, and add this one {how}.",
+                    how="without --name" if message.name else "again",
                 ),
             )
 

@@ -20,7 +20,7 @@ from capsa.core.batches import batched
 from capsa.core.bucket.objects import SEGMENT_SIZE, short_id
 from capsa.core.catalog.heads import Head
 from capsa.core.claims import ClaimPart, ReleaseNote
-from capsa.core.control.targets import DeviceMark
+from capsa.core.control.targets import Condition, DeviceMark
 from capsa.core.copies.locations import ClaimSpan
 from capsa.core.ids import CLAIM_ID_SIZE, BlockId, Buffer, ClaimId, NodeId
 from capsa.core.messages import LIST_MAX, PAYLOAD_SIZE_MAX
@@ -516,6 +516,8 @@ class TargetUpdater(Component):
             needed.update(await self._segments.retained(damaged))
             lacking = await self._copy_blocks(store, dict.fromkeys(sorted(needed), NO_CLAIM), {}, progress)
             progress.repaired += len(needed) - len(lacking)
+            if lacking:  # a backup may replace these blocks without any update counting them as repaired
+                progress.found_fault = progress.found_fault or Condition.DAMAGED
             await self._note_lacking(site, lacking, progress)
 
     async def _copy_blocks(

@@ -7,17 +7,22 @@ from __future__ import annotations
 import errno
 import math
 import os
+import re
 import shlex
 
 import pytest
 
 from capsa import Client
+from capsa.api.targets.addresses import advise_on_missing_folder
+from capsa.core.control.targets import TargetAddress
 from capsa.core.health.fat32 import FAT32_CAPACITY, warn_of_fat32
 from capsa.errors import UsageError
+from capsa.faces.cli import main
 from capsa.faces.cli.exits import Exit
 from capsa.platform.space import DiskSpace
 from capsa.stores.targets import directory
 from tests.faces.cli.commands.backing import read, write
+from tests.faces.cli.commands.small_target import Owner
 from tests.faces.cli.commands.target_owner import ann, files_of, film, objects_of  # noqa: F401
 from tests.stores.bucket.service import s3_service
 from tests.stores.targets.read_errors import invert
@@ -67,6 +72,7 @@ def test_a_bad_sector_counts_once_and_warns_until_it_is_acknowledged(ann):
     invert(largest, 10 * 4096)
     for out in ("first", "second"):
         assert "corrected 1 bad sector on" in ann("restore", "docs", "-o", ann.folder / out).stderr
+    assert "sync --check" in (said := ann("target", "list").stderr) and "rewritten" not in said
     assert ann("target", "sync", "--check").last["update"]["corrected_sectors"] == 0
     assert largest.read_bytes() == intact and listed(ann, "corrected_sectors", "condition") == (1, "present")
 
@@ -81,6 +87,57 @@ def test_a_bad_sector_counts_once_and_warns_until_it_is_acknowledged(ann):
     checked = ann("target", "sync", "--check")
     assert checked.last["update"]["corrected_sectors"] == 1 and "1 more bad sector" in checked.stderr
     assert listed(ann, "corrected_sectors") == (2,)
+    assert "rewritten" in checked.stderr and "sync --check" not in checked.stderr
+
+
+@pytest.mark.parametrize(("local_copy", "code"), [("yes", Exit.DONE), ("no", Exit.FAILED)])
+def test_damage_beyond_parity_warns_of_the_disk_and_names_its_cure(ann, local_copy, code):
+    ann.backup("--to", ann.usb, "--local-copy", local_copy)
+    with objects_of(ann.usb)[0].open("r+b") as file:
+        file.seek(40_000)
+        file.write(bytes(100_000))
+    said = ann("target", "sync", "--check", code=code).stderr
+    assert "Its disk may be failing" in said and ("Another backup replaces the damaged data" in said) == bool(code)
+    ann.backup()
+    assert "failing" not in ann.backup().stderr and ann.restored() == read(ann.docs)
+
+
+def test_a_backup_that_does_not_fit_says_that_parity_was_deleted(tmp_path, monkeypatch):
+    owner = Owner(tmp_path, monkeypatch)
+    assert "capsa deletes parity" in owner.fill_disk().stderr
+
+
+def test_a_name_in_place_of_a_location_is_explained_and_the_list_says_that_parity_is_off(ann, capsys):
+    ann("target", "add", ann.usb, "--name", "stick")
+    assert str(ann.usb) in ann("target", "add", "stick", "--parity", "off", code=Exit.NOT_FOUND).stderr
+    for choice in ("on", "off"):
+        ann("target", "add", ann.usb, "--parity", choice)
+        main(["--home", str(ann.home), "target", "list"])
+        assert ("parity is off" in capsys.readouterr().out) == (choice == "off")
+
+
+def test_only_an_absolute_sftp_path_gets_the_hint_at_the_login_folder():
+    locations = (b"sftp://nas/backups", b"sftp://nas/~/backups", b"/backups")
+    assert ["/~/" in advise_on_missing_folder(TargetAddress(one)).text for one in locations] == [True, False, False]
+
+
+@pytest.mark.parametrize(
+    ("lose", "code"), [(os.unlink, Exit.NOT_FOUND), (lambda path: path.write_bytes(bytes(276)), Exit.INTEGRITY)]
+)
+def test_the_advice_recovers_a_target_that_has_lost_both_descriptors(ann, lose, code):
+    ann.backup("--to", ann.usb)
+    inner, descriptor, copy = sorted(ann.usb.glob("capsa-target/*"))
+    lose(descriptor)
+    lose(copy)
+    before = files_of(ann.usb)
+    assert "16 letters and digits" in ann.recover(ann.usb, code=code).stderr
+    [text] = re.findall(r"\{.*\}", ann.recover(inner, code=Exit.INTEGRITY).stderr)
+    assert files_of(ann.usb) == before
+    descriptor.write_text(text)
+    ann.recover(inner, "--replaces", "Ann")
+    assert ann.restored() == read(ann.docs)
+    ann("target", "sync", "--check")
+    assert copy.read_text() == text
 
 
 def test_after_a_recovery_the_advice_replaces_the_failing_disk(ann):

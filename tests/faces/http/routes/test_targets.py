@@ -111,6 +111,7 @@ async def test_bad_sectors_reach_the_metrics_and_the_banner_whose_buttons_work(s
         metrics = write_metrics(await client.figures())
     assert f'capsa_target_corrected_sectors_total{{target="{target["id"]}",name="USB"}} 1\n' in metrics
 
-    press("Check the disks")
+    assert "Check the disks" not in buttons()
+    site.local("POST", "/local/remedies", {"remedy": {"action": "target sync", "arguments": ["--check"]}})
     assert await last_job(site, target["id"]) == ("done", "USB was checked, and no further damage was found.")
     assert press("Acknowledge …", confirmed=press("Acknowledge …")) == [] and not buttons()

@@ -16,7 +16,7 @@ from capsa.api.schedule.targets import find_left_behind, stop_using_target, use_
 from capsa.api.targets.listing import ask_targets, list_targets, warn_of_bad_sectors
 from capsa.api.targets.tasks import import_target
 from capsa.core.health.space import is_out_of_space
-from capsa.core.target_kinds import FORMS
+from capsa.core.target_kinds import FORMS, kind_of
 from capsa.core.text.quantities import count_of, show_size
 from capsa.errors import LockedError, NotFoundError, RefusedError
 from capsa.faces.cli.drawing.progress import Progress
@@ -183,7 +183,9 @@ async def _list(connection: HomeConnection, screen: Screen) -> None:
     for target in targets:
         screen.document(target)
         only = f", {show_size(target.only_there)} of it only there" if target.only_there else ""
-        screen.result(safe_line(f"{target.name}  {target.location}  {show_size(target.size)}{only}; {target.sentence}"))
+        parity = "; parity is off" if kind_of(target.location).has_parity and not target.parity else ""
+        facts = f"{show_size(target.size)}{only}; {target.sentence}{parity}"
+        screen.result(safe_line(f"{target.name}  {target.location}  {facts}"))
         if target.failure:
             screen.warn(target.failure)
         if target.parity_advice:

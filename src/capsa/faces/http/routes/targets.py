@@ -179,7 +179,8 @@ def begin_sync(call: Call, target: str, *, check: bool) -> TargetJob:
         if update.state != "current":
             raise RefusedError(update.failure, update.full_advice)
         if update.repaired:
-            return f"{update.name} was repaired: {count_of(update.repaired, 'damaged block')} replaced."
+            blocks = count_of(update.repaired, "damaged block")
+            return f"{update.name} was repaired: {blocks} replaced." + " Its disk may be failing." * update.is_disk
         if update.corrected_sectors:
             return f"{update.name} was repaired: {count_of(update.corrected_sectors, 'bad sector')} corrected."
         if check and update.warnings:
