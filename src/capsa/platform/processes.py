@@ -12,7 +12,7 @@ import subprocess
 import sys
 import time
 from asyncio.subprocess import Process
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from contextlib import suppress
 from itertools import chain
 from pathlib import Path
@@ -106,16 +106,17 @@ def find_program(name: str) -> str | None:
     """
     if sys.platform == "win32":
         name = f"{name.removesuffix('.exe')}.exe"
-    paths = (Path(folder, name) for folder in chain(os.get_exec_path(), _trusted_usual_folders()))
+    usual_folders = filter(_is_trusted, map(os.path.expanduser, _USUAL_FOLDERS))
+    paths = (Path(folder, name) for folder in chain(os.get_exec_path(), usual_folders))
     return next((str(path) for path in paths if path.is_absolute() and shutil.which(str(path))), None)
 
 
-def _trusted_usual_folders() -> Iterator[str]:
-    """Yield the `_USUAL_FOLDERS` that belong to this user or to root. Another user's programs must not be run."""
-    for folder in map(os.path.expanduser, _USUAL_FOLDERS):
+def _is_trusted(folder: str) -> bool:
+    """Whether a folder belongs to this user or to root. Another user's programs must not be run."""
+    if sys.platform != "win32":
         with suppress(OSError):
-            if sys.platform != "win32" and Path(folder).stat().st_uid in (0, os.geteuid()):
-                yield folder
+            return Path(folder).stat().st_uid in (0, os.geteuid())
+    return False
 
 
 async def start_shell(command: str, **options: Any) -> Process:
