@@ -77,6 +77,7 @@ def s3_service(tls=None):
     with ThreadingHTTPServer(("127.0.0.1", 0), Handler) as server:
         server.objects, server.seen, server.instead = {}, [], lambda request: None
         server.read_headers = {}
+        server.socket.listen(128)  # the default backlog of 5 resets some of many concurrent connections
         server.url = f"http{'s' if tls else ''}://127.0.0.1:{server.server_port}"
         if tls:
             server.socket = tls.wrap_socket(server.socket, server_side=True)
