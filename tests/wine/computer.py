@@ -23,6 +23,7 @@ PATIENCE_S = 900
 _WINE = "/usr/lib/wine/wine64" if Path("/usr/lib/wine/wine64").exists() else "wine"  # Debian's script wants wine32
 _USER = "Zoë Ann"
 """The paths of the program and of the data directory contain this name, with its space and its accent."""
+_C_RUNTIME = ROOT / "build" / "windows" / "python" / "ucrtbase.dll"
 _RANDOM_SOURCE = "LIBRARY bcryptprimitives.dll\nEXPORTS\nProcessPrng = advapi32.SystemFunction036\n"
 
 
@@ -61,6 +62,7 @@ class Computer:
                 link.unlink()
                 link.mkdir()
             self._add_random_source()
+            self._add_c_runtime()
             self._stop_server()  # the desktop that runs now was started without the graphics driver
             self._quietly("wineserver", "--persistent")
             yield
@@ -155,6 +157,13 @@ class Computer:
         """End the server of this prefix alone, with all its processes."""
         self._quietly("wineserver", "--kill")
         self._quietly("wineserver", "--wait")
+
+    def _add_c_runtime(self) -> None:
+        """Give Python the C runtime of Windows. That of Wine 8 lacks `crealf`, so importing numpy would abort."""
+        shutil.copy(_C_RUNTIME, self.prefix / "drive_c/windows/system32")
+        for program in ("python.exe", "pythonw.exe"):
+            key = rf"HKCU\Software\Wine\AppDefaults\{program}\DllOverrides"
+            self._quietly(_WINE, "reg", "add", key, "/v", "ucrtbase", "/d", "native", "/f")
 
     def _add_random_source(self) -> None:
         """Libraries that are written in Rust import ProcessPrng, which Wine 8 lacks: forward it to RtlGenRandom."""
