@@ -45,7 +45,7 @@ def not_a_target() -> UsageError:
     """Return the error for a text that is no location of any kind."""
     return UsageError(
         f"A target is {FORMS}.",
-        "For a share, mount it first and give its folder. For another service, create a remote with 'rclone config'.",
+        "Mount a share first, and give its folder. For another service, create a remote with 'rclone config'.",
     )
 
 
