@@ -34,7 +34,7 @@ def test_the_bug_can_be_planted(bug: Mutant, tmp_path) -> None:
 
 
 @pytest.mark.gate
-@pytest.mark.parametrize("bug", [bug for bugs in _BY_WORKLOAD.values() for bug in few(bugs, 2)])
+@pytest.mark.parametrize("bug", [bug for bugs in _BY_WORKLOAD.values() for bug in few(bugs)])
 def test_the_bug_is_caught(bug: Mutant) -> None:
     seed = read_seeds()[bug.name]
     assert first_seen(bug, [seed]), f"seed {seed} does not catch it any more: run 'make mutants'"

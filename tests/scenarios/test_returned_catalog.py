@@ -22,7 +22,7 @@ from capsa.testing.world.world import simulate
 from tests.scenarios.household import USB, Household, take_inventory
 from tests.scenarios.lost_catalog import SECOND, lose_the_catalog
 
-pytestmark = pytest.mark.gate
+pytestmark = pytest.mark.full
 
 
 async def lose_all_but_the_drive(world, folder, *, counted=True, **options):

@@ -77,7 +77,7 @@ def test_every_invariant_holds_in_a_rare_life(seed):
     assert not account.invariant, account.found
 
 
-@pytest.mark.gate
+@pytest.mark.full
 def test_every_invariant_holds_in_fresh_lives(fresh_seed: int) -> None:
     seeds = range(fresh_seed, fresh_seed + LIVES)
     failed = [account for account in run_seeds(seeds, jobs=1, workload=MEMBERS) if account.invariant]
