@@ -46,7 +46,7 @@ def delayed(port: int, round_trip_seconds: float) -> Iterator[int]:
 
 
 def _carry(source: socket.socket, destination: socket.socket, seconds: float) -> None:
-    """Pass on one direction of a connection, so many seconds late, until the source closes it."""
+    """Forward all data from `source` to `destination` with a delay of `seconds`, until the source closes."""
     under_way = Queue[tuple[float, bytes] | None](_READS_UNDER_WAY_MAX)
 
     def receive() -> None:

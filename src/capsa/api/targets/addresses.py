@@ -107,7 +107,7 @@ def _enclosing_prefix(store: str) -> str:
 
 
 def advise_on_missing_folder(address: TargetAddress) -> Advice:
-    """Explain an absolute SFTP path, which may have been meant as relative. Other addresses get empty advice."""
+    """Suggest `/~/` for an absolute SFTP path, in case the home directory was meant; else return empty advice."""
     if address.kind is not SFTP_KIND or b"/~/" in address.location + b"/":
         return Advice()
     return Advice.of("This path starts at the server's root. For a path in your login folder, put /~/ before it.")

@@ -27,7 +27,7 @@ SHARD_SIZE: Final = 4096
 PARITIES: Final = 2
 """The parity shards of a column, and so the number of its shards that may be lost."""
 _ROWS: Final = 45
-"""Two parity shards for so many shards, and the indexes, cost 4.7 % of a full object."""
+"""The usual number of data shards in a column. With it, a sidecar takes 4.7 % of a full object."""
 _MAGIC: Final = b"capsapar"
 _VERSION: Final = 1
 _HEADER: Final = struct.Struct("<8sI16s")

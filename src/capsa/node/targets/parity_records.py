@@ -26,7 +26,7 @@ _log = logging.getLogger(__name__)
 
 
 class _Record(Struct, frozen=True, array_like=True):
-    """The parity of one target. The fields that `ParityStatus` has, too, mean the same."""
+    """The stored parity setting and counters of one target. `ParityStatus` documents the fields of the same name."""
 
     is_on: bool = True
     corrections: Corrections = Corrections()
@@ -86,7 +86,7 @@ class ParityRecords(Component):
             await self._save(self._changed(target, is_on=is_on))
 
     async def acknowledge(self, target: str, sectors: int) -> None:
-        """Record durably that the owner knows of so many corrected sectors."""
+        """Record durably how many of the corrected sectors the owner has acknowledged."""
         async with self._saving:
             await self._save(self._changed(target, corrections=self._get(target).corrections.acknowledging(sectors)))
 

@@ -622,7 +622,7 @@ class TargetUpdater(Component):
     async def scrub(
         self, store: TargetStore, position: int, size: int | None, parity: ParityUpkeep | None = None
     ) -> int:
-        """Read so many bytes of a store from a position on, by default to its end; return where to go on, or 0.
+        """Verify `size` bytes of a store from `position` on, or all the rest; return the next position, 0 at the end.
 
         With `parity`, what is corrected is also rewritten, and parity files are verified and added.
         """

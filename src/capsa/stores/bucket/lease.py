@@ -229,7 +229,7 @@ class Lease:
     async def _yield(self, own: Writer, writers: Set[Writer]) -> None:
         for other in sorted(writers - self._former - {own}):
             if self._requests.may_lag and other not in self._deleted and await self._context.is_ours(other.node):
-                continue  # a process that has ended may have left it, hidden until now
+                continue  # this may be the marker of our earlier process, which the service has listed late
             if must_yield(own, other) and await self._requests.look_up(str(other)):  # a listing may be out of date
                 if other.node != own.node:
                     raise _taken(other.node)

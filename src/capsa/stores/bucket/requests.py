@@ -91,7 +91,7 @@ class Requests:
         return self.months.setdefault(month, Usage(month))
 
     async def put(self, name: str, pieces: Sequence[bytes], seconds: float = 0.0) -> str:
-        """Write an object, and wait until it can be read. The first attempt has so many `seconds` to send it."""
+        """Write an object, and wait until it can be read. `seconds` is the first attempt's time for the upload."""
         etag = await self.send(name, pieces, seconds)
         await self.wait_until_readable(name, pieces)
         return etag
@@ -132,7 +132,7 @@ class Requests:
     async def wait_until_listed(self, folder: str) -> None:
         """Wait until a folder's listing has shown all objects that were sent there, or given to `note_unlisted`.
 
-        Only then can another computer find them. A listing of a large folder is slow, so many objects share one.
+        Only then can another computer find them. A listing of a large folder is slow, so it is made once for all.
         """
         awaited = {name for name in self._unlisted if name.startswith(f"{folder}/")}
 

@@ -28,7 +28,7 @@ NoteCorrected: TypeAlias = Callable[[str, Collection[int]], Awaitable[None]]
 _Found: TypeAlias = tuple[bytes, ObjectInfo] | None
 
 _PIECE_SHARDS: Final = 16
-"""A damaged object is read in pieces of so many shards. Bad sectors come in runs, and each try can take seconds."""
+"""The number of shards in one read of a damaged object. Bad sectors come in runs, and each try can take seconds."""
 _CACHE_SIZE: Final = 8 * 1024 * 1024
 """The bytes of checksums and patches that one reader keeps. The checksums of 7 GB of objects fit."""
 _ENTRY_SIZE: Final = 1024

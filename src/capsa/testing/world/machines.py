@@ -19,7 +19,7 @@ T = TypeVar("T")
 PATIENCE_SECONDS: Final = 90.0
 """After which a user ends a command."""
 REMOTE_PATIENCE_SECONDS: Final = 900.0
-"""The same for the user of a remote target, for which a command may have to wait many times."""
+"""How many seconds a simulated user waits for a command that uses a slow remote target."""
 
 
 class Machines:

@@ -74,7 +74,7 @@ def disk_number(drive: str) -> int | None:
 
 
 def file_system_of(path: str) -> str:
-    """Return the name of the file system with an absolute path, such as `NTFS` or `FAT32`; empty if it is unknown."""
+    """Return the type of the file system that holds an absolute path, such as `FAT32`; empty if it is unknown."""
     root, name = ctypes.create_unicode_buffer(len(path) + _MAX_PATH), ctypes.create_unicode_buffer(_MAX_PATH + 1)
     if not _GetVolumePathNameW(path, root, len(root)):
         return ""

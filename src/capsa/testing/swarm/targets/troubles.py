@@ -90,7 +90,7 @@ class Troubles:
         return True
 
     async def deny(self, how: Command, medium: Medium, chance: random.Random) -> bool:
-        """Let a remote leave some segments and states out of its reads and listings, for too short to be a loss."""
+        """Hide some segments and states on a remote, so briefly that capsa must not count them as lost."""
         names = {name for name in (*_names_in(medium, OBJECTS), *_names_in(medium, STATES)) if chance.random() < 0.7}
         medium.service.deny(names, chance.uniform(0, ABSENCE_SECONDS))
         return bool(names)
