@@ -228,3 +228,17 @@ async def test_no_more_parity_gives_way_than_needed_and_never_that_of_a_damaged_
     with pytest.raises(NoSpaceError):
         await disk.store()
     assert await disk.read(path) == data and stray in disk.objects
+
+
+@both_damages
+@simulated
+async def test_a_full_disk_keeps_the_parity_of_damage_that_no_read_has_met(disk, damage):
+    (path, data), _ = [await disk.store(20_000, number) for number in range(2)]
+    await disk.bucket.put(state := f"states/{PREFIX}-0000000001-000000000001", [bytes(100)])
+    damage(disk, path, 1)
+    damage(disk, state, 0)
+    disk.quota = disk.size
+    with pytest.raises(NoSpaceError):
+        await disk.store()
+    assert disk.requests["delete"] == 1
+    assert await disk.read(path) == data and disk.objects[parity_path(state)] == bytes(100)

@@ -24,9 +24,10 @@ from capsa.core.targets.layout import (
     protected_path,
 )
 from capsa.core.targets.sidecars import encode_sidecar
+from capsa.core.targets.state import STATE_SIZE_MAX
 from capsa.errors import NoSpaceError
 from capsa.runtime import Clock, Entropy, Lane, Workers, loop_time
-from capsa.stores.bucket.base import Bucket, BucketError, BucketRefusedError, ObjectInfo
+from capsa.stores.bucket.base import Bucket, BucketError, BucketRefusedError, ObjectInfo, UnreadableError
 from capsa.stores.bucket.requests import Requests
 from capsa.stores.targets.correction import CorrectingReader, NoteCorrected, Spawn
 from capsa.stores.targets.directory import FolderFullError
@@ -72,6 +73,8 @@ class ParityBucket:
         """The files as they are on the disk, without corrections."""
         self.reader = CorrectingReader(self.plain, context.workers, context.spawn, context.note_corrected)
         self._bucket = bucket
+        self._suspects = set[str]()
+        """The paths of the files that keep their parity on a full disk, because a read did not find them intact."""
 
     async def put(self, name: str, pieces: Sequence[bytes]) -> str:
         parity = await self.encode_parity(name, pieces) if self.context.is_on() else None
@@ -135,7 +138,7 @@ class ParityBucket:
     async def _dispensable(self, own: str | None) -> AsyncGenerator[ObjectInfo]:
         """Yield the parity files that may give way: the writer's `own` sidecars, other computers', and spare states.
 
-        The parity of a file that is known to be damaged stays, because it has the only copy of the damaged bytes.
+        The parity of a damaged file stays, because it has the only copy of the damaged bytes.
         """
         prefixes = dict.fromkeys(filter(None, (own, *await list_unauthenticated_prefixes(self.plain))))
         for folder in (*(f"{prefix}/{SIDECARS}" for prefix in prefixes), SPARES):
@@ -143,5 +146,27 @@ class ParityBucket:
             with suppress(BucketRefusedError):
                 while page := await self.plain.page(folder, page):
                     for one in page:
-                        if prefix_of(one.name) and protected_path(one.name) not in self.context.unrepaired():
+                        path = protected_path(one.name)
+                        if path and prefix_of(path) and not await self._needs_parity(path):
                             yield one
+
+    async def _needs_parity(self, path: str) -> bool:
+        """Whether an object or a state may be damaged, so that its parity file must not be deleted."""
+        if path in self._suspects or path in self.context.unrepaired():
+            return True
+        # A bad sector can block the read until the put times out. The put's next attempt must then skip this file.
+        self._suspects.add(path)
+        if not await self._is_damaged(path):
+            self._suspects.remove(path)
+        return path in self._suspects
+
+    async def _is_damaged(self, path: str) -> bool:
+        """Read a whole object or state, and return whether it is unreadable or disagrees with its parity file."""
+        try:
+            if name := parse_object_path(path):
+                await self.reader.get(path, name, 0, name.size)
+                return self.reader.has_met_mismatch(path)
+            state, spare = [await self.plain.get(one, 0, STATE_SIZE_MAX) for one in (path, parity_path(path))]
+        except UnreadableError:
+            return True
+        return state is not None and spare is not None and state[0] != spare[0]
