@@ -59,9 +59,10 @@ class Remote:
 @contextmanager
 def _sftp(scratch: Path, delay_seconds: float) -> Iterator[Remote]:
     with running_sshd(scratch) as sshd, delayed(sshd.port, delay_seconds) as port:
-        folder = scratch / "backup"
+        folder = sshd.home / "backup"
         delete = partial(shutil.rmtree, folder)
-        yield Remote(folder.mkdir, delete, sshd.url(folder, port), sshd.url(f"/{folder}", port), sshd.environment)
+        target = sshd.url("/~/backup", port)  # by the absolute path, capsa would see that this is the same disk
+        yield Remote(folder.mkdir, delete, target, sshd.url(f"/{folder}", port), sshd.environment)
 
 
 @contextmanager

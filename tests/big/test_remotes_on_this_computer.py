@@ -21,16 +21,38 @@ def _remotes(own_loopback, ann, monkeypatch):
     aliases = {"docs": ann.docs, "nested": "docs:a", "usb": f"here:{ann.usb}", "loop": "loop:", "brief": ":memory:"}
     sections = [f"[{name}]\ntype = alias\nremote = {remote}\n" for name, remote in aliases.items()]
     sections += ["[here]\ntype = local\n", "[ram]\ntype = memory\n", "[dav]\ntype = webdav\n"]
+    sections += [
+        f'[mixed]\ntype = union\nupstreams = dav: "{ann.docs}/a b:nc"\n',
+        "[overlay]\ntype = union\nupstreams = dav: docs::ro\n",
+        "[both]\ntype = combine\nupstreams = near=docs: far=dav:\n",
+    ]
     (config := ann.folder / "rclone.conf").write_text("".join(sections))
     monkeypatch.setenv("RCLONE_CONFIG", str(config))
     monkeypatch.setenv("RCLONE_CONFIG_VARIABLE_TYPE", "local")
 
 
 async def test_a_remote_is_followed_to_its_disk(ann):
-    for name in ("here", "docs", "nested", "variable"):
+    for name in ("here", "docs", "nested", "variable", "mixed"):
         assert await is_on_same_disk(TargetAddress(f"rclone:{name}:{ann.folder}/new".encode()), ann.docs), name
-    for name in ("usb", "loop", "dav", "unknown"):
+    for name in ("usb", "loop", "dav", "unknown", "overlay"):
         assert not await is_on_same_disk(TargetAddress(f"rclone:{name}:{ann.folder}/new".encode()), ann.docs), name
+
+
+async def test_a_combined_remote_is_judged_by_the_upstream_of_the_path(ann):
+    assert await is_on_same_disk(TargetAddress(b"rclone:both:near/backups"), ann.docs)
+    assert not await is_on_same_disk(TargetAddress(b"rclone:both:far/backups"), ann.docs)
+
+
+def test_the_own_ssh_server_on_another_port_is_recognised_by_the_target(ann, monkeypatch):
+    (folder := ann.folder / "backups").mkdir()
+    with running_sshd(ann.folder / "sshd") as sshd:
+        monkeypatch.setenv("PATH", sshd.environment["PATH"])
+        ann.backup("--to", sshd.url(folder), code=4)
+        assert ann("target", "list").last["same_disk"]
+        ann.recover(sshd.url(folder))
+        assert ann("target", "list").last["same_disk"]
+        ann("target", "add", sshd.url(ann.usb))
+        assert not ann("target", "list").last["same_disk"]
 
 
 def test_a_remote_inside_the_folder_is_no_independent_copy_and_is_not_backed_up(ann):

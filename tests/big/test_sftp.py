@@ -69,12 +69,13 @@ async def test_contract(sshd, check, denied):
 def test_a_lost_computer_is_recovered_from_the_read_only_server_and_from_its_disk(ann, sshd):
     (folder := sshd.home / "-my bäckups $HOME 100%").mkdir()
     write(ann.docs, {"large": random.Random(0).randbytes(20_000_000).hex()})
-    first, old = TODAY_IN_PROCESSES.ask(ann.home, "backup", str(ann.docs), "--to", sshd.url(folder)), read(ann.docs)
+    location = f"{NAS}/{folder.name}"
+    first, old = TODAY_IN_PROCESSES.ask(ann.home, "backup", str(ann.docs), "--to", location), read(ann.docs)
     write(ann.docs, {"note": "second"})
     ann.backup()
     ann("target", "sync", "--check")
     sshd.configure_server(sftp="internal-sftp -R")
-    for source in (f"{NAS}/{folder.name}", folder):
+    for source in (sshd.url(folder), folder):
         ann.recover(source)
         assert ann.restored() == read(ann.docs)
         assert ann.restored("--at", first["snapshot"]["id"]) == old

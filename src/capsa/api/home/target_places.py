@@ -36,8 +36,8 @@ class Adapter(Struct, frozen=True):
     """Checks a typed location, and returns a value whose `str` is its one stored spelling. Raises `UsageError`."""
     make: Callable[[str], Remote]
     """Returns the `Remote` for a stored location, without connecting."""
-    find_local_folder: Callable[[str], Awaitable[Path | None]]
-    """Returns the folder of this computer to which a stored location leads; None if it is not known to lead here."""
+    find_local_folders: Callable[[str, str], Awaitable[list[Path]]]
+    """Takes a stored location and its target's id, and returns the folders of this computer to which it leads."""
 
 
 def _sftp_remote(location: str) -> Remote:
@@ -52,21 +52,21 @@ def _rclone_remote(location: str) -> Remote:
     return RcloneRemote(location)
 
 
-async def _sftp_folder(location: str) -> Path | None:
-    from capsa.stores.targets.remote.local_folders import find_sftp_folder
+async def _sftp_folders(location: str, target_id: str) -> list[Path]:
+    from capsa.stores.targets.remote.local_folders import find_sftp_folders
 
-    return await find_sftp_folder(parse_sftp_location(location))
+    return await find_sftp_folders(parse_sftp_location(location), target_id)
 
 
-async def _rclone_folder(location: str) -> Path | None:
-    from capsa.stores.targets.remote.local_folders import find_rclone_folder
+async def _rclone_folders(location: str, target_id: str) -> list[Path]:
+    from capsa.stores.targets.remote.local_folders import find_rclone_folders
 
-    return await find_rclone_folder(parse_rclone_location(location))
+    return await find_rclone_folders(parse_rclone_location(location), target_id)
 
 
 ADAPTERS: Final[Mapping[TargetKind, Adapter]] = {
-    SFTP_KIND: Adapter(parse_sftp_location, _sftp_remote, _sftp_folder),
-    RCLONE_KIND: Adapter(parse_rclone_location, _rclone_remote, _rclone_folder),
+    SFTP_KIND: Adapter(parse_sftp_location, _sftp_remote, _sftp_folders),
+    RCLONE_KIND: Adapter(parse_rclone_location, _rclone_remote, _rclone_folders),
 }
 
 

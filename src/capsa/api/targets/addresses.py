@@ -153,11 +153,12 @@ def with_known_service(address: TargetAddress, known: Sequence[TargetAddress]) -
     )
 
 
-async def is_on_same_disk(address: TargetAddress, path: Path) -> bool:
+async def is_on_same_disk(address: TargetAddress, path: Path, target_id: str = "") -> bool:
     """Whether a target would be lost together with a path; False if that cannot be found out.
 
     The folder `capsa-target` decides once it exists, because it may be a link or a mount point. A remote
-    location is judged like a folder if it leads to this computer. Raises `UsageError` if it stores nothing durably.
+    location is judged like a folder if it leads to this computer. For some servers, only the `target_id` of an
+    existing target shows that. Raises `UsageError` if the location stores nothing durably.
     """
 
     def compare(place: Path) -> bool:
@@ -167,11 +168,14 @@ async def is_on_same_disk(address: TargetAddress, path: Path) -> bool:
 
     with suppress(OSError, TimeoutError):
         async with asyncio.timeout(_ANSWER_SECONDS):
-            folder = Path(os.fsdecode(address.location)) if address.kind.is_path else await _follow_remote(address)
-            return folder is not None and await in_own_thread(partial(compare, folder))
+            if address.kind.is_path:
+                folders = [Path(os.fsdecode(address.location))]
+            else:
+                folders = await _follow_remote(address, target_id)
+            return bool(folders) and await in_own_thread(lambda: any(map(compare, folders)))
     return False
 
 
-async def _follow_remote(address: TargetAddress) -> Path | None:
+async def _follow_remote(address: TargetAddress, target_id: str) -> list[Path]:
     adapter = ADAPTERS.get(address.kind)
-    return await adapter.find_local_folder(os.fsdecode(address.location)) if adapter else None
+    return await adapter.find_local_folders(os.fsdecode(address.location), target_id) if adapter else []

@@ -16,7 +16,7 @@ from capsa.api.home.target_places import SystemPlaces
 from capsa.api.runtime import SystemClock, SystemEntropy
 from capsa.api.targets.addresses import advise_on_missing_folder, is_on_same_disk
 from capsa.api.targets.listing import ask_targets, check_node_knows
-from capsa.api.targets.tasks import run_task
+from capsa.api.targets.tasks import note_shared_disk, run_task
 from capsa.client.scan.jobs import Progress, ignore_progress
 from capsa.core.control.targets import AddTarget, TargetAdded, TargetAddress, Task
 from capsa.core.health.parity import check_corrections
@@ -57,6 +57,7 @@ class TargetSource:
         shares_disk = await is_on_same_disk(self.address, connection.home.root)
         request = AddTarget(self.address, state_key(connection.keys), shares_disk=shares_disk)
         line = (await connection.link.ask(request, TargetAdded)).line
+        line = await note_shared_disk(connection, line, connection.home.root)
         done = await run_task(connection, Task.RECOVER, line.id, progress=self.progress)
         age = show_age(max(0.0, connection.clock.now() - done.as_of))
         notes: list[Hint]

@@ -186,8 +186,9 @@ async def add_target(
             f"{added.line.name} is used, but it keeps removed files for {added.line.bin_days} days, not {bin_days}.",
             "That period is set when a target is created. For another one, create a target in another folder.",
         )
-    warnings = await warn_of_file_system(added.line, added.size) if added.is_new or source is None else ()
-    return AddedTarget((await describe_targets(connection, [added.line]))[0], added.is_new, added.size, warnings)
+    line = await note_shared_disk(connection, added.line, source or connection.home.root)
+    warnings = await warn_of_file_system(line, added.size) if added.is_new or source is None else ()
+    return AddedTarget((await describe_targets(connection, [line]))[0], added.is_new, added.size, warnings)
 
 
 def _find_on_server(lines: Sequence[TargetLine], address: TargetAddress) -> TargetLine | None:
@@ -401,12 +402,17 @@ async def note_shared_disks(connection: HomeConnection, source: Path) -> list[st
     names = []
     for line in await ask_targets(connection):
         with suppress(CapsaError):
-            if line.is_present and not line.shares_disk and await is_on_same_disk(line.address, source):
-                await connection.link.ask(
-                    AddTarget(line.address, state_key(connection.keys), shares_disk=True), TargetAdded
-                )
+            if not line.shares_disk and (await note_shared_disk(connection, line, source)).shares_disk:
                 names.append(line.name)
     return names
+
+
+async def note_shared_disk(connection: HomeConnection, line: TargetLine, path: Path) -> TargetLine:
+    """Tell the node if a connected target turns out to be on the disk of `path`; return the target's current line."""
+    if line.is_present and not line.shares_disk and await is_on_same_disk(line.address, path, line.id):
+        request = AddTarget(line.address, state_key(connection.keys), shares_disk=True)
+        return (await connection.link.ask(request, TargetAdded)).line
+    return line
 
 
 async def remove_target(

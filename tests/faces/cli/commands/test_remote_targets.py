@@ -61,7 +61,7 @@ class RemoteFolder(DirectoryBucket):
 def server(ann, monkeypatch):
     server = Server(ann.disk("server"))
     for kind, adapter in target_places.ADAPTERS.items():
-        fake = replace(adapter, make=lambda _: FakeRemote(server), find_local_folder=AsyncMock(return_value=None))
+        fake = replace(adapter, make=lambda _: FakeRemote(server), find_local_folders=AsyncMock(return_value=[]))
         monkeypatch.setitem(target_places.ADAPTERS, kind, fake)
     yield server
     assert not server.connections, "a command has left its connection open"

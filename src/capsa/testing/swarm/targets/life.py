@@ -130,7 +130,7 @@ def live_with_targets(plan: YearsPlan) -> Account:
         mock.patch.multiple(  # the addresses of targets would be looked up on the real machine, in real threads
             "capsa.api.targets.addresses", in_own_thread=_at_once, mount_of=lambda location: location, disk_of=str
         ),
-        mock.patch("capsa.api.targets.addresses._follow_remote", mock.AsyncMock(return_value=None)),  # it runs rclone
+        mock.patch("capsa.api.targets.addresses._follow_remote", mock.AsyncMock(return_value=[])),  # it runs rclone
         mock.patch.multiple("capsa.api.targets.disks", in_own_thread=_at_once, is_on_fat=lambda folder: False),
     ):
         return live_years(plan, TargetsLife)
