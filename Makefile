@@ -29,7 +29,7 @@ DEPTH = 2
 COMPILE = .venv/bin/python -m compileall -q src/capsa
 export PYTHONDONTWRITEBYTECODE =
 
-.PHONY: demo test gate steady test-all test-changed test-costs new-journals check big big-machines big-torture big-faces long \
+.PHONY: demo test gate steady test-all test-changed test-costs new-journals check big big-machines big-torture big-frontends long \
 	torture mutants bench curves bench-real bench-store deb single-file program windows test-windows clean
 
 demo: .venv/.installed
@@ -61,9 +61,9 @@ check: .venv/.installed-dev
 	@printf '%s\n' linux win32 darwin | xargs -P 3 -I SYSTEM .venv/bin/mypy --platform SYSTEM --cache-dir .mypy_cache/SYSTEM
 	@.venv/bin/lint-imports
 	@DENO_NO_UPDATE_CHECK=1 .venv/bin/deno lint --quiet --no-config --rules-include=eqeqeq --rules-exclude=no-window \
-		src/capsa/faces/http/page
+		src/capsa/frontends/http/page
 
-big: new-journals test-all big-machines big-torture big-faces
+big: new-journals test-all big-machines big-torture big-frontends
 
 # A part that is never reached must not keep the journal of an earlier run.
 new-journals:
@@ -77,7 +77,7 @@ big-torture: .venv/.installed-dev
 	@$(FORGET) $(JOURNAL)
 	@.venv/bin/pytest --journal=$(JOURNAL) -m "big and not long" tests/torture $(FLAGS)
 
-big-faces: .venv/.installed-dev
+big-frontends: .venv/.installed-dev
 	@$(FORGET) $(JOURNAL)
 	@.venv/bin/pytest --journal=$(JOURNAL) -m "big and not long" --ignore tests/big --ignore tests/torture $(FLAGS)
 

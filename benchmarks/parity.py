@@ -17,8 +17,8 @@ from benchmarks import ground
 from benchmarks.processes import FailedError, Finished, run, telling_failures
 from benchmarks.telling import load, mb, tell
 from capsa.core.text.quantities import parse_size
-from capsa.faces.cli.demo.processes import command
-from capsa.faces.cli.exits import Exit
+from capsa.frontends.cli.demo.processes import command
+from capsa.frontends.cli.exits import Exit
 
 RATIO_MAX: Final = 1.15
 _FILE_SIZE: Final = 4_000_000

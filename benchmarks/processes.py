@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import Any, TypeAlias
 
 from capsa.errors import CapsaError
-from capsa.faces.cli.demo.processes import command
+from capsa.frontends.cli.demo.processes import command
 
 _TICKS_PER_SECOND = os.sysconf("SC_CLK_TCK")
 _STOP_SECONDS = 60.0

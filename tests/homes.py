@@ -8,7 +8,7 @@ from capsa.api.home.folder import Home
 from capsa.core.keys import OwnerKeys
 from capsa.core.keystore.key_file import OpenKeystore
 from capsa.errors import LockedError
-from capsa.faces.cli.demo.processes import NodeProcess
+from capsa.frontends.cli.demo.processes import NodeProcess
 from capsa.platform.signals import ask_to_stop
 
 

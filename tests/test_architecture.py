@@ -87,7 +87,7 @@ MAY_KNOW_THE_SYSTEM = {
     "errors.py": {"sys.platform"},  # it lies below the package, and explains an error of macOS
     "installation.py": {"sys.platform"},  # it lies below the package, too, and quotes a command
     "shell.py": {"sys.platform"},  # it quotes the commands in the hints of errors
-    "faces/cli/support/contents.py": {"platform.system"},  # it only reports the name
+    "frontends/cli/support/contents.py": {"platform.system"},  # it only reports the name
     "testing/world/__main__.py": {"os.execve"},  # the simulation's command
 }
 
@@ -97,15 +97,15 @@ CREATING = {
 }
 """The names by which code creates a folder or a file that belongs to whoever runs it."""
 CREATE_ELSEWHERE = (
-    *("platform/", "testing/", "api/health/self_test/", "faces/cli/demo/", "stores/targets/directory.py"),
-    *("api/restore/", "client/gets/", "faces/fsspec/", "api/home/new_files.py", "api/mount/mount_point.py"),
-    *("api/cluster/processes.py", "faces/cli/commands/man.py"),
+    *("platform/", "testing/", "api/health/self_test/", "frontends/cli/demo/", "stores/targets/directory.py"),
+    *("api/restore/", "client/gets/", "frontends/fsspec/", "api/home/new_files.py", "api/mount/mount_point.py"),
+    *("api/cluster/processes.py", "frontends/cli/commands/man.py"),
 )
 """The modules that write outside data directories: to targets, temporary folders, and places that the user names."""
 MAY_CREATE = {
     "stores/ownership.py": {"mkdir", "create_private_folder", "create_private_file", "O_CREAT"},
     "api/home/read_only.py": {"copytree", "copyfile"},  # temporary copies, which no other process uses
-    "faces/cli/logs/writer.py": {"open"},  # it gives a new log to the owner of its folder
+    "frontends/cli/logs/writer.py": {"open"},  # it gives a new log to the owner of its folder
     "node/control/puts.py": {"touch"},  # a method of that name, which creates no file
 }
 
@@ -268,7 +268,7 @@ def test_only_the_composition_root_names_concrete_stores_and_transports() -> Non
             continue
         tree = _tree(module)
         offences = _choices(tree)
-        if where.startswith(("client/", "node/", "faces/cli/commands/")):
+        if where.startswith(("client/", "node/", "frontends/cli/commands/")):
             offences |= _secret_ways(tree)
         if offences:
             found[where] = offences
@@ -338,7 +338,7 @@ def test_a_thing_lives_where_its_noun_lives() -> None:
 
 def test_no_package_has_more_than_some_twenty_modules():
     widths = Counter(_where(module.parent) for module in MODULES if module.name != "__init__.py")
-    del widths["faces/cli/commands"]  # one for each command
+    del widths["frontends/cli/commands"]  # one for each command
     assert not {package: width for package, width in widths.items() if width > 22}, "give a subject its own package"
 
 

@@ -23,11 +23,11 @@ from capsa.core.peers.relays import RELAY_MESSAGES
 from capsa.core.peers.rumours import PROBE_MESSAGES
 from capsa.core.publications import PUBLICATION_MESSAGES
 from capsa.errors import CapsaError
-from capsa.faces.cli.commands import SUMMARIES
-from capsa.faces.cli.manual.pages import ENVIRONMENT
-from capsa.faces.cli.manual.syntax import arguments_of
-from capsa.faces.cli.parser import parse
-from capsa.faces.http.app import OPERATIONS
+from capsa.frontends.cli.commands import SUMMARIES
+from capsa.frontends.cli.manual.pages import ENVIRONMENT
+from capsa.frontends.cli.manual.syntax import arguments_of
+from capsa.frontends.cli.parser import parse
+from capsa.frontends.http.app import OPERATIONS
 from capsa.node.state.tables import State
 from capsa.stores.tables import schema
 
@@ -55,7 +55,7 @@ _HEADING = re.compile(r"^#+ +(.+)$", re.MULTILINE)
 _FIELD = re.compile(r"`(\w+)`")
 _OPTION = re.compile(r"(?<![\w-])--?[a-z][a-z0-9-]*")
 _BRACKETS = re.compile(r"\([^()]*\)")
-_SOURCE_FILE = re.compile(r"`((?:api|core|net|stores|node|client|faces|testing|tests)/[\w/]+\.py)`")
+_SOURCE_FILE = re.compile(r"`((?:api|core|net|stores|node|client|frontends|testing|tests)/[\w/]+\.py)`")
 
 
 def _where(page: Path) -> str:
@@ -97,7 +97,7 @@ def test_source_files_that_are_named_exist(page: Path) -> None:
     assert not [name for name in named if not any((base / name).exists() for base in (ROOT, ROOT / "src" / "capsa"))]
 
 
-@pytest.mark.parametrize("layer", ["faces", "api", "client", "node", "core", "platform"])
+@pytest.mark.parametrize("layer", ["frontends", "api", "client", "node", "core", "platform"])
 def test_the_picture_shows_the_packages_of_a_layer(layer: str) -> None:
     picture = (ROOT / "docs" / "pictures" / "packages.svg").read_text("utf-8")
     box = picture.partition(f'class="name">{layer}<')[2].partition("<rect")[0]

@@ -74,5 +74,5 @@ def test_all_that_is_exported_is_listed_here(name):
 def test_programs_start_under_their_names():
     project = tomllib.loads((Path(__file__).parents[1] / "pyproject.toml").read_text())["project"]
     assert project["scripts"]["capsa"] == "capsa.__main__:main"
-    assert project["entry-points"]["fsspec.specs"]["capsa"] == "capsa.faces.fsspec.filesystem:CapsaFileSystem"
+    assert project["entry-points"]["fsspec.specs"]["capsa"] == "capsa.frontends.fsspec.filesystem:CapsaFileSystem"
     assert find_spec("capsa.testing.world.__main__")

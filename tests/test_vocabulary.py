@@ -9,9 +9,9 @@ from pathlib import Path
 
 import pytest
 
-from capsa.faces.cli.commands import SUMMARIES
-from capsa.faces.cli.manual.pages import page
-from capsa.faces.cli.parser import help_on
+from capsa.frontends.cli.commands import SUMMARIES
+from capsa.frontends.cli.manual.pages import page
+from capsa.frontends.cli.parser import help_on
 
 SOURCE = Path(__file__).parents[1] / "src" / "capsa"
 STANDARD_TERMS = {
@@ -80,7 +80,7 @@ def test_messages_use_standard_terms() -> None:
 
 
 def test_the_web_ui_uses_standard_terms() -> None:
-    files = [file for file in (SOURCE / "faces" / "http" / "page").iterdir() if file.suffix in (".js", ".html")]
+    files = [file for file in (SOURCE / "frontends" / "http" / "page").iterdir() if file.suffix in (".js", ".html")]
     texts = ["".join(found) for file in files for found in _SCRIPT_STRING.findall(file.read_text("utf-8"))]
     assert "Back up now" in texts
     assert not private_terms(texts)

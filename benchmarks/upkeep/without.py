@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import sys
 
-from capsa.faces.cli import main
+from capsa.frontends.cli import main
 from capsa.node.copies.audit import Auditor
 from capsa.node.copies.inventories import InventorySums
 from capsa.node.copies.last_copies import LastCopies

@@ -25,7 +25,7 @@ completion bash bash-completion/completions/capsa
 completion zsh zsh/vendor-completions/_capsa
 completion fish fish/vendor_completions.d/capsa.fish
 install -D -m 644 "$here/capsa.desktop" "$root/usr/share/applications/capsa.desktop"
-install -D -m 644 src/capsa/faces/http/page/favicon.svg "$root/usr/share/icons/hicolor/scalable/apps/capsa.svg"
+install -D -m 644 src/capsa/frontends/http/page/favicon.svg "$root/usr/share/icons/hicolor/scalable/apps/capsa.svg"
 cp "$here/copyright" CHANGELOG.md "$root/usr/share/doc/capsa/"
 gzip -9n "$root/usr/share/doc/capsa/CHANGELOG.md"
 gzip -9n > "$root/usr/share/doc/capsa/changelog.gz" << END

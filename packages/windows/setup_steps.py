@@ -24,9 +24,9 @@ import psutil
 from capsa.api.home.folder import Home
 from capsa.api.home.running_node import stop_node, wait_for_node
 from capsa.errors import CapsaError
-from capsa.faces.cli.homes import home_root
-from capsa.faces.cli.options import expanded
-from capsa.faces.service.homes import installed_service, stop_service
+from capsa.frontends.cli.homes import home_root
+from capsa.frontends.cli.options import expanded
+from capsa.frontends.service.homes import installed_service, stop_service
 from capsa.platform.windows.supervisor import unregister_program
 
 REFUSED: Final = 3
@@ -38,7 +38,7 @@ _PATH_MAX: Final = 32768
 
 def check(program: Path, stopped: Path) -> None:
     """Load the libraries that a node needs. This fails if antivirus software has removed one of them."""
-    import_module("capsa.faces.cli.commands.up")
+    import_module("capsa.frontends.cli.commands.up")
 
 
 def stop(program: Path, stopped: Path) -> None:

@@ -8,7 +8,7 @@ import signal
 import sys
 from types import FrameType
 
-_INTERRUPTED = 130  # as `capsa.faces.cli.exits` has it, which is not there yet
+_INTERRUPTED = 130  # as `capsa.frontends.cli.exits` has it, which is not there yet
 _OPEN_FILES_MIN = 1024  # as `capsa.core.health.diagnosis.machine` has it
 _OBJECTS_BETWEEN_COLLECTIONS = 50_000
 """With Python's 700, the garbage collector looks at the records of each batch of files many times."""
@@ -25,7 +25,7 @@ def main() -> int:
     from capsa.platform.limits import allow_open_files
 
     allow_open_files(_OPEN_FILES_MIN, 4 * _OPEN_FILES_MIN)
-    from capsa.faces.cli import main as run
+    from capsa.frontends.cli import main as run
 
     try:
         return run()

@@ -13,7 +13,7 @@ from capsa.api.keystore.unlock import unlock_with
 from capsa.api.results import RemovedFile, SkippedFile
 from capsa.client.scan.jobs import ignore_progress
 from capsa.core.members.cards import Contact, make_card
-from capsa.faces.cli.demo.processes import run
+from capsa.frontends.cli.demo.processes import run
 from tests.node.network import live, secret_of
 
 

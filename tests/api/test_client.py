@@ -18,7 +18,7 @@ import capsa
 from capsa.api.home.running_node import restart_node, stop_node
 from capsa.api.results import FailedFile, FetchedFile, RemovedFile, SkippedFile, StoredFile
 from capsa.errors import CapsaError, HomeError, LockedError, NotFoundError, RefusedError, UsageError
-from capsa.faces.cli.demo.processes import NodeProcess
+from capsa.frontends.cli.demo.processes import NodeProcess
 from tests.node.network import noise
 
 MEGABYTE = 1024 * 1024

@@ -7,7 +7,7 @@ import pytest
 import capsa
 from capsa.api import NewFile
 from capsa.errors import SurpriseError, UsageError
-from tests.faces.cli.inprocess import run
+from tests.frontends.cli.inprocess import run
 
 
 @pytest.fixture(scope="module")

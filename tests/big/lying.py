@@ -8,7 +8,7 @@ from functools import partial
 from unittest import mock
 
 from capsa.api.home import node_factory
-from capsa.faces.cli import main
+from capsa.frontends.cli import main
 from capsa.node.peers import reputation
 from capsa.testing.world.lying.lies import Lie
 from capsa.testing.world.lying.node import LyingNode

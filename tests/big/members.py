@@ -9,7 +9,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
-from capsa.faces.cli.demo.processes import NodeProcess, run, run_well
+from capsa.frontends.cli.demo.processes import NodeProcess, run, run_well
 from tests.homes import stop_all
 
 CAPACITY = "100GB"

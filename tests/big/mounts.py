@@ -7,7 +7,7 @@ import os
 import subprocess
 from contextlib import contextmanager
 
-from capsa.faces.cli.demo.processes import command
+from capsa.frontends.cli.demo.processes import command
 
 
 def shell(folder, line):

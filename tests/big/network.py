@@ -8,7 +8,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
-from capsa.faces.cli.demo.processes import NodeProcess, run_well
+from capsa.frontends.cli.demo.processes import NodeProcess, run_well
 from tests.homes import stop_all
 
 HOME = "home"

@@ -6,7 +6,7 @@ import os
 import sys
 from typing import Final
 
-from capsa.faces.cli import main
+from capsa.frontends.cli import main
 from capsa.net.transports import table
 
 ROAD: Final = "CAPSA_TEST_ROAD"

@@ -14,9 +14,9 @@ import pytest
 from capsa.node.store.collector import FIRST_SECONDS
 from tests.big.conftest import SMALL_DISK_SIZE
 from tests.big.disks import MB, USER, compare, free, mounted
-from tests.faces.cli import networks
-from tests.faces.cli.commands.backing import read, write
-from tests.faces.cli.commands.moving import COMPUTERS, moving
+from tests.frontends.cli import networks
+from tests.frontends.cli.commands.backing import read, write
+from tests.frontends.cli.commands.moving import COMPUTERS, moving
 
 pytestmark = [pytest.mark.big, pytest.mark.parametrize("computer", COMPUTERS)]
 SMALL = ("-t", "tmpfs", "-o", f"size={SMALL_DISK_SIZE}", "tmpfs")

@@ -8,7 +8,7 @@ import shutil
 import pytest
 
 from tests.big.disks import MB, compare, mounted
-from tests.faces.cli.commands.target_owner import Ann, objects_of
+from tests.frontends.cli.commands.target_owner import Ann, objects_of
 from tests.stores.targets.read_errors import fail_reads, invert
 
 pytestmark = pytest.mark.big

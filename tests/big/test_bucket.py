@@ -10,7 +10,7 @@ import subprocess
 import pytest
 
 from benchmarks.buckets.servers import BUCKET, KEY_ID, SECRET, SERVERS, obtain, serving
-from capsa.faces.cli.demo.processes import command, run, run_well
+from capsa.frontends.cli.demo.processes import command, run, run_well
 from tests.big.members import members
 from tests.loopback import loopback_alone
 

@@ -9,10 +9,10 @@ from contextlib import ExitStack
 
 import pytest
 
-from capsa.faces.cli.demo.processes import run_well
+from capsa.frontends.cli.demo.processes import run_well
 from tests.big.conftest import SMALL_DISK_SIZE
-from tests.faces.dav.conftest import ALL, MIB, Drive, up
-from tests.faces.s3.meeting import meet
+from tests.frontends.dav.conftest import ALL, MIB, Drive, up
+from tests.frontends.s3.meeting import meet
 from tests.node.network import noise
 
 pytestmark = [pytest.mark.big, pytest.mark.usefixtures("shared_loopback")]

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from capsa.faces.cli.demo.processes import NodeProcess, run_well
+from capsa.frontends.cli.demo.processes import NodeProcess, run_well
 
 pytestmark = pytest.mark.big
 FILES_OPEN_MAX = 1024

@@ -11,7 +11,7 @@ from capsa.api.runtime import SystemClock, SystemEntropy, ThreadWorkers
 from capsa.core.claims import ClaimPart
 from capsa.core.ids import NetworkId
 from capsa.core.signatures import decode_signed
-from capsa.faces.cli.demo.processes import run_well
+from capsa.frontends.cli.demo.processes import run_well
 from capsa.stores.disk import SystemDisk
 from capsa.stores.segments import SegmentStore
 from tests.big.network import HOLDERS, HOME, running, wait_for

@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from capsa.faces.cli.demo.processes import NodeProcess, run_well
+from capsa.frontends.cli.demo.processes import NodeProcess, run_well
 from tests.big.conftest import SMALL_DISK_SIZE
-from tests.faces.http.conftest import Site
+from tests.frontends.http.conftest import Site
 
 
 @pytest.mark.big

@@ -13,7 +13,7 @@ import pytest
 
 import capsa
 from capsa.api.web.endpoint import read_token
-from capsa.faces.cli.demo.processes import NodeProcess
+from capsa.frontends.cli.demo.processes import NodeProcess
 from tests.net.certificates import make_certificate
 
 MANUAL = Path(__file__).parents[2] / "docs" / "reference" / "http.md"

@@ -15,7 +15,7 @@ import pytest
 
 from capsa.core.keys import Ed25519Key
 from capsa.errors import ProtocolError, RefusedError, UnreachableError, UsageError
-from capsa.faces.cli.demo.processes import NodeProcess, run_well
+from capsa.frontends.cli.demo.processes import NodeProcess, run_well
 from capsa.net.transports.iroh import ALPN, IrohTransport
 from capsa.testing.sessions import SESSION_CHECKS, SessionCheck
 from capsa.testing.transports import TRANSPORT_CHECKS, Recorder, TransportCheck, opened

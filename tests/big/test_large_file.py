@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from capsa.faces.cli.demo.processes import command
+from capsa.frontends.cli.demo.processes import command
 from tests.big.large_files import check_pieces, write_pieces
 from tests.big.network import HOLDERS, HOME, Network, running
 

@@ -8,7 +8,7 @@ import sys
 
 import pytest
 
-from capsa.faces.cli.demo.sample_file import make_film
+from capsa.frontends.cli.demo.sample_file import make_film
 from tests.walks import machines
 from tests.walks.households import YES
 from tests.walks.local_cluster import try_the_readme

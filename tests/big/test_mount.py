@@ -14,9 +14,9 @@ from functools import partial
 
 import pytest
 
-from capsa.faces.cli.demo.processes import NodeProcess, command, run, run_well
+from capsa.frontends.cli.demo.processes import NodeProcess, command, run, run_well
 from tests.big.mounts import mounted, shell
-from tests.faces.s3.meeting import meet
+from tests.frontends.s3.meeting import meet
 from tests.node.network import noise
 from tests.releases.capsas import until
 

@@ -8,8 +8,8 @@ import pytest
 
 from capsa.api.targets.addresses import is_on_same_disk
 from capsa.core.control.targets import TargetAddress
-from tests.faces.cli.commands.backing import read
-from tests.faces.cli.commands.target_owner import ann
+from tests.frontends.cli.commands.backing import read
+from tests.frontends.cli.commands.target_owner import ann
 from tests.sshd import running_sshd
 
 __all__ = ["ann"]

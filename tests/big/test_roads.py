@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from capsa.faces.cli.demo.processes import NodeProcess, run_well
+from capsa.frontends.cli.demo.processes import NodeProcess, run_well
 from tests.big.network import wait_for
 from tests.big.one_road import ROAD
 from tests.homes import stop_all

@@ -11,10 +11,10 @@ from contextlib import ExitStack
 
 import pytest
 
-from capsa.faces.cli.demo.processes import run_well
+from capsa.frontends.cli.demo.processes import run_well
 from tests.big.conftest import SMALL_DISK_SIZE
-from tests.faces.s3.conftest import ALL, MIB, NO_AWS, Program, far_from_aws, refused, up
-from tests.faces.s3.meeting import meet
+from tests.frontends.s3.conftest import ALL, MIB, NO_AWS, Program, far_from_aws, refused, up
+from tests.frontends.s3.meeting import meet
 from tests.node.network import noise
 
 pytestmark = [pytest.mark.big, pytest.mark.usefixtures("shared_loopback")]

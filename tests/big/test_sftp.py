@@ -21,9 +21,9 @@ from capsa.stores.targets.remote.sftp.files import Upload
 from capsa.stores.targets.remote.sftp.ssh import ssh_command, start_ssh
 from capsa.testing.targets import TARGET_CHECKS
 from tests.big.conftest import SMALL_DISK_SIZE
-from tests.faces.cli.commands.backing import read, write
-from tests.faces.cli.commands.target_owner import ann, days
-from tests.faces.cli.inprocess import run
+from tests.frontends.cli.commands.backing import read, write
+from tests.frontends.cli.commands.target_owner import ann, days
+from tests.frontends.cli.inprocess import run
 from tests.releases.capsas import TODAY, TODAY_IN_PROCESSES, until
 from tests.sshd import running_sshd
 from tests.walks.pages import example

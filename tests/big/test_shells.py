@@ -11,8 +11,8 @@ from pathlib import Path
 
 import pytest
 
-from capsa.faces.cli import main
-from tests.faces.cli.commands.completions import EVIL, KEYS, stub_source
+from capsa.frontends.cli import main
+from tests.frontends.cli.commands.completions import EVIL, KEYS, stub_source
 
 READY = b"<ready>"
 SHELLS = {"zsh": ["zsh", "-d", "-i"], "fish": ["fish", "-i"]}

@@ -11,8 +11,8 @@ from pathlib import Path
 import pytest
 
 import capsa
-from capsa.faces.cli.demo.processes import NodeProcess, run_well
-from tests.faces.http.conftest import Site
+from capsa.frontends.cli.demo.processes import NodeProcess, run_well
+from tests.frontends.http.conftest import Site
 
 FILM_SIZE = 40_000_000
 READERS = 10_000

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from capsa.faces.cli.demo.processes import NodeProcess, run, run_well
+from capsa.frontends.cli.demo.processes import NodeProcess, run, run_well
 from tests.big.conftest import SMALL_DISK_SIZE
 
 FILE_SIZE = 5_000_000

@@ -14,7 +14,7 @@ import pytest
 from capsa.api.runtime import SystemEntropy, ThreadWorkers
 from capsa.core.ids import OwnerId
 from capsa.errors import DiskError, NoSpaceError
-from capsa.faces.cli.demo.processes import run
+from capsa.frontends.cli.demo.processes import run
 from capsa.stores.disk import SystemDisk
 from capsa.stores.segments import SegmentStore
 from capsa.stores.wrappers.quota import SpaceGuard

@@ -12,11 +12,11 @@ from pathlib import Path
 
 import pytest
 
-from capsa.faces.cli.commands import SUMMARIES
-from capsa.faces.cli.demo.sample_file import digest_of
-from capsa.faces.cli.drawing.cells import cells
+from capsa.frontends.cli.commands import SUMMARIES
+from capsa.frontends.cli.demo.sample_file import digest_of
+from capsa.frontends.cli.drawing.cells import cells
 from tests.big.tmux import Sight, Window
-from tests.faces.cli.networks import Network, running_network
+from tests.frontends.cli.networks import Network, running_network
 
 pytestmark = pytest.mark.big
 

@@ -15,10 +15,10 @@ from typing import Any, Final
 import pytest
 
 from capsa.api.runtime import SystemClock
-from capsa.faces.cli.demo.processes import NodeProcess, command
+from capsa.frontends.cli.demo.processes import NodeProcess, command
 from tests.big.changing_folder import ChangingFolder, Held, Seen, look
-from tests.faces.cli.inprocess import run_well
-from tests.faces.cli.networks import until_alive
+from tests.frontends.cli.inprocess import run_well
+from tests.frontends.cli.networks import until_alive
 from tests.homes import stop_all
 from tests.later import VARIABLE, LaterClock, set_ahead
 from tests.releases.capsas import FIRST, install

@@ -12,8 +12,8 @@ from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import Browser, Page, Playwright, expect, sync_playwright
 
 import capsa
-from capsa.faces.cli.demo.processes import NodeProcess
-from tests.faces.http.conftest import Site
+from capsa.frontends.cli.demo.processes import NodeProcess
+from tests.frontends.http.conftest import Site
 
 DESKTOP: Final = {"width": 1280, "height": 800}
 PHONE: Final = {"width": 390, "height": 844}

@@ -6,8 +6,8 @@ from contextlib import ExitStack
 
 import pytest
 
-from capsa.faces.cli.demo.processes import NodeProcess, run_well
-from tests.faces.http.conftest import Site
+from capsa.frontends.cli.demo.processes import NodeProcess, run_well
+from tests.frontends.http.conftest import Site
 
 
 @pytest.fixture

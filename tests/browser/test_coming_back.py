@@ -17,13 +17,13 @@ import capsa
 from capsa.api.home.folder import Home
 from capsa.core.keystore.kit import Kit
 from capsa.core.members.cards import format_card, make_card
-from capsa.faces.cli.demo.processes import NodeProcess
-from capsa.faces.kit_page import draw_kit
+from capsa.frontends.cli.demo.processes import NodeProcess
+from capsa.frontends.kit_page import draw_kit
 from tests.browser.conftest import PHONE, check_accessible, log_in
 from tests.browser.recovery_form import CARD, WORDS, choose, photo_of
 from tests.core.keystore.sample_kit import KIT, card
-from tests.faces.http.conftest import Site
-from tests.faces.http.websites import website
+from tests.frontends.http.conftest import Site
+from tests.frontends.http.websites import website
 
 pytestmark = pytest.mark.big
 START_MS: Final = 60_000

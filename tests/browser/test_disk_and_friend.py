@@ -8,7 +8,7 @@ import re
 import pytest
 from playwright.sync_api import expect
 
-from capsa.faces.cli.demo.processes import run_well
+from capsa.frontends.cli.demo.processes import run_well
 from tests.api.household import fill
 from tests.browser.conftest import check_accessible, press
 from tests.browser.disks import disk

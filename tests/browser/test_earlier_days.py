@@ -8,7 +8,7 @@ import pytest
 from playwright.sync_api import Page, expect
 
 from tests.browser.conftest import PHONE, check_accessible
-from tests.faces.http.conftest import Site
+from tests.frontends.http.conftest import Site
 
 pytestmark = pytest.mark.big
 OpenPage = Callable[..., Page]

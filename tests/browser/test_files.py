@@ -12,7 +12,7 @@ from playwright.sync_api import Page, Route, expect
 
 import capsa
 from tests.browser.conftest import PHONE, check_accessible
-from tests.faces.http.conftest import Site
+from tests.frontends.http.conftest import Site
 from tests.photos import quarters, saved
 
 pytestmark = pytest.mark.big

@@ -8,11 +8,11 @@ import pytest
 from playwright.sync_api import expect
 
 import capsa
-from capsa.faces.cli.demo.processes import NodeProcess
+from capsa.frontends.cli.demo.processes import NodeProcess
 from tests.browser.conftest import check_accessible, log_in, press
 from tests.browser.recovery_form import CARD, WORDS
-from tests.faces.http.conftest import Site
-from tests.faces.http.websites import website
+from tests.frontends.http.conftest import Site
+from tests.frontends.http.websites import website
 
 pytestmark = pytest.mark.big
 PATIENCE_MS = 60_000

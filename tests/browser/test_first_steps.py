@@ -11,7 +11,7 @@ from playwright.sync_api import Browser, Page, expect
 import capsa
 from capsa.api.home.folder import Home
 from tests.browser.conftest import check_accessible
-from tests.faces.http.websites import website
+from tests.frontends.http.websites import website
 
 pytestmark = pytest.mark.big
 START_MS = 60_000

@@ -13,7 +13,7 @@ import capsa
 from tests.browser.conftest import DESKTOP, PHONE, check_accessible, press
 from tests.browser.disks import disk
 from tests.browser.waiting import PATIENCE_MS, see
-from tests.faces.http.websites import website
+from tests.frontends.http.websites import website
 
 __all__ = ["disk"]
 pytestmark = pytest.mark.big

@@ -7,9 +7,9 @@ from playwright.sync_api import expect
 
 import capsa
 from capsa.api.home.settings import read_settings
-from capsa.faces.cli.demo.processes import NodeProcess
+from capsa.frontends.cli.demo.processes import NodeProcess
 from tests.browser.conftest import check_accessible, press
-from tests.faces.http.conftest import Site
+from tests.frontends.http.conftest import Site
 from tests.machines import battery, write_supplies
 from tests.webhooks import CHECK, TOPIC, answer, webhooks
 

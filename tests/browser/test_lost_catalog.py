@@ -8,9 +8,9 @@ import pytest
 from playwright.sync_api import expect
 
 import capsa
-from capsa.faces.cli.demo.processes import NodeProcess, run_well
+from capsa.frontends.cli.demo.processes import NodeProcess, run_well
 from tests.browser.conftest import check_accessible
-from tests.faces.http.conftest import Site
+from tests.frontends.http.conftest import Site
 
 pytestmark = pytest.mark.big
 _LISTEN = "--listen", "tcp://127.0.0.1:0"

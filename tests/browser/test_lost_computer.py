@@ -19,12 +19,12 @@ from playwright.sync_api import Browser, Page, expect
 
 from capsa.api.schedule.status import read_records, write_records
 from capsa.core.schedule import DAY, QUIET_S
-from capsa.faces.cli.demo.processes import NodeProcess
+from capsa.frontends.cli.demo.processes import NodeProcess
 from tests.big.changing_folder import look
 from tests.browser.conftest import DESKTOP, check_accessible, log_in
 from tests.browser.recovery_form import CARD, WORDS, choose, photo_of
-from tests.faces.http.conftest import Site
-from tests.faces.http.websites import website
+from tests.frontends.http.conftest import Site
+from tests.frontends.http.websites import website
 from tests.node.network import noise
 from tests.releases.capsas import TODAY_IN_PROCESSES, released
 

@@ -12,9 +12,9 @@ from typing import Any, Final
 import pytest
 from playwright.sync_api import Page, expect
 
-from capsa.faces.cli.demo.processes import NodeProcess, run_well
+from capsa.frontends.cli.demo.processes import NodeProcess, run_well
 from tests.browser.conftest import check_accessible
-from tests.faces.http.conftest import Site
+from tests.frontends.http.conftest import Site
 
 pytestmark = pytest.mark.big
 

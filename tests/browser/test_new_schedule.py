@@ -7,7 +7,7 @@ from playwright.sync_api import expect
 
 from capsa.api.schedule.folders import kept_rules
 from capsa.core.snapshots.rules import KEEP_EVERYTHING
-from capsa.faces.cli.demo.processes import run_well
+from capsa.frontends.cli.demo.processes import run_well
 from tests.api.household import fill
 from tests.browser.conftest import check_accessible, press
 

@@ -13,7 +13,7 @@ from capsa.core.members.cards import parse_invite
 from tests.browser.conftest import DESKTOP, PHONE, check_accessible, press
 from tests.browser.landscapes import landscape
 from tests.browser.waiting import see
-from tests.faces.http.websites import website
+from tests.frontends.http.websites import website
 
 pytestmark = pytest.mark.big
 CONFIRM = "I have the words on paper"

@@ -10,9 +10,9 @@ from typing import Any
 import pytest
 from playwright.sync_api import expect
 
-from capsa.faces.cli.demo.processes import NodeProcess, run_well
+from capsa.frontends.cli.demo.processes import NodeProcess, run_well
 from tests.browser.conftest import check_accessible
-from tests.faces.http.conftest import Site
+from tests.frontends.http.conftest import Site
 from tests.node.network import noise
 
 pytestmark = pytest.mark.big

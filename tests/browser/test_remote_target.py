@@ -7,7 +7,7 @@ import pytest
 import capsa
 from tests.browser.conftest import DESKTOP, PHONE, check_accessible, press
 from tests.browser.waiting import PATIENCE_MS, see
-from tests.faces.http.websites import website
+from tests.frontends.http.websites import website
 
 pytestmark = pytest.mark.big
 PLACE = "rclone:drive:attic"

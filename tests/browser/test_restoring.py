@@ -9,10 +9,10 @@ from contextlib import ExitStack
 import pytest
 from playwright.sync_api import expect
 
-from capsa.faces.cli.demo.processes import NodeProcess
+from capsa.frontends.cli.demo.processes import NodeProcess
 from tests.api.household import fill
 from tests.browser.conftest import DESKTOP, check_accessible, log_in, press
-from tests.faces.http.conftest import Site
+from tests.frontends.http.conftest import Site
 from tests.releases.capsas import TODAY_IN_PROCESSES
 
 pytestmark = pytest.mark.big

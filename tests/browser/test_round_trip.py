@@ -9,7 +9,7 @@ from playwright.sync_api import expect
 
 from tests.browser.conftest import DESKTOP, log_in
 from tests.browser.dropping import drop
-from tests.faces.stored_file import DATA, KEY, stored_at_a_friends
+from tests.frontends.stored_file import DATA, KEY, stored_at_a_friends
 
 pytestmark = pytest.mark.steady
 

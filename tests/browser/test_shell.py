@@ -6,7 +6,7 @@ import pytest
 from playwright.sync_api import Browser, Page, expect
 
 from tests.browser.conftest import check_accessible
-from tests.faces.http.conftest import Site
+from tests.frontends.http.conftest import Site
 
 pytestmark = pytest.mark.big
 

@@ -10,7 +10,7 @@ from playwright.sync_api import Page, expect
 
 from tests.browser.conftest import check_accessible
 from tests.browser.dropping import drop
-from tests.faces.http.conftest import Site
+from tests.frontends.http.conftest import Site
 
 pytestmark = pytest.mark.big
 OpenPage = Callable[..., Page]

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from playwright.sync_api import expect
 
-from capsa.faces.cli.demo.processes import run_well
+from capsa.frontends.cli.demo.processes import run_well
 from tests.browser.conftest import check_accessible
 from tests.browser.partners import partner, site
 

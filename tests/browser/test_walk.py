@@ -14,7 +14,7 @@ from playwright.sync_api import Browser, Page, expect
 
 from tests.browser.conftest import DESKTOP, PHONE, check_accessible
 from tests.browser.dropping import drop
-from tests.faces.http.websites import Website, website
+from tests.frontends.http.websites import Website, website
 
 pytestmark = pytest.mark.big
 START_MS: Final = 60_000

@@ -8,7 +8,7 @@ from xml.etree import ElementTree
 import pytest
 
 from capsa.core.xml_reader import XmlError, XmlLimitError, XmlLimits, parse_xml
-from capsa.faces.s3.documents import document, element, fields, parse
+from capsa.frontends.s3.documents import document, element, fields, parse
 
 LIMITS = XmlLimits(elements=5000, attributes=5000, depth=8, names_length=100_000)
 LONG = "u" * 30_000

@@ -12,7 +12,7 @@ import capsa
 from capsa.api.runtime import SystemClock
 from capsa.node import maintenance
 from capsa.stores.segments import SegmentStore
-from tests.faces.cli.inprocess import run
+from tests.frontends.cli.inprocess import run
 
 pytestmark = pytest.mark.full
 DAY = 86400

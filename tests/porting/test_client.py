@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from capsa.core.files.caps import parse_cap
-from capsa.faces.cli.demo.processes import NodeProcess, run_well
+from capsa.frontends.cli.demo.processes import NodeProcess, run_well
 from tests.core.files.packed import text
 from tests.node.network import noise
 

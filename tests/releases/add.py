@@ -45,9 +45,9 @@ from hashlib import sha256
 from pathlib import Path
 from typing import Any, Final
 
-from capsa.faces.cli.demo.processes import NodeProcess, command
-from tests.faces.s3.conftest import Bucket, Program, far_from_aws
-from tests.faces.s3.uploads import Upload
+from capsa.frontends.cli.demo.processes import NodeProcess, command
+from tests.frontends.s3.conftest import Bucket, Program, far_from_aws
+from tests.frontends.s3.uploads import Upload
 from tests.homes import stop_all
 from tests.photos import photo
 from tests.releases.capsas import COMMITS, Capsa, install, until

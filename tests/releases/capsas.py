@@ -18,8 +18,8 @@ from pathlib import Path
 from typing import Any, Final
 
 from capsa.errors import CapsaError
-from capsa.faces.cli.demo.processes import NodeProcess, Outcome, run
-from tests.faces.cli import inprocess
+from capsa.frontends.cli.demo.processes import NodeProcess, Outcome, run
+from tests.frontends.cli import inprocess
 
 COMMITS: Final = {
     "0.1.0": "d1cf689efe743c817e4d07e23fdfde595b16aaf4",

@@ -9,7 +9,7 @@ from hashlib import sha256
 from pathlib import Path
 from typing import Any
 
-from capsa.faces.cli.demo.processes import NodeProcess, Outcome
+from capsa.frontends.cli.demo.processes import NodeProcess, Outcome
 from tests.releases.capsas import TODAY, until
 from tests.releases.homes import LAPTOP, lay_out, manifest
 

@@ -12,7 +12,7 @@ from typing import Any, Final
 
 import pytest
 
-from capsa.faces.cli.demo.processes import NodeProcess
+from capsa.frontends.cli.demo.processes import NodeProcess
 from tests.homes import stop_all
 from tests.releases.capsas import COMMITS, TODAY, Capsa, released, until
 

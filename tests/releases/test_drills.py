@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.faces.cli.inprocess import run_well
+from tests.frontends.cli.inprocess import run_well
 from tests.releases.capsas import BEFORE_PACKS, TODAY
 from tests.releases.networks import make_file, mixed_network, old  # noqa: F401 - a fixture
 

@@ -7,8 +7,8 @@ from functools import partial
 import pytest
 
 from tests.big.mounts import mounted, shell
-from tests.faces.dav.conftest import ALL, Drive, patch, up
-from tests.faces.dav.programs import as_word, copy_as_finder
+from tests.frontends.dav.conftest import ALL, Drive, patch, up
+from tests.frontends.dav.programs import as_word, copy_as_finder
 from tests.homes import stop_all
 from tests.node.network import noise
 from tests.releases.capsas import COMMITS, TODAY, released, until

@@ -15,8 +15,8 @@ from capsa import Client
 from capsa.api.home.folder import Home
 from capsa.api.home.recovery_phrase import phrase_of, read_phrase
 from capsa.core.members.cards import format_card, make_card, parse_card
-from capsa.faces.cli import main
-from capsa.faces.cli.exits import Exit
+from capsa.frontends.cli import main
+from capsa.frontends.cli.exits import Exit
 from tests.homes import stop_all
 from tests.releases.capsas import TODAY, until
 from tests.releases.family import Family, segments

@@ -10,7 +10,7 @@ import pytest
 from capsa import Client
 from capsa.api.thumbnails.renderer import Renderer
 from capsa.core.files.caps import parse_cap
-from tests.faces.s3.conftest import Bucket, Program, far_from_aws, refused, up
+from tests.frontends.s3.conftest import Bucket, Program, far_from_aws, refused, up
 from tests.homes import stop_all
 from tests.releases.add import describe_objects
 from tests.releases.capsas import BEFORE_PACKS

@@ -12,7 +12,7 @@ import apsw
 import pytest
 from blake3 import blake3
 
-from capsa.faces.cli.exits import Exit
+from capsa.frontends.cli.exits import Exit
 from tests.releases.capsas import COMMITS, FIRST, TODAY, Capsa, released
 from tests.releases.homes import BEN, lay_out
 

@@ -6,8 +6,8 @@ from functools import partial
 
 import pytest
 
-from tests.faces.s3.conftest import ALL, MIB, Program, far_from_aws, up
-from tests.faces.s3.uploads import FIRST, Upload
+from tests.frontends.s3.conftest import ALL, MIB, Program, far_from_aws, up
+from tests.frontends.s3.uploads import FIRST, Upload
 from tests.homes import stop_all
 from tests.releases.capsas import BEFORE_PACKS, COMMITS, TODAY, released, until
 from tests.releases.networks import Network

@@ -10,7 +10,7 @@ import pytest
 
 from capsa import Client
 from capsa.core.files.caps import parse_cap
-from capsa.faces.cli.exits import Exit
+from capsa.frontends.cli.exits import Exit
 from tests.homes import stop_all
 from tests.releases.capsas import BEFORE_PACKS, COMMITS, FIRST, TODAY, released, until
 from tests.releases.family import segments

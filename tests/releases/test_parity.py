@@ -11,8 +11,8 @@ import time
 import pytest
 
 from capsa.api.runtime import SystemClock
-from capsa.faces.cli.exits import Exit
-from tests.faces.cli.commands.target_owner import DAY, Ann, files_of, objects_of
+from capsa.frontends.cli.exits import Exit
+from tests.frontends.cli.commands.target_owner import DAY, Ann, files_of, objects_of
 from tests.releases.capsas import released
 from tests.releases.homes import tree
 from tests.stores.targets.read_errors import invert

@@ -9,9 +9,9 @@ import sys
 import pytest
 from msgspec.structs import replace
 
-from capsa.faces.cli.exits import Exit
+from capsa.frontends.cli.exits import Exit
 from tests.core.targets.samples import BUCKET, RECORD, USB
-from tests.faces.cli.inprocess import run
+from tests.frontends.cli.inprocess import run
 from tests.releases.capsas import released
 
 pytestmark = pytest.mark.full

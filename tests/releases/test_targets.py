@@ -16,8 +16,8 @@ from capsa import Client
 from capsa.api.runtime import SystemClock
 from capsa.core.control.targets import TargetAddress, TargetLine
 from capsa.core.targets.record import RecordedTarget, TargetsRecord
-from capsa.faces.cli.exits import Exit
-from tests.faces.cli.inprocess import run, run_well
+from capsa.frontends.cli.exits import Exit
+from tests.frontends.cli.inprocess import run, run_well
 from tests.releases.capsas import released, unpack
 from tests.releases.homes import DESKTOP, FOLDERS, LAPTOP, NETBOOK, RELEASES_WITH_TARGETS, SHARED, SOLE, TARGETS, tree
 

@@ -9,7 +9,7 @@ import sys
 import pytest
 
 from capsa.api.health.warnings import KINDS, check_warnings, find_unreadable_records
-from tests.faces.cli.commands.backing import write
+from tests.frontends.cli.commands.backing import write
 from tests.homes import stop_all
 from tests.releases.capsas import TODAY, released
 

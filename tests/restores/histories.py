@@ -29,9 +29,9 @@ from capsa.core.files.filenames import spell, spell_exactly
 from capsa.core.files.long_keys import shorten
 from capsa.core.files.windows_names import describe_renamed
 from capsa.core.schedule import FolderHistory, RunOrder
-from capsa.faces.cli.output import path_as_text
+from capsa.frontends.cli.output import path_as_text
 from capsa.platform.accounts import HAS_OWNERS, own_account
-from tests.faces.cli.inprocess import run
+from tests.frontends.cli.inprocess import run
 from tests.restores.options import OptionTrials
 from tests.restores.oracle import SUBSTANCE, describe, differences
 from tests.restores.trees import ESCAPED, Tree, WindowsTree, remove

@@ -15,10 +15,10 @@ from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
-COMMANDS = "capsa.faces.cli.commands"
-FRONT_DOORS = {"capsa", "capsa.faces.cli"}
+COMMANDS = "capsa.frontends.cli.commands"
+FRONT_DOORS = {"capsa", "capsa.frontends.cli"}
 """These lead to all modules, and so say nothing about what a test is for."""
-OTHER_FOLDERS = {"examples": "tests/examples", "docs": "tests", "src/capsa/faces/http/page": "tests/browser"}
+OTHER_FOLDERS = {"examples": "tests/examples", "docs": "tests", "src/capsa/frontends/http/page": "tests/browser"}
 """The folders of the tests for files that no test imports."""
 
 

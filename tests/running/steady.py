@@ -1,6 +1,6 @@
 """`make steady`: run the gate's tests with real processes twenty times in a row, beside a busy core.
 
-Arguments go to pytest, as in `make steady FLAGS=tests/faces/http/routes/test_files.py`.
+Arguments go to pytest, as in `make steady FLAGS=tests/frontends/http/routes/test_files.py`.
 """
 
 from __future__ import annotations

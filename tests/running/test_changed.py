@@ -11,7 +11,7 @@ from tests.running.changed import select_tests
 FILES = {
     "src/capsa/core/sums.py": "",
     "src/capsa/api/totals.py": "def total():\n    from capsa.core import sums",
-    "src/capsa/faces/cli/commands/what_if.py": "from capsa.api.totals import total",
+    "src/capsa/frontends/cli/commands/what_if.py": "from capsa.api.totals import total",
     "tests/core/test_beside.py": "",
     "tests/browser/test_page.py": "",
     "tests/stories/cast.py": "import capsa.api.totals",
@@ -32,7 +32,7 @@ FILES = {
         ("tests/stories/conftest.py", 0, "by_command by_helper"),
         ("tests/core/test_beside.py", 2, "beside"),
         ("tests/core/test_deleted.py", 2, ""),
-        ("src/capsa/faces/http/page/list.js", 2, "page"),
+        ("src/capsa/frontends/http/page/list.js", 2, "page"),
         ("README.md", 2, ""),
     ],
 )

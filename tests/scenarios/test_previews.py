@@ -20,8 +20,8 @@ from capsa.api.snapshots.forget import SnapshotChoice, forget_snapshots
 from capsa.core.messages import Parts
 from capsa.core.text.quantities import show_size
 from capsa.errors import RefusedError, UnknownKindError
-from capsa.faces.cli.commands.revoke import explain
-from capsa.faces.cli.losses import warnings_of
+from capsa.frontends.cli.commands.revoke import explain
+from capsa.frontends.cli.losses import warnings_of
 from capsa.node.peer_handlers import PeerHandlers
 from capsa.node.store.owner_limits import Balances
 from tests.scenarios.friends import LARGE, QUICK, among

@@ -21,7 +21,7 @@ from capsa.api.snapshots.listing import list_snapshots
 from capsa.core.drill import Outcome
 from capsa.core.health.files import Safety
 from capsa.errors import UnreachableError
-from capsa.faces.cli.losses import warnings_of
+from capsa.frontends.cli.losses import warnings_of
 from capsa.node.peer_handlers import PeerHandlers
 from tests.scenarios.friends import QUICK, among
 

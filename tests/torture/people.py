@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
-from capsa.faces.cli.exits import Exit
+from capsa.frontends.cli.exits import Exit
 from tests.torture.account import Account, WrongError
 from tests.torture.machines import Machine, Outcome
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import filecmp
 
-from tests.faces.cli.demo.leftovers import processes_in
+from tests.frontends.cli.demo.leftovers import processes_in
 from tests.walks.households import type_lines
 from tests.walks.pages import example, walk
 from tests.walks.walking import walking

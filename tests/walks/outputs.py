@@ -10,7 +10,7 @@ from __future__ import annotations
 import re
 from typing import Final
 
-from tests.faces.cli.screens import ScreenModel
+from tests.frontends.cli.screens import ScreenModel
 
 _NUMBER: Final = r"\d[\d,]*(?:\.\d+)?"
 _MONTH: Final = "(?:January|February|March|April|May|June|July|August|September|October|November|December)"

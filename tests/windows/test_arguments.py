@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from capsa.faces.cli import main
-from tests.faces.cli.inprocess import run, run_well
+from capsa.frontends.cli import main
+from tests.frontends.cli.inprocess import run, run_well
 
 
 def test_a_backup_takes_a_tilde_for_the_users_folder(tmp_path: Path) -> None:

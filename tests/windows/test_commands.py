@@ -6,9 +6,9 @@ import pytest
 
 from capsa.api.home.settings import read_settings
 from capsa.api.keystore.unattended import WAYS
-from capsa.faces.cli import main
-from capsa.faces.cli.commands import unlock
-from capsa.faces.cli.exits import Exit
+from capsa.frontends.cli import main
+from capsa.frontends.cli.commands import unlock
+from capsa.frontends.cli.exits import Exit
 from capsa.platform.privacy import make_private
 from capsa.stores.disk import OVERSTRAINED_HINT
 from tests.windows.access_lists import open_to_everyone

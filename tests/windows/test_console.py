@@ -149,7 +149,7 @@ def test_a_program_without_a_console_gives_its_children_an_invisible_one():
 
 def test_init_at_a_console_asks_nothing_and_notes_that_the_words_were_shown(tmp_path):
     code = f"""
-from capsa.faces.cli import main
+from capsa.frontends.cli import main
 from capsa.platform.windows.console import ConsoleDialogue
 ConsoleDialogue.write = lambda self, prompt: (os.write(1, prompt), press("1\\r"))
 sys.stdin, sys.stdout = open("CONIN$"), open(os.open("CONOUT$", os.O_RDWR), "w")
@@ -171,7 +171,7 @@ def test_a_real_pipe_of_a_text_shell_is_refused_unless_it_is_trusted(tmp_path, t
     """This Python creates the pipes, and so stands in for PowerShell."""
     code = """
 import sys
-from capsa.faces.cli import main
+from capsa.frontends.cli import main
 from capsa.platform import pipes
 pipes.TEXT_SHELLS = ("python",)
 sys.exit(main(sys.argv[1:]))

@@ -19,11 +19,11 @@ from capsa.core.files.attributes import ACCESS_ACL, NO_OWNER, Account, Attribute
 from capsa.core.files.restore_paths import RestorePath
 from capsa.core.files.windows_names import escape_name
 from capsa.errors import RefusedError
-from capsa.faces.fsspec.filesystem import CapsaFileSystem
+from capsa.frontends.fsspec.filesystem import CapsaFileSystem
 from capsa.platform.windows import durable_files, handles
 from capsa.platform.windows.status import UNIX_EPOCH_TICKS
 from tests.client.vault import Vault
-from tests.faces.cli.inprocess import run, run_well
+from tests.frontends.cli.inprocess import run, run_well
 
 NAMES = ("..\\..\\2024", "C:a", "10:30.txt", "dot.", "dot", "dir-b ", "nul", "aux.c", "COM¹", "CONIN$", "a?*")
 

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from capsa.faces.cli.demo.processes import NodeProcess, run_well
+from capsa.frontends.cli.demo.processes import NodeProcess, run_well
 from tests.wine.folders import describe, fill, writable_by_others
 
 pytestmark = pytest.mark.big

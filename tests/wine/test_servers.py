@@ -9,8 +9,8 @@ from unittest import mock
 
 import pytest
 
-from tests.faces.dav.conftest import Drive
-from tests.faces.s3.conftest import ALL, MIB, NO_AWS, Program
+from tests.frontends.dav.conftest import Drive
+from tests.frontends.s3.conftest import ALL, MIB, NO_AWS, Program
 
 pytestmark = pytest.mark.big
 ODD_NAME = "aux.c/10:30 Zoë?.txt"

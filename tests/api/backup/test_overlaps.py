@@ -15,7 +15,7 @@ from capsa.api.view.access_keys import AccessKeys, new_access_key
 from capsa.core.access import Right
 from capsa.errors import RefusedError, UnreachableError
 from tests.api.household import fill, household
-from tests.faces.cli.inprocess import run, run_well
+from tests.frontends.cli.inprocess import run, run_well
 
 pytestmark = pytest.mark.gate
 OVERLAP = "The access key phone is for the folder photos/phone, but can only read the backup photos."

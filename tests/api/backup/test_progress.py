@@ -11,7 +11,7 @@ from capsa.api.backup import progress
 from capsa.api.backup.progress import running_backups
 from capsa.api.snapshots.notes import lock_of, snapshots_turn
 from tests.api.backup.staged import MB, staged_backup
-from tests.faces.cli.commands.backing import ann, write
+from tests.frontends.cli.commands.backing import ann, write
 
 __all__ = ["ann"]
 

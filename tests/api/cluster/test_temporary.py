@@ -18,8 +18,8 @@ from capsa.api.cluster.processes import NodeProcess
 from capsa.api.home.folder import Home
 from capsa.api.home.settings import read_settings
 from capsa.errors import RefusedError, UsageError
-from tests.faces.cli.demo.leftovers import processes_in
-from tests.faces.http.conftest import Site
+from tests.frontends.cli.demo.leftovers import processes_in
+from tests.frontends.http.conftest import Site
 
 pytestmark = pytest.mark.full
 

@@ -10,7 +10,7 @@ import capsa
 from capsa.api.keystore.unlock import only_unlocked
 from capsa.client.link import HomeLink
 from capsa.core.ids import BlockId
-from capsa.faces.cli.demo.processes import NodeProcess
+from capsa.frontends.cli.demo.processes import NodeProcess
 
 
 @pytest.mark.full

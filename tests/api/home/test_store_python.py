@@ -10,7 +10,7 @@ from capsa.api.home.folder import Home, default_home
 from capsa.errors import HomeError
 from capsa.platform.machine import app_data
 from tests.api.home.samples import NEW
-from tests.faces.cli.inprocess import run, run_well
+from tests.frontends.cli.inprocess import run, run_well
 
 STORE = r"C:\Program Files\WindowsApps\PythonSoftwareFoundation.Python.3.13_3.13.5.0_x64__qbz5n2kfra8p0"
 OTHER = r"C:\Python313"

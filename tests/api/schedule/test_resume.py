@@ -38,11 +38,11 @@ from capsa.core.ids import format_id
 from capsa.core.schedule import DAY, FolderHistory
 from capsa.core.snapshots.runs import RunRecord
 from capsa.errors import IncompleteError, IncompleteWarning, NotFoundError, RefusedError, UnreachableError, UsageError
-from capsa.faces.cli.demo import processes
+from capsa.frontends.cli.demo import processes
 from capsa.node.blocks.fetcher import Fetcher
 from tests.api.schedule.lost_computer import NIGHTLY, house, running, tree
-from tests.faces.cli.commands.backing import deny, on_opening
-from tests.faces.cli.commands.changing import keep_changing
+from tests.frontends.cli.commands.backing import deny, on_opening
+from tests.frontends.cli.commands.changing import keep_changing
 
 __all__ = ["house"]
 pytestmark = pytest.mark.full

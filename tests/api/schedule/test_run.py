@@ -24,7 +24,7 @@ from capsa.core.files.mirror import MirrorLimit
 from capsa.core.schedule import FolderHistory, FolderRule, Run, RunOrder
 from capsa.core.snapshots.rules import KeepRules
 from capsa.errors import ChangedError, DiskError, NoSpaceError
-from capsa.faces.cli.demo.processes import NodeProcess, run
+from capsa.frontends.cli.demo.processes import NodeProcess, run
 
 pytestmark = pytest.mark.full
 

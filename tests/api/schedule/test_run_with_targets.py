@@ -9,8 +9,8 @@ import pytest
 import capsa
 from capsa.api.schedule.run import run_once
 from capsa.core.schedule import FolderHistory, FolderRule, RunOrder
-from capsa.faces.cli.demo.processes import NodeProcess
-from tests.faces.cli.inprocess import run_well
+from capsa.frontends.cli.demo.processes import NodeProcess
+from tests.frontends.cli.inprocess import run_well
 from tests.photos import photo
 
 pytestmark = pytest.mark.full

@@ -28,7 +28,7 @@ from capsa.core.ids import format_id
 from capsa.core.snapshots.record import SnapshotState
 from capsa.core.snapshots.rules import KeepRules
 from capsa.errors import UnreachableError
-from capsa.faces.cli.commands.snapshots import names_of_devices
+from capsa.frontends.cli.commands.snapshots import names_of_devices
 from tests.api.household import fill, household, put
 from tests.node.network import noise, until
 

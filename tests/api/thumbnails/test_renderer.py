@@ -136,5 +136,5 @@ async def test_the_process_ends_when_idle_and_comes_back():
 
 
 def test_the_node_does_not_import_pillow():
-    code = "import sys, capsa.faces.http.runner, capsa.api.schedule.run; sys.exit('PIL' in sys.modules)"
+    code = "import sys, capsa.frontends.http.runner, capsa.api.schedule.run; sys.exit('PIL' in sys.modules)"
     subprocess.run([sys.executable, "-c", code], check=True)

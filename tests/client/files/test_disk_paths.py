@@ -8,7 +8,7 @@ import os
 import pytest
 
 from capsa.client.files.disk_paths import hint_on_name, name_of, part_of
-from capsa.faces.cli.output import path_as_text
+from capsa.frontends.cli.output import path_as_text
 
 
 @pytest.mark.parametrize("name", [b"sea.jpg", b"Icon\r", b"caf\xe9", "k\u00e4se".encode(), "\U0010fe0d".encode()])

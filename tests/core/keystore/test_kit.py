@@ -14,7 +14,7 @@ from capsa.core.keystore.kit import WIDTH, format_kit, shorten_card
 from capsa.core.keystore.recovery_phrase import PHRASE_WORDS
 from capsa.core.members.cards import Contact, format_card, make_card, parse_card
 from capsa.errors import UsageError
-from capsa.faces.kit_page import kit_page
+from capsa.frontends.kit_page import kit_page
 from tests.core.keystore.sample_kit import CODE, ENTROPY, KEYS, KIT, TEXT, WORDS, card
 
 

@@ -9,13 +9,13 @@ from xml.etree import ElementTree
 from starlette.requests import Request
 
 from capsa.api.view.tree import Item
-from capsa.faces.dav.documents import parse_lock, parse_patch, parse_wanted
-from capsa.faces.dav.if_header import parse_if
-from capsa.faces.dav.locks import Lock
-from capsa.faces.dav.properties import Facts, describe, describe_locks, describe_patch, document
-from capsa.faces.dav.requests import DavError, destination_of, href_of, parse_time, path_in, path_of, seconds_of
-from capsa.faces.http.conditions import Conditions, Validators, wanted_range
-from tests.faces.dav.conftest import LOCK, patch
+from capsa.frontends.dav.documents import parse_lock, parse_patch, parse_wanted
+from capsa.frontends.dav.if_header import parse_if
+from capsa.frontends.dav.locks import Lock
+from capsa.frontends.dav.properties import Facts, describe, describe_locks, describe_patch, document
+from capsa.frontends.dav.requests import DavError, destination_of, href_of, parse_time, path_in, path_of, seconds_of
+from capsa.frontends.http.conditions import Conditions, Validators, wanted_range
+from tests.frontends.dav.conftest import LOCK, patch
 from tests.fuzz.target import Target
 
 _FILE: Final = Facts(Item("a"), is_folder=False, modified=0, etag='"t"')

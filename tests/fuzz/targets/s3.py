@@ -9,9 +9,9 @@ from capsa.core.catalog.labels import labels_of
 from capsa.core.catalog.notes import describe
 from capsa.core.files.attributes import ATTRIBUTES_SIZE_MAX
 from capsa.core.files.exact_names import key_of_name, name_of_key
-from capsa.faces.s3 import documents
-from capsa.faces.s3.bodies import Body
-from capsa.faces.s3.messages import Request
+from capsa.frontends.s3 import documents
+from capsa.frontends.s3.bodies import Body
+from capsa.frontends.s3.messages import Request
 from tests.core.catalog.samples import version
 from tests.fuzz.target import Target
 from tests.fuzz.targets.notes import vectors_of

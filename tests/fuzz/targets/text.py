@@ -41,8 +41,8 @@ from capsa.core.text.armour import CHECKSUM_SIZE, SCHEME_CAP, SCHEME_CARD, SCHEM
 from capsa.core.text.charsets import decode_text
 from capsa.core.text.times import show_moment
 from capsa.errors import CapsaError
-from capsa.faces.cli.output import safe_line
-from capsa.faces.kit_page import kit_page
+from capsa.frontends.cli.output import safe_line
+from capsa.frontends.kit_page import kit_page
 from capsa.net.transports.tcp import parse_address
 from tests.core.cast import seed
 from tests.core.genuine import CARD, IDS, INVITE, KEYS

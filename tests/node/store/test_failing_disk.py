@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from capsa.faces.cli.demo.processes import Outcome, run
+from capsa.frontends.cli.demo.processes import Outcome, run
 from capsa.stores.disk import SystemDisk, SystemFile
 from tests.node.network import live, noise, write
 

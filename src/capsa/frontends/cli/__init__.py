@@ -1,0 +1,96 @@
+"""The command line (docs/reference/command-line.md).
+
+`main` reads what was typed, runs one command, and turns whatever happens into an exit code.
+"""
+
+from __future__ import annotations
+
+import os
+import sys
+from collections.abc import Coroutine, Sequence
+
+from capsa.frontends.cli.exits import Exit, as_capsa_error, exit_of
+from capsa.frontends.cli.inputs import check_stdin, read_keys_as_utf8, read_paths_as_keys
+from capsa.frontends.cli.loader import load
+from capsa.frontends.cli.options import VersionAsked
+from capsa.frontends.cli.output import OutputClosedError, Screen, conceal, escape_unknown_characters
+from capsa.frontends.cli.parser import NoCommandError, parse
+from capsa.platform.terminal import forget, prepare_streams
+from capsa.shell import quoting_hint, with_home
+
+
+def main(argv: Sequence[str] | None = None) -> int:
+    """Run one command; return its exit code."""
+    prepare_streams()
+    escape_unknown_characters()
+    words = with_home(sys.argv[1:] if argv is None else argv, os.path.expanduser)
+    screen = Screen(json="--json" in words)
+    try:
+        code = _run(words, screen)
+        screen.flush()
+    except (OutputClosedError, BrokenPipeError):
+        forget(sys.stdout)
+        return Exit.FAILED
+    except (Exception, KeyboardInterrupt) as error:  # noqa: BLE001 - the last resort: a sentence, no traceback
+        return _failed(error, screen, quoting_hint(words))
+    return code
+
+
+def _run(words: Sequence[str], screen: Screen) -> int:
+    try:
+        options = parse(words)
+    except VersionAsked:
+        _show_version(screen)
+        return Exit.DONE
+    except NoCommandError:
+        if screen.json:
+            raise
+        from capsa.frontends.cli.manual.help_text import introduction  # here, since few ask for help
+
+        screen.note(introduction())
+        return Exit.USAGE
+    except SystemExit as ended:  # after --help
+        return Exit.DONE if ended.code in (0, None) else Exit.USAGE
+    screen.json, screen.quiet = options.json, options.quiet
+    check_stdin(options)
+    read_keys_as_utf8(options)
+    read_paths_as_keys(options)
+    code = load(options.command).main(options, screen)
+    if isinstance(code, Coroutine):
+        from capsa.frontends.cli.gaps import heeding_gaps
+        from capsa.frontends.cli.runner import run  # here, since help needs no event loop
+
+        code = run(heeding_gaps(code, options, screen))
+    return code or Exit.DONE
+
+
+def _show_version(screen: Screen) -> None:
+    from capsa.api.home.builds import this_build  # here, since it is seldom asked for
+
+    build = this_build()
+    screen.result(f"capsa {build.version}")
+    if not screen.json:  # scripts compare the line on stdout as a whole
+        screen.note(build.origin)
+    screen.document(
+        {
+            "version": build.version,
+            "commit": build.commit or None,
+            "changed": build.changed if build.commit else None,
+            "source": build.source or None,
+        }
+    )
+
+
+def _failed(error: BaseException, screen: Screen, hint: str) -> int:
+    if os.environ.get("CAPSA_DEBUG"):
+        import traceback
+
+        print(conceal("".join(traceback.format_exception(error))), end="", file=sys.stderr)
+    explained = as_capsa_error(error)
+    try:
+        screen.fail(explained)
+        if hint and not screen.json:
+            screen.note(hint)
+    except (OutputClosedError, OSError):
+        forget(sys.stdout)
+    return exit_of(explained)

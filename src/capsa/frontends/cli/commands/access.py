@@ -1,0 +1,148 @@
+"""`access`: make, list or remove the keys by which programs reach files through S3, WebDAV and HTTP."""
+
+from __future__ import annotations
+
+from argparse import SUPPRESS, ArgumentParser, Namespace
+from typing import Final
+from urllib.parse import quote
+
+from msgspec.structs import asdict
+
+from capsa.api.home.connection import connect_home
+from capsa.api.home.folder import Home
+from capsa.api.keystore.unattended import can_open_unattended
+from capsa.api.runtime import SystemClock, SystemEntropy
+from capsa.api.view.access_keys import AccessKeys, add_access_key, new_access_key
+from capsa.core.access import AccessKey, KeyFacts, Right, parse_rights
+from capsa.core.text.quantities import show_seconds
+from capsa.core.text.times import show_deadline
+from capsa.frontends.cli.homes import home_root
+from capsa.frontends.cli.options import add_common
+from capsa.frontends.cli.output import Json, Screen
+from capsa.frontends.cli.start import tell_of_silence
+from capsa.frontends.http.server import S3, WEBDAV
+from capsa.frontends.s3.setup import BUCKET_RULE, is_bucket_name, lines_to_paste
+
+EXPLANATION: Final = (
+    "An access key lets a program reach one folder, or all folders, through S3 ('capsa up --s3'), WebDAV ('capsa up "
+    "--dav') and the file routes of the HTTP API. An access key is valid only on this computer. Folders that capsa "
+    "backs up are read-only for programs, so capsa refuses to create a key that could write to a folder that overlaps "
+    "a backup.\n\n"
+    "Without the delete permission, a program cannot destroy data: overwriting a file adds a version, and deleting a "
+    "file only hides it. 'capsa bin list' shows the hidden files, and 'capsa rm -r --hidden' frees their space. "
+    "Renaming also needs the delete permission, so grant it for a drive in Finder or Explorer.\n\n"
+    "With the lock permission, a program can set retention periods. Retained files take space on other members' "
+    "disks, and you cannot remove them before the period ends. --longest-lock limits that period.\n\n"
+    "'access add' shows the secret key only once, together with the settings for rclone, restic and the AWS "
+    "tools.\n\n"
+    "'access remove' revokes an access key immediately."
+)
+EXAMPLES: Final = (
+    ("capsa access add restic --folder backups", "create an access key that can read and add files in one folder"),
+    (
+        "capsa access add rclone --all-folders --can read,add,delete --expires 30d",
+        "create an access key for all folders that expires in a month",
+    ),
+    (
+        "capsa access add nas --folder vault --can read,add,lock --longest-lock 90d",
+        "create an access key that can set retention periods of up to 90 days",
+    ),
+    ("capsa access list", "list the access keys, without their secrets"),
+    ("capsa access remove restic", "revoke an access key; the files that it stored are kept"),
+)
+
+
+def add_options(parser: ArgumentParser) -> None:
+    actions = parser.add_subparsers(dest="action", metavar="ACTION", required=True, help="add, list or remove")
+    for name, summary, arguments in (
+        ("add", "create an access key for a program", _add_add),
+        ("list", "list the access keys", lambda _: None),
+        ("remove", "revoke an access key immediately", _add_remove),
+    ):
+        action = actions.add_parser(
+            name, help=summary, description=f"{summary[0].upper()}{summary[1:]}.", allow_abbrev=False
+        )
+        arguments(action)
+        add_common(action, home=SUPPRESS, json=SUPPRESS, quiet=SUPPRESS)
+
+
+def _add_add(parser: ArgumentParser) -> None:
+    parser.add_argument("name", metavar="NAME", help="a name for the access key, such as the program's name")
+    where = parser.add_mutually_exclusive_group(required=True)
+    where.add_argument(
+        "--folder", metavar="PREFIX", help="limit access to this folder; the first part of its path is the S3 bucket"
+    )
+    where.add_argument("--all-folders", action="store_true", help="allow access to all your files")
+    parser.add_argument(
+        "--can", default="read,add", metavar="RIGHTS", help="permissions, from read,add,delete,lock (default: read,add)"
+    )
+    parser.add_argument("--expires", metavar="TIME", help="expire after this duration or on this day (default: never)")
+    parser.add_argument(
+        "--longest-lock", metavar="TIME", help="the longest retention period that the lock permission allows"
+    )
+
+
+def _add_remove(parser: ArgumentParser) -> None:
+    parser.add_argument("name", metavar="NAME", help="the name or id of the access key")
+
+
+async def main(options: Namespace, screen: Screen) -> None:
+    """Make, list or remove keys."""
+    home = Home.open(home_root(options))
+    keys, now = AccessKeys(home.root), SystemClock().now()
+    if options.action == "add":
+        rights, limits = parse_rights(options.can), {"expires": options.expires, "longest_lock": options.longest_lock}
+        key = new_access_key(options.name, options.folder, rights, **limits, now=now, entropy=SystemEntropy())
+        async with connect_home(home.root, on_silent=tell_of_silence) as connection:
+            warnings = await add_access_key(connection, key)
+            stays_unlocked = await can_open_unattended(connection)
+        _show_new(home, key, screen)
+        if not stays_unlocked:
+            screen.note("Programs are refused while your keys are locked: see 'capsa unlock --unattended'.")
+        for warning in warnings:
+            screen.warn(warning)
+    elif options.action == "remove":
+        key = keys.remove(options.name)
+        screen.document(_as_json(key))
+        screen.say(f"The access key {key.name} is removed. The files that it stored are kept.")
+    else:
+        for key in (found := keys.all()):
+            screen.document(_as_json(key))
+            screen.result(f"{key.id}  {key.name}: {_allowed(key, now)}")
+        if not found:
+            screen.note("There are no access keys. 'capsa access add' creates one.")
+
+
+def _show_new(home: Home, key: AccessKey, screen: Screen) -> None:
+    s3, dav = S3.endpoint(home.root), WEBDAV.endpoint(home.root)
+    drive = f"{dav.url}/{quote(key.folder and key.folder + '/')}" if dav.is_on else None
+    screen.document({**_as_json(key), "secret": key.secret, "s3": s3.url if s3.is_on else None, "dav": drive})
+    screen.say(f"The key {key.name} {_allowed(key, key.created)}. Its secret is shown only now.")
+    screen.result(f"id      {key.id}")
+    screen.result(f"secret  {key.secret}")
+    if drive is not None:
+        screen.say(f"WebDAV is at {drive}. Log in with the user name {key.id}, and the secret as password.")
+        if dav.outside:
+            screen.say(f"Other devices find it at {' or '.join(drive.replace(dav.url, url) for url in dav.outside)}.")
+        if dav.certificate:
+            screen.say(f"Other devices must trust the certificate {dav.certificate}.")
+        if Right.DELETE not in key.rights and Right.ADD in key.rights:
+            screen.note("This key cannot rename: Finder, Explorer and editors need one with --can read,add,delete.")
+    if s3.is_on or not dav.is_on:
+        for line in lines_to_paste(key, s3):
+            screen.say(line)
+        if key.folder and not is_bucket_name(bucket := key.folder.partition("/")[0]):
+            screen.note(f"Many clients of S3 refuse the bucket {bucket!r}: they want {BUCKET_RULE}.")
+    if not s3.is_on and not dav.is_on:
+        screen.note("S3 is off: run 'capsa stop', then 'capsa up --s3 127.0.0.1:4750'. For WebDAV, it is --dav.")
+
+
+def _allowed(key: AccessKey, now: float) -> str:
+    rights = ", ".join(right for right in Right if right in key.rights)
+    lock = f" for up to {show_seconds(key.longest_lock)}" if key.longest_lock else ""
+    end = f", {'until' if key.expires > now else 'but expired at'} {show_deadline(key.expires)}" if key.expires else ""
+    return f"can {rights}{lock} in {key.folder or 'all folders'}{end}"
+
+
+def _as_json(key: AccessKey) -> Json:
+    return asdict(KeyFacts.of(key))

@@ -1,0 +1,57 @@
+"""`balance`: what this computer keeps for others, and they for it."""
+
+from __future__ import annotations
+
+from argparse import Namespace
+from typing import Final
+
+from capsa.api.members.network import ask_balance
+from capsa.api.results import Balance, OwnerBalance
+from capsa.core.text.quantities import show_size
+from capsa.frontends.cli.drawing.cells import cells, left
+from capsa.frontends.cli.output import Screen, show_name
+from capsa.frontends.cli.start import at_home
+
+EXPLANATION: Final = (
+    "Each computer reports how much it stores for each owner: the encrypted, deduplicated data from all of that "
+    "owner's computers, including snapshots and the bin. Both sides therefore see the same figure. For a computer "
+    "that is offline or runs an older version of capsa, the figure is estimated from its storage receipts.\n\n"
+    "An owner who has reached the quota ('owner_limit' in capsa.toml) cannot store more on this computer. Data that "
+    "is already stored is kept."
+)
+EXAMPLES: Final = (
+    ("capsa balance", "show how much each member stores for you, and you for them"),
+    ("capsa --json balance | jq .kept_for", "print only the number of bytes that this computer stores for others"),
+)
+_ESTIMATED: Final = (
+    "* Estimated without the files of your other computers, because this node is offline or runs an older capsa."
+)
+
+
+async def main(options: Namespace, screen: Screen) -> None:
+    """Tell how much this computer keeps for each other owner, and they for it."""
+    async with at_home(options, members=True) as context:
+        balance = await ask_balance(context)
+    screen.document(balance)
+    screen.result("\n".join(balance_lines(balance)))
+
+
+def balance_lines(balance: Balance) -> list[str]:
+    """Return the totals in a sentence, and a line for each owner."""
+    names = [show_name(one.name, one.owner) for one in balance.owners]
+    width = max(map(cells, names), default=0)
+    about = "about " if any(one.estimated for one in balance.owners) else ""
+    theirs = f"others keep {about}{show_size(balance.kept_by)} for you"
+    if about and not balance.kept_by:
+        theirs = "what they keep for you is not known now"
+    return [
+        f"You keep {show_size(balance.kept_for)} for others, {theirs}.",
+        *(f"  {left(name, width)}  {_line(one)}" for name, one in zip(names, balance.owners, strict=True)),
+        *([_ESTIMATED] if about else []),
+    ]
+
+
+def _line(one: OwnerBalance) -> str:
+    limit = f" (limit {show_size(one.limit)})" if one.limit is not None else ""
+    limited = f"; they get no more space{limit}" if one.limited else ""
+    return f"you keep {show_size(one.kept_for):>8}, they keep {show_size(one.kept_by):>8}{'*' * one.estimated}{limited}"

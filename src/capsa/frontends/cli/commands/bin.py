@@ -1,0 +1,428 @@
+"""`bin`: list removed files, restore them, or delete them for good."""
+
+from __future__ import annotations
+
+from argparse import SUPPRESS, ArgumentParser, Namespace
+from collections.abc import Sequence
+from typing import Final
+
+from msgspec.structs import asdict
+
+from capsa.advice import advise
+from capsa.api.backup.target_bins import EmptiedTargetBin, empty_target_bin
+from capsa.api.copies.outlook import ask_outlook
+from capsa.api.files.bin import BinDetails, EmptiedBin, empty_bin, list_bin, restore, restore_at, without_asking
+from capsa.api.home.connection import HomeConnection
+from capsa.api.restore.removed_files import BackupFolders, write_to_disk
+from capsa.api.results import FailedFile, RemovedFile, SkippedFile
+from capsa.api.snapshots.listing import Snapshot
+from capsa.api.targets.listing import ask_targets
+from capsa.core.files.caps import looks_like_cap
+from capsa.core.files.names import Spellings, overlap, prefix_spellings, spellings, typed_new_key, usual
+from capsa.core.files.restore_paths import Selection
+from capsa.core.health.space import SEE_USAGE
+from capsa.core.text.quantities import count_of, join, show_seconds, show_size
+from capsa.core.text.times import (
+    SECOND_WIDTH,
+    rfc3339,
+    show_moment,
+)
+from capsa.errors import RefusedError, UsageError
+from capsa.frontends.cli.commands.snapshots import snapshot_as_json
+from capsa.frontends.cli.drawing.progress import Progress
+from capsa.frontends.cli.exits import Exit
+from capsa.frontends.cli.keys.prompts import ask_whether, confirm, somebody_is_there
+from capsa.frontends.cli.line_buffer import gathering
+from capsa.frontends.cli.losses import loss_as_json, paragraphs, warnings_of
+from capsa.frontends.cli.options import add_common, add_keys
+from capsa.frontends.cli.output import Json, Screen, one_line, safe_line
+from capsa.frontends.cli.reports import PutReport
+from capsa.frontends.cli.start import at_home
+from capsa.frontends.cli.versions import ID_SHOWN
+
+_UNKNOWN: Final = "-"
+_NAMED_MAX: Final = 10
+"""How many added files are named before their removal is confirmed."""
+_QUESTION: Final = (
+    "This deletes everything in this computer's bin, also files of other members.",
+    "It cannot be undone. Empty the bin? [y/N]",
+)
+
+EXPLANATION: Final = (
+    "The bin is capsa's trash. Each computer that holds copies of a removed file keeps them for the number of days in "
+    "its setting 'bin_days' (30 by default), and then deletes them. Until then, they count against your quota on that "
+    "computer.\n\n"
+    "'bin list' shows whether each removed version is complete, incomplete or gone, on this computer and on the other "
+    "nodes; its state is unknown if a node that may have it did not answer. "
+    "A version is not listed if the same content has been stored again under the same path.\n\n"
+    "'bin restore' puts removed files back among your stored files. A file that belongs to a folder which this "
+    "computer backs up is also written into that folder, but never over a different file; use 'capsa get' to write "
+    "other files to a disk. The command "
+    "verifies the local blocks, fetches the missing ones, and makes copies as 'capsa put' does. It exits with status "
+    "4 while some copies are missing. A file with a lost block is not restored. If the path now has different "
+    "content, use --as to restore under another path, or with -r under another prefix. Retention periods stay in "
+    "force. With -r, files are restored with all their versions.\n\n"
+    "'bin restore --at' restores every version and snapshot that you had at that time, even after a ransomware attack "
+    "and 'capsa recover'. Later versions are kept as older versions. The other computers report when each version "
+    "arrived, according to their own clocks. Files that were added after that time are counted and kept. With "
+    "--remove-added and a folder, they are moved to the bin after you confirm, except for files that may be older or "
+    "that were moved into the folder.\n\n"
+    "'bin empty' permanently deletes the contents of the bin on this computer, including other members' removed files "
+    "and the remains of interrupted uploads. It lists the removed files that no other computer has, and at a terminal "
+    "it asks for confirmation unless you give --yes. Other computers keep their copies, so you may still be able to "
+    "restore from them. Stored and retained files are not touched.\n\n"
+    "'bin empty --target' frees space on a target now, without waiting for the period of its bin. It permanently "
+    "deletes this computer's removed files, earlier versions and forgotten snapshots from the target, and updates the "
+    "target. It says what would be lost, and needs a yes at a terminal or --yes. It deletes nothing during a mass "
+    "change that you have not acknowledged, or while this computer lacks some of its data."
+)
+EXAMPLES: Final = (
+    ("capsa bin list", "list removed files, and until when each can be restored"),
+    ("capsa bin restore sea.jpg", "restore the newest removed version of a file"),
+    ("capsa bin restore report.txt --version 2 --as old.txt", "restore a specific version under another name"),
+    ("capsa bin restore -r photos", "restore a folder"),
+    ("capsa bin restore --at yesterday", "restore all files and snapshots as they were yesterday"),
+    (
+        "capsa bin restore --at yesterday lake --remove-added",
+        "restore one folder, and move the files that were added since to the bin",
+    ),
+    ("capsa bin empty", "permanently delete the bin's contents on this computer"),
+    ("capsa bin empty --target USB-1", "permanently delete removed data from a full backup disk"),
+)
+
+
+def add_options(parser: ArgumentParser) -> None:
+    actions = parser.add_subparsers(dest="action", metavar="ACTION", required=True, help="list, restore or empty")
+    for name, summary, arguments in (
+        ("list", "list removed files, and until when they can be restored", _add_list),
+        ("restore", "restore removed files", _add_restore),
+        ("empty", "permanently delete the bin's contents on this computer or on a target", _add_empty),
+    ):
+        action = actions.add_parser(
+            name, help=summary, description=f"{summary[0].upper()}{summary[1:]}.", allow_abbrev=False
+        )
+        arguments(action)
+        add_common(action, home=SUPPRESS, json=SUPPRESS, quiet=SUPPRESS)
+
+
+def _add_list(parser: ArgumentParser) -> None:
+    parser.add_argument("prefix", nargs="?", default="", metavar="PREFIX", help="list only paths with this prefix")
+    add_keys(parser)
+
+
+def _add_restore(parser: ArgumentParser) -> None:
+    parser.add_argument("keys", nargs="*", metavar="STORED_PATH", help="removed files; with -r or --at, a prefix")
+    parser.add_argument("--at", metavar="WHEN", help="restore all versions and snapshots as of this day or time")
+    parser.add_argument("--holder", metavar="NAME", help="with --at: trust only this computer's record of that time")
+    parser.add_argument(
+        "--remove-added", action="store_true", help="with --at: move files that were added later to the bin"
+    )
+    parser.add_argument("--yes", action="store_true", help="with --remove-added: do not ask for confirmation")
+    parser.add_argument(
+        "--as", dest="key", metavar="NEW_PATH", help="restore one file under this path; with -r, under this prefix"
+    )
+    parser.add_argument("--recursive", "-r", action="store_true", help="restore everything under a prefix")
+    add_keys(parser)
+
+
+def _add_empty(parser: ArgumentParser) -> None:
+    parser.add_argument("--target", metavar="NAME", help="empty the bin of this target instead of this computer's bin")
+    parser.add_argument("--yes", action="store_true", help="do not ask for confirmation")
+    add_keys(parser)
+
+
+async def main(options: Namespace, screen: Screen) -> Exit | None:
+    """List what was removed, restore it, or delete it."""
+    match options.action:
+        case "restore" if options.at is not None:
+            return await _restore_at(options, screen)
+        case "restore":
+            return await _restore(options, screen)
+        case "list":
+            await _list(options, screen)
+        case _ if options.target is not None:
+            async with at_home(options, keys=True, members=True) as connection:
+                return await empty_target(connection, options.target, screen, yes=options.yes)
+        case _:
+            async with at_home(options, keys=bool(options.passphrase_file), members=True) as connection:
+                await empty_here(connection, screen, yes=options.yes)
+    return None
+
+
+async def _list(options: Namespace, screen: Screen) -> None:
+    asked = prefix_spellings(options.prefix)
+    silent, found = set[str](), False
+    async with at_home(options, keys=True, members=True) as connection, gathering(screen):
+        async for entry in list_bin(connection, asked, on_silent=silent.update):
+            screen.document(_as_json(entry))
+            screen.result(_as_text(entry))
+            found = True
+    if usual(asked) and not found and not silent:
+        screen.note(f"No removed file was under {usual(asked)}. 'capsa bin list' lists all.")
+    if silent:
+        screen.note(f"{one_line(join(sorted(silent)))} did not answer, and may have more.")
+
+
+def _as_json(entry: BinDetails) -> Json:
+    return {
+        "key": entry.key,
+        "version": entry.number,
+        "id": entry.id,
+        "kind": entry.kind,
+        "size": entry.size,
+        "media_type": entry.media_type,
+        "removed": None if entry.removed is None else rfc3339(entry.removed.timestamp()),
+        "until": None if entry.until is None else rfc3339(entry.until.timestamp()),
+        "state": entry.state,
+        "blocks": {"all": entry.blocks, "here": entry.here, "elsewhere": entry.elsewhere},
+        "silent": entry.silent,
+    }
+
+
+def _as_text(entry: BinDetails) -> str:
+    size = show_size(entry.size) if entry.kind == "file" else entry.kind
+    removed = _UNKNOWN if entry.removed is None else show_moment(entry.removed.timestamp(), with_seconds=True)
+    version = f"{entry.number:2}  {entry.id[:ID_SHOWN]}"
+    return f"{size:>9}  {removed:>{SECOND_WIDTH}}  {version}  {_time_left(entry):13}  {entry.key}"
+
+
+def _time_left(entry: BinDetails) -> str:
+    """Return the least time that it stays, or what is left of it, in a few words, so that keys fit beside them."""
+    if entry.state != "whole":
+        return entry.state
+    if entry.hidden:
+        return "hidden, and kept"
+    return "on other nodes" if entry.seconds_left is None else f"{show_seconds(entry.seconds_left)} left"
+
+
+async def _restore(options: Namespace, screen: Screen) -> Exit:
+    to = None if options.key is None else typed_new_key(options.key, folder=options.recursive)
+    asked, skipped, restored = _keys_to_restore(options), 0, list[str]()
+    async with at_home(options, keys=True, members=True) as connection, gathering(screen):
+        with Progress(screen, "restore") as progress:
+            report = PutReport(screen, await ask_outlook(connection), many=options.recursive)
+            async with progress.watching(connection):
+                async for result in restore(
+                    connection,
+                    asked,
+                    recursive=options.recursive,
+                    version=options.version,
+                    to=to,
+                    progress=progress,
+                    begin=progress.begin,
+                ):
+                    if isinstance(result, SkippedFile):
+                        skipped += 1
+                    else:
+                        progress.end()
+                        report.add(result)
+                        restored += [] if isinstance(result, FailedFile) else [result.key]
+            named = [key for some in asked for key in some] if to is None else [to]
+            async for written in write_to_disk(connection, named if options.recursive else (), restored):
+                progress.clear()
+                if isinstance(written, FailedFile):
+                    report.add(written)
+                else:
+                    screen.note(f"Restored to {one_line(str(written))}")
+            report.sum_up()
+    if skipped:
+        screen.note(
+            f"{count_of(skipped, 'removed file')} not restored, because no node that answers has the data: "
+            "see 'capsa bin list'."
+        )
+    return report.exit
+
+
+async def _restore_at(options: Namespace, screen: Screen) -> Exit:
+    if len(options.keys) > 1 or options.key is not None or options.version is not None:
+        raise UsageError("--at takes one prefix at most, and neither --as nor --version.", "Leave out the rest.")
+    for key in options.keys:
+        Selection.check_named(key)
+    versions = snapshots = lacking = added = removed = 0
+
+    def note_added(count: int) -> None:
+        nonlocal added
+        if added := count:
+            screen.document({"added": count})
+
+    async def ask(keys: Sequence[str]) -> None:
+        progress.clear()
+        names = [f"  {one_line(key)}" for key in keys[:_NAMED_MAX]] + ["  ..."] * (len(keys) > _NAMED_MAX)
+        files = count_of(len(keys), "added file")
+        refusal = RefusedError(
+            f"The folder is restored, but still has {files}.", "Answer y at a terminal, or give --yes."
+        )
+        await confirm(
+            "\n".join([*names, f"Move {files} to the bin?"]), connection.workers, unasked=refusal, declined=refusal
+        )
+
+    confirm_removal = (without_asking if options.yes else ask) if options.remove_added else None
+    async with at_home(options, keys=True, members=True) as connection, gathering(screen):
+        with Progress(screen, "restore") as progress:
+            report = PutReport(screen, await ask_outlook(connection), many=True)
+            async for one in restore_at(
+                connection,
+                options.at,
+                *options.keys,
+                holder=options.holder,
+                progress=progress,
+                on_added=note_added,
+                confirm_removal=confirm_removal,
+            ):
+                if isinstance(one, Snapshot):
+                    screen.document({"snapshot": snapshot_as_json(one)})
+                    snapshots, lacking = snapshots + 1, lacking + (not one.complete)
+                elif isinstance(one, RemovedFile):
+                    screen.document({"key": one.key, "binned": one.versions})
+                    screen.say(f"{one_line(one.key)}: moved to the bin")
+                    removed += 1
+                else:
+                    versions += not isinstance(one, FailedFile)
+                    report.add(one)
+            report.sum_up()
+        folder = Selection.of(next(iter(options.keys), ".")).key
+        backups = [one for one in (await BackupFolders.find(connection)).paths if not folder or overlap(one, folder)]
+    screen.note(f"Restored {count_of(versions, 'version')} and {count_of(snapshots, 'snapshot')}.")
+    for key in sorted(max(one, folder, key=len) for one in backups):
+        command = advise("`capsa restore {key} --in-place --at={time}`", key=key, time=options.at).text
+        screen.note(f"The files of {one_line(key)} on the disk were not changed. To restore them: {one_line(command)}")
+    if added:
+        kept = "None was removed: --remove-added moves those of a named folder to the bin."
+        fate = f"Moved {removed:,} to the bin." if options.remove_added else kept
+        screen.note(f"{count_of(added, 'file was', 'files were')} added since. {fate}")
+    if lacking:
+        screen.note(f"Files of {count_of(lacking, 'snapshot')} lack copies: see 'capsa status'.")
+    return report.exit or (Exit.FEWER_COPIES if lacking else report.exit)
+
+
+def _keys_to_restore(options: Namespace) -> list[Spellings]:
+    """Return the keys, or the one prefix; raise `UsageError` if the options make no sense together."""
+    typed = options.keys
+    if not typed or options.holder is not None or options.remove_added:
+        raise UsageError(
+            "Name the files to restore, or give --at; --holder and --remove-added go with --at.",
+            "See 'capsa bin list'.",
+        )
+    for key in typed:
+        Selection.check_named(key)
+    if any(looks_like_cap(key) for key in typed):  # a secret: it is not repeated
+        raise UsageError("This is a cap, but the path of a stored file is needed.", "'capsa bin list' shows the paths.")
+    if len(set(typed)) > 1 and (options.key is not None or options.version is not None or options.recursive):
+        raise UsageError("--as, --version and -r are for one file or prefix.", "Restore them one at a time.")
+    if not options.recursive:
+        return list(dict.fromkeys(spellings(key) for key in typed))
+    if options.version is not None:
+        raise UsageError("--version is for one file, and -r for a prefix.", "Leave out one of them.")
+    return [Selection.spellings(typed[0])]
+
+
+async def empty_target(connection: HomeConnection, target: str, screen: Screen, *, yes: bool) -> Exit | None:
+    """Say what emptying the bin of a target deletes, ask unless `yes` is given, and empty it."""
+    if not yes:
+        planned = await empty_target_bin(connection, target, preview=True)
+        losses, name = paragraphs(_target_losses(planned)), safe_line(planned.name)
+        if not somebody_is_there():
+            screen.note(losses)
+        refusal = RefusedError(f"The bin of {name} was not emptied.", "Answer y at a terminal, or give --yes.")
+        question = f"{losses}\nIt cannot be undone. Empty the bin of {name}?"
+        later = advise(
+            "To see whether your files fit without that, run `capsa target sync {target}`. "
+            "To empty the bin later, run: `capsa bin empty --target={target}`",
+            target=target,
+        )
+        await confirm(question, connection.workers, unasked=refusal, declined=RefusedError(refusal.message, later))
+    with Progress(screen, "target") as progress:
+        emptied = await empty_target_bin(connection, target, progress=progress)
+    screen.document(asdict(emptied))
+    name = safe_line(emptied.name)
+    if yes and (sentences := _name_target_files(emptied, is_done=True)):
+        screen.note(paragraphs(sentences))
+    if emptied.bytes:
+        screen.say(f"Deleted {show_size(emptied.bytes)} from {name}.")
+    else:
+        screen.say(f"Nothing could be deleted from {name}." if emptied.full else f"The bin of {name} was empty.")
+    if emptied.retained:
+        screen.note(
+            f"{show_size(emptied.retained)} of retained files stay until other members' clocks confirm that the "
+            "retention has ended."
+        )
+    if emptied.full:
+        screen.note(f"{name} is still full, and was not updated. {SEE_USAGE}")
+    return Exit.FAILED if emptied.full else None
+
+
+def _target_losses(planned: EmptiedTargetBin) -> list[str]:
+    name = safe_line(planned.name)
+    return [
+        f"This permanently deletes up to {show_size(planned.bytes)} from {name}: this computer's removed files, "
+        "earlier versions and forgotten snapshots. 'capsa bin restore' cannot get them back from there.",
+        *_name_target_files(planned, is_done=False),
+    ]
+
+
+def _name_target_files(emptied: EmptiedTargetBin, *, is_done: bool) -> list[str]:
+    """Return the sentences that name the files which a target loses."""
+    name, sentences = safe_line(emptied.name), []
+    if emptied.files:
+        files, among = count_of(emptied.files, "removed file"), _name_some(emptied.names, emptied.files)
+        sentences.append(f"{'Deleted' if is_done else 'It deletes'} {files} from {name}: {among}.")
+    if emptied.only_there:
+        sentences.append(f"This computer's bin does not have {emptied.only_there:,} of these files.")
+    if emptied.dropped and (emptied.full or not is_done):
+        sentences.append(
+            f"That includes {count_of(emptied.dropped, 'file')} of the last backup on {name} that you have since "
+            f"removed, or renamed and changed: {_name_some(emptied.dropped_names, emptied.dropped)}. "
+            f"A renamed file has no copy on {name} until an update has finished."
+        )
+    return sentences
+
+
+def _name_some(paths: Sequence[str], count: int) -> str:
+    return join([*map(safe_line, paths), *["others"] * (count > len(paths))])
+
+
+async def empty_here(connection: HomeConnection, screen: Screen, *, yes: bool) -> None:
+    """Empty this computer's bin. At a terminal, first say what that deletes and ask, unless `yes` is given."""
+    targets = [line.name for line in await ask_targets(connection) if line.updated]
+    if ask := not yes and somebody_is_there():
+        question = paragraphs([*_losses(await empty_bin(connection, preview=True), targets), *_QUESTION])
+        if not await ask_whether(f"{question} ", connection.workers, instead="Give --yes."):
+            raise RefusedError("The bin was not emptied.", "Answer y to empty it, or give --yes.")
+    emptied = await empty_bin(connection)
+    screen.document(asdict(emptied) | {"loss": emptied.loss and loss_as_json(emptied.loss)})
+    if not ask and emptied.blocks and (losses := _losses(emptied, targets)):
+        screen.note(paragraphs(losses))
+    screen.say(_sum_up(emptied))
+    if emptied.unfinished:
+        screen.note(
+            f"Also deleted {show_size(emptied.unfinished)} left by unfinished puts. If repeated, they start again."
+        )
+    if emptied.left:
+        screen.note(
+            f"{count_of(emptied.left, 'block')} still in the bin: the node continues to delete them, or waits until "
+            "other members confirm its clock."
+        )
+    screen.note(f"Other computers{' and targets' if targets else ''} keep removed files in their own bins.")
+
+
+def _losses(emptied: EmptiedBin, targets: list[str]) -> list[str]:
+    others = ", ".join(map(safe_line, emptied.members))
+    ends = [f"This also purges the removed files of these members from this computer: {others}."] if others else []
+    if emptied.loss is None:
+        return [
+            *ends,
+            "Your removed files could not be checked for other copies. If the keys are locked: 'capsa unlock'.",
+        ]
+    warnings = warnings_of(emptied.loss, what="removed file")
+    if warnings and targets:
+        warnings.append(f"Targets are not counted: the bin on {safe_line(', '.join(targets))} may still have them.")
+    return [*ends, *warnings]
+
+
+def _sum_up(emptied: EmptiedBin) -> str:
+    if not emptied.blocks and not emptied.freed:
+        return "Nothing in the bin could be deleted yet." if emptied.left else "The bin was empty."
+    what = f"Deleted {count_of(emptied.blocks, 'block')}, {show_size(emptied.bytes)}"
+    if not emptied.freed:
+        return f"{what}; the disk space is freed later, when more data is deleted."
+    return f"{what}; {show_size(emptied.freed)} of disk space freed."

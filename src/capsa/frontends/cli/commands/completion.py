@@ -1,0 +1,63 @@
+"""`completion`: a script for a shell; and, when that asks, the stored keys that may follow what is typed."""
+
+from __future__ import annotations
+
+import asyncio
+from argparse import SUPPRESS, ArgumentParser, Namespace
+from contextlib import suppress
+from typing import Final
+
+from capsa.api.catalog.listing import complete_key
+from capsa.core.files.names import check_prefix
+from capsa.errors import CapsaError
+from capsa.frontends.cli.homes import home_root
+from capsa.frontends.cli.keys.passphrases import CommandUnlocker
+from capsa.frontends.cli.output import Screen
+from capsa.frontends.cli.runner import run
+
+_KEYS_MAX: Final = 1000
+_PATIENCE_SECONDS: Final = 2.0
+"""A person has pressed a key, and waits."""
+
+EXPLANATION: Final = (
+    "The script completes commands, options and option values. While a node is running and your keys are unlocked, it "
+    "also completes the paths of stored files. It never asks for a passphrase."
+)
+EXAMPLES: Final = (
+    (
+        "capsa completion bash > ~/.local/share/bash-completion/completions/capsa",
+        "install completion for bash 4.3 or newer",
+    ),
+    ("capsa completion zsh > ~/.zfunc/_capsa", "install completion for zsh, if fpath contains ~/.zfunc"),
+    ("capsa completion fish > ~/.config/fish/completions/capsa.fish", "install completion for fish"),
+)
+
+
+def add_options(parser: ArgumentParser) -> None:
+    parser.add_argument("shell", choices=("bash", "zsh", "fish"), help="the shell to print the script for")
+    parser.add_argument("--keys", metavar="PREFIX", help=SUPPRESS)
+
+
+def main(options: Namespace, screen: Screen) -> None:
+    """Print a shell's script, or keys for it."""
+    if options.keys is not None:
+        with suppress(CapsaError, OSError, TimeoutError):  # a shell that completes wants no complaints
+            run(_keys(options, screen))
+        return
+    from capsa.frontends.cli.manual.shells import bash, fish, zsh  # here, since a shell that completes needs none
+
+    script = {"bash": bash, "fish": fish, "zsh": zsh}[options.shell].script()
+    screen.document({"shell": options.shell, "script": script})
+    screen.result(script.rstrip("\n"))
+
+
+async def _keys(options: Namespace, screen: Screen) -> None:
+    """Print keys and folders that begin with what was typed, one a line. Works only while the home's node runs."""
+    prefix = check_prefix(options.keys)
+    # No passphrase is asked for in the middle of a line.
+    unlock = CommandUnlocker(Namespace(**{**vars(options), "passphrase_file": None, "no_passphrase": True}))
+    async with asyncio.timeout(_PATIENCE_SECONDS):
+        async for name in complete_key(home_root(options), prefix, unlock, _KEYS_MAX):
+            if not name.startswith("-"):  # it would be taken for an option
+                screen.document({"key": name})
+                screen.result(name)

@@ -1,0 +1,154 @@
+"""`doctor`: what is wrong with this home, and what to do about it."""
+
+from __future__ import annotations
+
+import platform
+import sys
+import textwrap
+import time
+from argparse import ArgumentParser, Namespace
+from collections import Counter
+from collections.abc import Iterable
+from pathlib import Path
+from typing import Final
+
+from capsa.api.health.doctor.checks import check_is_home, examine
+from capsa.api.health.doctor.index_rebuild import rebuilding
+from capsa.core.health.diagnosis.findings import Finding, Level, without_network, worst
+from capsa.core.health.files import Safety
+from capsa.core.health.verdict import Verdict
+from capsa.core.text.quantities import count_of
+from capsa.frontends.cli.drawing.dashboard import verdict_as_json
+from capsa.frontends.cli.drawing.progress import Progress
+from capsa.frontends.cli.drawing.style import Paint, Style
+from capsa.frontends.cli.drawing.terminal import columns_of
+from capsa.frontends.cli.exits import Exit, as_capsa_error
+from capsa.frontends.cli.homes import home_root
+from capsa.frontends.cli.output import Screen, safe_line, wants_colour
+from capsa.frontends.cli.runner import run
+from capsa.version import __version__
+
+_WIDTH_MAX: Final = 80
+_WIDTH_MIN: Final = 40
+_LEVEL_WIDTH: Final = 9
+_PAINTS: Final = {Level.OK: Paint.GOOD, Level.NOTE: Paint.ACCENT, Level.WARNING: Paint.WARNING, Level.ERROR: Paint.BAD}
+_PLURALS: Final = {Level.ERROR: "errors", Level.WARNING: "warnings"}
+
+EXPLANATION: Final = (
+    "--rebuild reads all stored data to rebuild the block index. For a week afterwards, the node deletes only the "
+    "data of newly removed files."
+)
+EXAMPLES: Final = (
+    ("capsa doctor", "check the data directory, clock, disk, ports and peers"),
+    ("capsa doctor --verbose > report.txt", "write a report for somebody who helps you; it contains no secrets"),
+    ("capsa doctor --rebuild", "rebuild the block index while the node is stopped, and list damaged blocks"),
+    ("capsa doctor --self-test", "test files, locks, processes, a backup and a restore; needs no data directory"),
+)
+
+
+def add_options(parser: ArgumentParser) -> None:
+    parser.add_argument("--verbose", action="store_true", help="show the checks of the network even without members")
+    instead = parser.add_mutually_exclusive_group()
+    instead.add_argument("--rebuild", action="store_true", help="rebuild the block index; the node must be stopped")
+    instead.add_argument("--self-test", action="store_true", help="test capsa on this system, in a temporary folder")
+
+
+def main(options: Namespace, screen: Screen) -> Exit:
+    """Check everything, whatever fails on the way; exit code 1 if something does not work, or files are at risk."""
+    if options.self_test:
+        return _self_test(screen)
+    root = home_root(options)
+    if options.rebuild:
+        _rebuild_index(root, screen)
+        return Exit.DONE
+    check_is_home(root)
+    examination = run(examine(root, as_capsa_error))
+    findings, verdict = examination.findings, examination.verdict
+    checks = _as_json(findings)
+    screen.document({"checks": checks, "worst": worst(findings), "files": verdict and verdict_as_json(verdict)})
+    if examination.is_standalone and not options.verbose:
+        findings = without_network(findings)
+    for line in show(findings if not screen.quiet else [each for each in findings if each.level is not Level.OK]):
+        screen.drawn(line)
+    for text in _conclude(findings, verdict):
+        screen.say(textwrap.fill(safe_line(text), min(columns_of(sys.stdout), _WIDTH_MAX), break_on_hyphens=False))
+    return Exit.FAILED if worst(findings) is Level.ERROR else Exit.DONE
+
+
+def _as_json(findings: Iterable[Finding]) -> list[dict[str, object]]:
+    return [
+        {"name": each.name, "level": each.level, "message": each.message, "remedy": each.remedy, **each.details}
+        for each in findings
+    ]
+
+
+def _self_test(screen: Screen) -> Exit:
+    """Print one line for each check as it ends; exit code 1 if any fails."""
+    from capsa.api.health.self_test.run import run_self_test  # here, since the other checks need none of it
+
+    system = f"capsa {__version__}, Python {platform.python_version()}, {platform.platform()}"
+    style, findings = Style(colour=wants_colour(sys.stdout)), []
+    for each in run_self_test():
+        findings.append(each)
+        if not (screen.quiet and each.level is Level.OK):
+            text = safe_line(f"{each.name}: {each.message}{f' ({each.remedy})' if each.remedy else ''}")
+            screen.drawn(style.paint(f"{each.level:<{_LEVEL_WIDTH}}", _PAINTS[each.level]) + text)
+    screen.document({"checks": _as_json(findings), "worst": worst(findings), "system": system})
+    failed = sum(each.level is Level.ERROR for each in findings)
+    screen.say(f"{failed or 'None'} of {len(findings)} checks failed with {system}.")
+    return Exit.FAILED if failed else Exit.DONE
+
+
+def show(findings: Iterable[Finding], *, width: int | None = None, style: Style | None = None) -> list[str]:
+    """Format findings as lines that fit the terminal: level, name, sentence; the remedy below."""
+    style = style or Style(colour=wants_colour(sys.stdout))
+    width = min(max(width or columns_of(sys.stdout), _WIDTH_MIN), _WIDTH_MAX)
+    findings = list(findings)
+    name_width = max((len(each.name) for each in findings), default=0) + 2
+    margin = _LEVEL_WIDTH + name_width
+    lines = []
+    for each in findings:
+        texts = [safe_line(text) for text in (each.message, each.remedy) if text]
+        wrapped = [line for text in texts for line in textwrap.wrap(text, width - margin, break_on_hyphens=False)]
+        level = style.paint(f"{each.level:<{_LEVEL_WIDTH}}", _PAINTS[each.level])
+        lines.append(f"{level}{each.name:<{name_width}}{wrapped[0]}")
+        lines += [f"{'':{margin}}{line}" for line in wrapped[1:]]
+    return lines
+
+
+def _conclude(findings: Iterable[Finding], verdict: Verdict | None) -> list[str]:
+    """Return how many errors and warnings there are, and then the verdict."""
+    counts = Counter(each.level for each in findings)
+    parts = [
+        f"{counts[level]} {level if counts[level] == 1 else plural}"
+        for level, plural in _PLURALS.items()
+        if counts[level]
+    ]
+    is_well = verdict is not None and verdict.safety in (Safety.SAFE, Safety.EMPTY)
+    summary = [f"{' and '.join(parts)}."] if parts else ["Nothing is wrong."] if is_well else []
+    told = f"{verdict.sentence} {verdict.advice}" if verdict else "Whether your files are safe could not be checked."
+    return [*summary, told.strip()]
+
+
+def _rebuild_index(root: Path, screen: Screen) -> None:
+    """Rebuild the index of what is stored; `HomeInUseError` while a node or another command has the home."""
+    with rebuilding(root) as (size, rebuild):
+        begun = time.monotonic()
+        with Progress(screen, "reading", size) as progress:
+            rebuilt = rebuild(progress)
+        seconds = time.monotonic() - begun
+    screen.document(
+        {
+            "segments": rebuilt.segments,
+            "blocks": rebuilt.blocks,
+            "claims": rebuilt.claims,
+            "damaged": rebuilt.damaged,
+            "seconds": round(seconds, 3),
+        }
+    )
+    found = f"{count_of(rebuilt.blocks, 'block')} in {count_of(rebuilt.segments, 'file')}"
+    screen.say(f"The index is rebuilt: {found}, and {count_of(rebuilt.claims, 'request')} to keep them (claims).")
+    if rebuilt.damaged:
+        screen.say(
+            f"{count_of(rebuilt.damaged, 'block')} damaged: the node fetches them again from members that have them."
+        )

@@ -1,0 +1,85 @@
+"""`du`: how much is stored, and what it costs."""
+
+from __future__ import annotations
+
+from argparse import ArgumentParser, Namespace
+from typing import Final
+
+from msgspec.structs import asdict
+
+from capsa.api.search.usage import DiskUsage, measure
+from capsa.api.space.report import rank_space
+from capsa.core.text.quantities import parse_count, show_size
+from capsa.frontends.cli.options import add_keys
+from capsa.frontends.cli.output import Screen, safe_line
+from capsa.frontends.cli.space import ranking_as_json, ranking_as_lines
+from capsa.frontends.cli.start import at_home
+
+EXPLANATION: Final = (
+    "The command lists the folders in PREFIX, largest first. For each folder it shows the number of files, their "
+    "size, the size of older versions, and the size of removed files that remain only in snapshots. Identical files "
+    "are deduplicated, but each one is counted in its own folder. Without PREFIX, the command also shows the space "
+    "that is actually used, including snapshots and the bin, as 'capsa balance' reports it. It then lists the "
+    "largest things that can be freed, each with the command that frees it. If this computer, a target or another "
+    "member is short of space, it lists what takes the space there."
+)
+EXAMPLES: Final = (
+    ("capsa du", "show what takes the most space, and how to free it"),
+    ("capsa du photos --depth 2", "show two levels of subfolders"),
+)
+
+
+def add_options(parser: ArgumentParser) -> None:
+    parser.add_argument("prefix", nargs="?", default="", metavar="PREFIX", help="a stored folder (default: everything)")
+    parser.add_argument(
+        "--depth", type=parse_count, default=1, metavar="N", help="levels of subfolders to show (default: 1)"
+    )
+    add_keys(parser)
+
+
+async def main(options: Namespace, screen: Screen) -> None:
+    """Show how much is stored in each folder, what that costs on this computer and others, and what could be freed."""
+    async with at_home(options, keys=True, members=not options.prefix) as context:
+        usage = await measure(context, options.prefix, options.depth)
+        rankings = [] if usage.total.key else await rank_space(context)
+    costs = {
+        name: getattr(usage, name)
+        for name in ("here", "elsewhere", "missing", "binned", "removed", "removed_until", "bin_days", "compactable")
+    }
+    screen.document(
+        {
+            **asdict(usage.total),
+            **costs,
+            "folders": usage.folders,
+            "kept_by": usage.kept_by,
+            "estimated": usage.estimated,
+            "space": [ranking_as_json(one) for one in rankings],
+            **({"targets": usage.targets} if usage.targets else {}),
+        }
+    )
+    advice = (line for one in rankings for line in ranking_as_lines(one))
+    screen.result("\n".join([*_folders_as_lines(usage), "", *_places_as_lines(usage), *advice]))
+
+
+def _folders_as_lines(usage: DiskUsage) -> list[str]:
+    lines = [f"{'files':>10}  {'current':>8}  {'earlier':>8}  {'deleted':>8}"]
+    for folder in (*usage.folders, usage.total):
+        sizes = f"{show_size(folder.size):>8}  {show_size(folder.older):>8}  {show_size(folder.snapshots):>8}"
+        lines.append(f"{folder.files:>10,}  {sizes}  {folder.key if folder is not usage.total else 'in all'}")
+    return lines
+
+
+def _places_as_lines(usage: DiskUsage) -> list[str]:
+    if usage.kept_by is None:
+        heading, others = "Expected use of space:", [(usage.elsewhere, "on other computers, in all copies")]
+    else:
+        heading = "Space used, with snapshots and bins:"
+        others = [
+            (usage.kept_by, "at other members, in all copies" + " (estimated)" * usage.estimated),
+            (usage.elsewhere - usage.kept_by, "on your other computers"),
+        ]
+    for_all = ", for all folders" if usage.total.key else ""
+    others += [(size, f"on the target {safe_line(name)}{for_all}") for name, size in usage.targets.items()]
+    others.append((usage.missing, "of copies are still to be sent"))
+    places = [(usage.here, "on this computer"), *((size, place) for size, place in others if size)]
+    return [heading, *(f"{show_size(size):>10}  {place}" for size, place in places)]

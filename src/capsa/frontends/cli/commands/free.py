@@ -1,0 +1,170 @@
+"""`free`: give up one of the things that `du` lists, and get its space back."""
+
+from __future__ import annotations
+
+from argparse import ArgumentParser, Namespace
+from typing import Final
+
+from capsa.advice import advise, at_terminal
+from capsa.api.copies.compaction import compact
+from capsa.api.copies.local_copy import drop_local_copy, find_other_places
+from capsa.api.home.connection import HomeConnection
+from capsa.api.schedule.folders import choose_local_copy
+from capsa.api.space.reclamation import Reclamation, find_folder, plan_reclamation, reclaim
+from capsa.api.targets.listing import ask_targets, named_target
+from capsa.core.health.space import SEE_USAGE, Use
+from capsa.core.text.quantities import count_of, show_size
+from capsa.errors import CapsaError, NoSpaceError, RefusedError, UsageError
+from capsa.frontends.cli.commands.bin import empty_here, empty_target
+from capsa.frontends.cli.drawing.progress import Progress
+from capsa.frontends.cli.exits import Exit
+from capsa.frontends.cli.keys.prompts import confirm, somebody_is_there
+from capsa.frontends.cli.options import add_keys
+from capsa.frontends.cli.output import Screen, safe_line
+from capsa.frontends.cli.start import at_home
+
+EXPLANATION: Final = (
+    "'capsa du' lists what takes space, and this command frees one of those things. It shows what it would delete, and "
+    "needs a yes at a terminal or --yes. It never changes your original files, or the newest snapshot of a folder.\n\n"
+    "'excluded' removes the stored files that the folder's backup now excludes, also from earlier snapshots. 'deleted' "
+    "removes the files that only earlier snapshots have. 'older' removes the earlier versions of files, and forgets "
+    "the snapshots that have them. While another member has no space for you, all three forget those snapshots. "
+    "Named and pinned snapshots keep their files.\n\n"
+    "After a second question, the command then empties the whole bin of this computer, or of the target that you "
+    "name, as 'capsa bin empty' does. Everywhere else, the space returns when the bin there expires.\n\n"
+    "'local-copy' deletes the backup's copy in the data directory, once its other copies are verified. Later backups "
+    "keep none either, until you back up with --local-copy yes."
+)
+EXAMPLES: Final = (
+    ("capsa free excluded Documents", "delete the stored files that the backup now excludes"),
+    ("capsa free deleted Documents --target USB-1", "make room on a full backup disk"),
+    ("capsa free older Documents --dry-run", "list the earlier versions that would be deleted"),
+    ("capsa free local-copy Documents", "keep the backup only on targets or other computers"),
+)
+_NOUNS: Final = {Use.EXCLUDED: "excluded files", Use.DELETED: "deleted files", Use.OLDER: "earlier versions"}
+_NAMED_MAX: Final = 10
+
+
+def add_options(parser: ArgumentParser) -> None:
+    choices = [use.value for use in (*_NOUNS, Use.LOCAL_COPY)]
+    parser.add_argument("what", choices=choices, metavar="WHAT", help="excluded, deleted, older or local-copy")
+    parser.add_argument("prefix", metavar="PREFIX", help="a backup or a top-level folder, as 'capsa du' names it")
+    bins = parser.add_mutually_exclusive_group().add_argument
+    bins("--target", metavar="NAME", help="empty the bin of this target instead of this computer's bin")
+    bins("--keep-bin", action="store_true", help="only move the data to the bin, and do not empty it")
+    parser.add_argument("--dry-run", action="store_true", help="list what would be deleted, without deleting anything")
+    parser.add_argument("--yes", action="store_true", help="do not ask for confirmation")
+    add_keys(parser)
+
+
+async def main(options: Namespace, screen: Screen) -> Exit | None:
+    """Free the space of a folder's excluded files, deleted files, earlier versions or local copy."""
+    use = Use(options.what)
+    if use is Use.LOCAL_COPY and options.target is not None:
+        raise UsageError("The local copy is not on a target.", at_terminal("Leave out --target."))
+    async with at_home(options, keys=True, members=True) as connection:
+        if use is Use.LOCAL_COPY:
+            return await _free_local_copy(connection, options.prefix, options, screen)
+        if options.target is not None:
+            named_target(await ask_targets(connection), options.target)  # a mistyped name must not cost any files
+        plan = await plan_reclamation(connection, use, options.prefix)
+        return await _free_files(connection, plan, options, screen)
+
+
+async def _free_files(connection: HomeConnection, plan: Reclamation, options: Namespace, screen: Screen) -> Exit | None:
+    facts = {"key": plan.key, "versions": len(plan.versions), "size": plan.size, "snapshots": len(plan.snapshots)}
+    if not plan.versions:
+        screen.document(facts | {"removed": 0})
+        screen.say(safe_line(f"{plan.key} has no {_NOUNS[plan.use]} that can be freed. {SEE_USAGE}"))
+        return None
+    if options.dry_run:
+        screen.document(facts | {"removed": 0, "keys": list(dict.fromkeys(one.key for one in plan.versions))})
+        screen.result(_describe(plan, len(plan.versions)))
+        return None
+    await _confirm(connection, _describe(plan, _NAMED_MAX), "Move them to the bin?", options, screen)
+    try:
+        staying = await reclaim(connection, plan)
+    except NoSpaceError as error:
+        hint = "Recording the removal needs a few megabytes. Delete any file of that size, and repeat the command."
+        raise NoSpaceError(error.message, hint) from None
+    removed = len(plan.versions) - staying
+    screen.document(facts | {"removed": removed})
+    screen.say(f"Moved {count_of(removed, 'version')} to the bin.")
+    if staying:
+        stay = count_of(staying, "version stays", "versions stay")
+        screen.warn(
+            f"{stay}, because no newer backup has as many intact copies yet. Connect all targets or switch on the "
+            "other computers, and back up. If that backup does not fit, exclude its new files for now."
+        )
+    code = await _return_space(connection, options, screen) if removed else None
+    return Exit.FAILED if staying else code
+
+
+async def _return_space(connection: HomeConnection, options: Namespace, screen: Screen) -> Exit | None:
+    """Empty the bin that the options name. A full target or holder has no room for compacted packs."""
+    if options.target is not None:
+        return await empty_target(connection, options.target, screen, yes=options.yes)
+    if options.keep_bin:
+        return None
+    try:
+        with Progress(screen, "compact") as progress:
+            await compact(connection, progress=progress)
+    except CapsaError as error:  # emptying the bin may make the room that compaction needs
+        screen.note(safe_line(f"The packs were not compacted: {error.message}"))
+    await empty_here(connection, screen, yes=options.yes)
+    return None
+
+
+def _describe(plan: Reclamation, named_max: int) -> str:
+    lines = [safe_line(f"This deletes these stored versions from {plan.key}, and frees up to {show_size(plan.size)}:")]
+    lines += [f"{show_size(one.size):>10}  {safe_line(one.key)}" for one in plan.versions[:named_max]]
+    if (more := len(plan.versions) - named_max) > 0:
+        lines.append(f"  and {more:,} more, which --dry-run lists")
+    if plan.snapshots:
+        snapshots = count_of(len(plan.snapshots), "earlier snapshot")
+        lines.append(f"It forgets {snapshots}." if plan.forgets else f"They are removed from {snapshots}.")
+    if plan.not_on_disk:
+        lines.append(f"The folder on your disk no longer has {plan.not_on_disk:,} of these files, so no copy remains.")
+    if plan.use is Use.EXCLUDED:
+        lines.append("The files on your disk are not touched, but will have no backup.")
+    return "\n".join(lines)
+
+
+async def _free_local_copy(connection: HomeConnection, typed: str, options: Namespace, screen: Screen) -> Exit | None:
+    folder = await find_folder(connection, typed)
+    key = folder.key
+    if not folder.is_backup:
+        raise RefusedError(f"{key} is no backup of this computer.", advise("Run: `capsa offload -r {key}`", key=key))
+    if not await find_other_places(connection):
+        raise RefusedError(
+            f"The local copy is the only backup of {key}, so it stays.",
+            advise("First add a disk with `capsa target add FOLDER`, or a friend with `capsa invite`."),
+        )
+    effect = safe_line(
+        f"This deletes the local copy of {key} once its other copies are verified, and later backups keep none. "
+        "Restoring then needs a target or another computer. Your original files are not touched."
+    )
+    if options.dry_run:
+        screen.document({"key": key, "staying": None})
+        screen.result(effect)
+        return None
+    await _confirm(connection, effect, "Delete the local copy?", options, screen)
+    staying = await drop_local_copy(connection, key)
+    await choose_local_copy(connection, key, "no")  # only now, since a full disk could not record it
+    screen.document({"key": key, "staying": staying})
+    if staying:
+        screen.warn(
+            f"Up to {show_size(staying)} of {key} stay on this computer until the other copies are verified. "
+            "Connect all targets or switch on the other computers, and back up."
+        )
+        return Exit.FAILED
+    screen.say(safe_line(f"{key} has no local copy any more. To get it back, back up with --local-copy yes."))
+    return None
+
+
+async def _confirm(connection: HomeConnection, effect: str, question: str, options: Namespace, screen: Screen) -> None:
+    if options.yes or not somebody_is_there():
+        screen.note(effect)
+    if not options.yes:
+        refusal = RefusedError("Nothing was deleted.", at_terminal("Answer y at a terminal, or give --yes."))
+        await confirm(f"{effect}\n{question}", connection.workers, unasked=refusal, declined=refusal)

@@ -1,0 +1,108 @@
+"""`init`: a new owner with a new home, in a new network."""
+
+from __future__ import annotations
+
+import sys
+from argparse import ArgumentParser, Namespace
+from contextlib import suppress
+from pathlib import Path
+from typing import Final
+
+from capsa.advice import advise
+from capsa.api.home.create import check_is_free, found_network
+from capsa.api.home.folder import note_words_shown
+from capsa.api.results import NewHome, RecoveredHome
+from capsa.core.members.statements import check_name
+from capsa.frontends.cli.homes import home_root
+from capsa.frontends.cli.inputs import whole_number
+from capsa.frontends.cli.keys.passphrases import new_passphrase
+from capsa.frontends.cli.keys.prompts import somebody_is_there
+from capsa.frontends.cli.options import PASSPHRASE, add_keys
+from capsa.frontends.cli.output import Screen, is_terminal
+from capsa.platform.terminal import is_null_device, may_be_started_by_hand
+
+_WORDS_A_LINE: Final = 6
+_COPIES_IF_TYPED: Final = 1
+"""The default for a person: the first friend who joins is then enough for complete backups."""
+_COPIES_IN_SCRIPTS: Final = 3
+
+EXPLANATION: Final = (
+    "The command prints 24 recovery words. Write them down and keep them secret: you need them to recover your files "
+    "if this computer is lost. 'capsa kit' creates a printable recovery kit that contains them.\n\n"
+    f"{PASSPHRASE}"
+)
+EXAMPLES: Final = (
+    ("capsa init --name Ann", "ask for a new passphrase, create a network, and print the recovery words"),
+    ("capsa init --copies 1 --no-passphrase", "create a network for two members, and store the keys unencrypted"),
+)
+
+
+def add_options(parser: ArgumentParser) -> None:
+    parser.add_argument("--name", default="", metavar="NAME", help="your name in the network (default: user name)")
+    parser.add_argument("--copies", metavar="N", help="copies on other computers (default: 1, but 3 in a script)")
+    parser.add_argument("--verbose", action="store_true", help="also print the ids of the owner, network and node")
+    add_keys(parser, making=True)
+
+
+def main(options: Namespace, screen: Screen) -> None:
+    """Make a home and a network."""
+    root = free_place(options)
+    copies = None if options.copies is None else whole_number(options.copies, "--copies")
+    name = check_name(options.name)  # before the passphrase is asked for
+    passphrase = new_passphrase(options, screen)
+    if copies is None:
+        copies = _COPIES_IF_TYPED if _was_typed(screen) else _COPIES_IN_SCRIPTS
+    show_new_home(
+        found_network(root, name=name, passphrase=passphrase, copies=copies), screen, with_ids=options.verbose
+    )
+    screen.say(advise("\n`capsa kit` makes a recovery kit with these words.").text)
+    screen.say(advise("If this computer is lost, give them to `capsa recover --from DISK` on another one.").text)
+    screen.say(advise("Next, back up a folder to a disk: `capsa backup FOLDER --to DISK`").text)
+    screen.say("To back up with friends, see 'capsa help invite'.")
+
+
+def _was_typed(screen: Screen) -> bool:
+    """Whether a person typed this command at a terminal."""
+    is_plain = not (screen.json or screen.quiet) and is_terminal(sys.stdin) and is_terminal(sys.stdout)
+    return is_plain and may_be_started_by_hand() and somebody_is_there()
+
+
+def note_printed(root: Path) -> None:
+    """Remember that the recovery words were printed on stdout, unless that is the null device."""
+    with suppress(OSError, ValueError):  # a program may have replaced stdout with an object that is no file
+        if is_null_device(sys.stdout):
+            return
+    note_words_shown(root)
+
+
+def free_place(options: Namespace) -> Path:
+    """Return where the home is to be made; raises `RefusedError` if one is there."""
+    root = home_root(options)
+    check_is_free(root)
+    return root
+
+
+def show_new_home(home: NewHome, screen: Screen, *, with_ids: bool = True, **more: object) -> None:
+    """Show what was made, with the recovery words; `--json` has `more`."""
+    screen.document({**ids_of(home), "phrase": home.phrase, **more})
+    if with_ids:
+        show_ids(home, screen)
+    else:
+        screen.result(f"Your keys are in the data directory {home.home}.")
+    screen.result("\nThese 24 words bring your files back. Write them down, and keep them secret:\n")
+    words = home.phrase.split()
+    for start in range(0, len(words), _WORDS_A_LINE):
+        screen.result("  " + " ".join(words[start : start + _WORDS_A_LINE]))
+    note_printed(Path(home.home))
+
+
+def ids_of(home: NewHome | RecoveredHome) -> dict[str, str]:
+    """Return whose home this is, of which network, and its node."""
+    return {"owner": home.owner, "network": home.network, "node": home.node}
+
+
+def show_ids(home: NewHome | RecoveredHome, screen: Screen) -> None:
+    """Show where the home is, and its ids."""
+    screen.result(f"home     {home.home}")
+    for noun, identifier in ids_of(home).items():
+        screen.result(f"{noun:8} {identifier}")

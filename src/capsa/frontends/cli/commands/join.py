@@ -1,0 +1,109 @@
+"""`join`: a new owner with a new home, in the network of an invite."""
+
+from __future__ import annotations
+
+from argparse import ArgumentParser, Namespace
+from contextlib import closing
+from typing import Final
+
+from capsa.advice import advise
+from capsa.api.home.addresses import explain_unusable
+from capsa.api.home.create import join_network, read_invite
+from capsa.api.members.guest import direct_addresses
+from capsa.api.members.invite_preview import is_name_taken
+from capsa.api.members.reach import widest_reach
+from capsa.api.members.readmission import join_again
+from capsa.api.runtime import ThreadWorkers
+from capsa.core.members.cards import Invite
+from capsa.core.members.statements import check_name
+from capsa.errors import NotFoundError, RefusedError, UsageError
+from capsa.frontends.cli.commands.init import free_place, show_new_home
+from capsa.frontends.cli.inputs import STDIN, read_pasted
+from capsa.frontends.cli.keys.passphrases import new_passphrase
+from capsa.frontends.cli.keys.prompts import ask_whether, read_or_paste, somebody_is_there
+from capsa.frontends.cli.options import add_keys, expanded
+from capsa.frontends.cli.output import Screen
+from capsa.frontends.cli.runner import run
+from capsa.frontends.cli.start import at_home
+
+EXPLANATION: Final = (
+    "You get your own encryption keys, so no other member can read your files. If no member is reachable now, run "
+    "'capsa up', and the node completes the join automatically."
+)
+EXAMPLES: Final = (
+    ("capsa join --name Ben --invite-file invite.txt", "join with the invite in a file"),
+    ("capsa join --name Ben", "ask for the invite, which keeps it out of the shell's history"),
+    ("capsa join --again invite.txt", "if members refuse this computer: become a member again, and keep its data"),
+)
+_NO_PUBLIC_ADDRESS: Final = advise(
+    "The invite has no public IPv4 address. If its sender lives in another household, start your node with "
+    "`capsa up --map-port on`, which asks your router to forward a port. Then send the output of `capsa card` to that "
+    'person, who pastes it in the web UI under Network, "Reconnect a member".'
+)
+
+
+def add_options(parser: ArgumentParser) -> None:
+    parser.add_argument(
+        "invite", nargs="?", metavar="INVITE", help="the invite, or a file that contains it (default or '-': stdin)"
+    )
+    parser.add_argument("--invite-file", type=expanded, metavar="FILE", help="read the invite from this file")
+    who = parser.add_mutually_exclusive_group()
+    who.add_argument("--name", default="", metavar="NAME", help="your name in the network (default: user name)")
+    who.add_argument("--again", action="store_true", help="join the same network again, with your keys and data")
+    add_keys(parser, making=True)
+
+
+def main(options: Namespace, screen: Screen) -> None:
+    """Make a home, and let the network's members admit it."""
+    if options.again:
+        run(_join_again(options, _invite_text(options), screen))
+        return
+    root = free_place(options)
+    invite = read_invite(_invite_text(options))
+    name = check_name(options.name)  # before the passphrase is asked for
+    run(_check_is_new(invite, name, screen))
+    home = run(join_network(root, invite, name=name, passphrase=new_passphrase(options, screen)))
+    show_new_home(home, screen, admitted=home.admitted)
+    screen.say(advise("\n`capsa kit` makes a recovery kit with these words and members' addresses.").text)
+    if home.admitted:
+        screen.say("\nYou are a member. Start the node with 'capsa up'.")
+    else:
+        for sentence in explain_unusable(direct_addresses(invite.card)):
+            screen.note(sentence)
+        screen.note("No member answers now. Run 'capsa up', and the node completes the join when a member answers.")
+        if widest_reach(direct_addresses(invite.card)) != "internet":
+            screen.note(_NO_PUBLIC_ADDRESS.text)
+        screen.note("If the invite's addresses are out of date, add any member's: 'capsa up --peer tcp://HOST:PORT'.")
+
+
+async def _join_again(options: Namespace, invite: str, screen: Screen) -> None:
+    async with at_home(options, keys=True) as connection:
+        await join_again(connection, invite)
+    screen.document({"admitted": True})
+    screen.say("You are a member, and this computer has kept all its data. If the node is not running, run 'capsa up'.")
+
+
+async def _check_is_new(invite: Invite, name: str, screen: Screen) -> None:
+    """Ask whether the joiner is the member who has this name; without a terminal, only warn."""
+    if not await is_name_taken(invite, name):
+        return
+    screen.note(f"A member is called {name} already. Joining makes a new member, without that member's files.")
+    hint = "To get your files on this computer, give the invite to 'capsa recover', with your 24 words."
+    if not somebody_is_there():
+        screen.note(f"If that is you, choose another folder with --home. {hint}")
+        return
+    with closing(ThreadWorkers()) as workers:
+        if await ask_whether("Is that you? [y/N] ", workers, instead="Choose another name."):
+            raise RefusedError("You are a member already; the invite is still unused.", hint)
+
+
+def _invite_text(options: Namespace) -> str:
+    """Return the invite, from wherever it was given."""
+    if options.invite in (None, STDIN):
+        return read_or_paste(options.invite_file or STDIN, "the invite")
+    if options.invite_file:
+        raise UsageError("Two invites were given.", "Give INVITE or --invite-file, not both.")
+    try:
+        return read_pasted(options.invite, "an invite")
+    except NotFoundError as error:
+        raise UsageError(error.message, error.hint) from None

@@ -1,0 +1,113 @@
+"""`leave`: take this computer out of the network."""
+
+from __future__ import annotations
+
+import sys
+from argparse import ArgumentParser, Namespace
+from asyncio import CancelledError
+from collections.abc import AsyncIterator
+from typing import Final
+
+from msgspec.structs import asdict
+
+from capsa.api.copies.departure import Departure, is_last_device, leave, undo_leaving
+from capsa.api.members.loss import try_to_foresee
+from capsa.api.targets.listing import find_recovery_targets
+from capsa.core.health.targets import name_with_times
+from capsa.core.text.quantities import count_of, show_size
+from capsa.core.text.times import moment
+from capsa.errors import RefusedError, UsageError
+from capsa.frontends.cli.keys.prompts import confirm, somebody_is_there
+from capsa.frontends.cli.losses import loss_as_json, paragraphs, warnings_of
+from capsa.frontends.cli.options import add_keys
+from capsa.frontends.cli.output import Screen, is_terminal, safe_line
+from capsa.frontends.cli.start import at_home
+
+EXPLANATION: Final = (
+    "The node stops accepting data and makes sure that other nodes have all the copies that it holds for others. Then "
+    "this computer is revoked. This can take hours. If the command is interrupted, the node continues the work, and "
+    "so does the next 'capsa leave'. If the request to leave is refused, the computer keeps holding copies as before. "
+    "Your own files stay stored on the other members' computers."
+)
+EXAMPLES: Final = (
+    ("capsa leave", "leave as soon as other nodes have all copies"),
+    ("capsa leave --undo", "cancel leaving, if it has not finished yet"),
+    ("capsa leave --now --yes", "leave immediately, without asking for confirmation"),
+)
+_LAST: Final = (
+    "This is your last computer in this network. Your files stay on the other members' computers, and you can recover "
+    "them with the recovery words and any member's contact card. To delete them, first run 'capsa rm -r .'."
+)
+
+
+def add_options(parser: ArgumentParser) -> None:
+    parser.add_argument(
+        "--now", action="store_true", help="leave without waiting; some files may be left with too few copies"
+    )
+    parser.add_argument("--undo", action="store_true", help="cancel leaving, and stay in the network")
+    parser.add_argument("--yes", "-y", action="store_true", help="do not ask for confirmation")
+    add_keys(parser)
+
+
+async def main(options: Namespace, screen: Screen) -> None:
+    """Leave, and show what remains to be done."""
+    if options.undo and options.now:
+        raise UsageError("Give either --now or --undo.")
+    async with at_home(options, keys=not options.undo, members=True) as context:
+        if options.undo:
+            screen.document(await undo_leaving(context))
+            screen.say("This computer stays in the network.")
+            return
+        targets = await find_recovery_targets(context)
+        if not options.yes:
+            sentences = [_LAST] if await is_last_device(context) else []
+            if targets:
+                where = safe_line(name_with_times(targets, moment(context.clock.now()).astimezone()))
+                sentences = [f"No other computer is in this network. Your backups stay on {where}."]
+            if options.now and somebody_is_there():
+                sentences += warnings_of(await try_to_foresee(context, {context.home.node}))
+            await confirm(
+                paragraphs([*sentences, "Leave the network?"]),
+                context.workers,
+                unasked=RefusedError(
+                    "There is no terminal to ask for confirmation, so nothing was done.", "Give --yes."
+                ),
+                declined=RefusedError("This computer stays in the network.", "Answer y to leave, or give --yes."),
+            )
+        shown = await _follow(leave(context, now=options.now), screen)
+    warnings = warnings_of(shown.loss)
+    advice = (
+        "Keep its data directory, which may contain last copies."
+        if warnings or shown.alone
+        else "Its data directory can be deleted."
+    )
+    screen.say(f"This computer has left the network. {advice}")
+    if warnings:
+        screen.note(paragraphs(warnings))
+    elif shown.alone and not targets:
+        screen.note(f"{count_of(shown.alone, 'version')} of your files had no copy elsewhere.")
+    if (shown.moving or shown.stuck) and not targets:
+        screen.note("Some files of others have fewer copies now. Their nodes make new ones, as far as there is space.")
+    if not shown.told:
+        screen.note("No other node was told now. Leave this one running until it has met one.")
+
+
+async def _follow(departures: AsyncIterator[Departure], screen: Screen) -> Departure:
+    """Show each change, and return the last state."""
+    shown: Departure | None = None
+    try:
+        async for departure in departures:
+            if departure != shown:
+                screen.document(asdict(departure) | {"loss": departure.loss and loss_as_json(departure.loss)})
+                if departure.moving and is_terminal(sys.stderr):
+                    screen.note(f"{show_size(departure.moving)} to move to other nodes")
+            shown = departure
+    except CancelledError:
+        if shown is not None:
+            screen.note(
+                "The node continues to leave, and accepts no new copies. Run 'capsa leave' again, or 'capsa leave "
+                "--undo'."
+            )
+        raise
+    assert shown is not None
+    return shown

@@ -1,0 +1,78 @@
+"""`members`: the people of the network, as a tree of who invited whom."""
+
+from __future__ import annotations
+
+import sys
+from argparse import ArgumentParser, Namespace
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+from msgspec.structs import asdict
+
+from capsa.api.members.roster import ID_SHOWN, Member, MemberDevice, ask_members
+from capsa.core.ids import format_id
+from capsa.core.text.times import rfc3339, show_day
+from capsa.frontends.cli.commands.peers import show_seen
+from capsa.frontends.cli.drawing.cells import cells, left
+from capsa.frontends.cli.drawing.terminal import columns_of
+from capsa.frontends.cli.output import Json, Screen, safe_line
+from capsa.frontends.cli.start import at_home
+
+EXPLANATION: Final = (
+    "Each member is listed, with their devices, below the member who invited them. 'Last seen' is the last time that "
+    "the device's node answered this node or, for your own devices, the last time that the device stored something."
+)
+EXAMPLES: Final = (
+    ("capsa members", "show all members, their devices, and who invited whom"),
+    ("capsa members --all", "include revoked members and devices"),
+)
+_OTHER_COLUMNS: Final = 50
+
+
+def add_options(parser: ArgumentParser) -> None:
+    parser.add_argument("--all", action="store_true", help="include revoked members and devices")
+
+
+async def main(options: Namespace, screen: Screen) -> None:
+    """List the members, each below its inviter."""
+    async with at_home(options, members=True) as context:
+        members = await ask_members(context, revoked=options.all)
+        now, here = context.clock.now(), format_id(context.home.node)
+    screen.document({"members": [member_as_json(one) for one in members], "as_of": rfc3339(now)})
+    screen.result("\n".join(member_lines(members, here, now, columns_of(sys.stdout))))
+
+
+def member_as_json(member: Member) -> Json:
+    """Return what `--json` says of a member."""
+    fields = asdict(member)
+    fields["devices"] = fields.pop("devices")  # they come last
+    return fields
+
+
+def member_lines(members: Sequence[Member], here: str, now: float, width: int) -> list[str]:
+    """Return a line for each member, indented by how far it is from the founder, and for each of its devices."""
+    rows = list(_rows(members, here, now))
+    names = min(max((cells(name) for name, *_ in rows), default=0), max(20, width - _OTHER_COLUMNS))
+    return [f"{left(name, names)}  {identifier[:ID_SHOWN]}  {rest}".rstrip() for name, identifier, rest in rows]
+
+
+def _rows(members: Sequence[Member], here: str, now: float) -> Iterator[tuple[str, str, str]]:
+    depths: dict[str | None, int] = {}
+    for member in members:
+        depths[member.owner] = depth = depths.get(member.inviter, -1) + 1
+        remark = "revoked" if member.revoked else ""
+        if not depth and member.inviter is not None:
+            remark = remark or "inviter revoked"
+        since = show_day(member.since.timestamp())
+        yield "  " * depth + (safe_line(member.name) or "-"), member.owner, f"since {since}  {remark}"
+        for device in member.devices:
+            name = f"{'  ' * depth}  - {safe_line(device.name) or '-'}{' (here)' if device.node == here else ''}"
+            yield name, device.node, f"since {show_day(device.since.timestamp())}  {_seen(device, now)}"
+
+
+def _seen(device: MemberDevice, now: float) -> str:
+    if device.state == "revoked":
+        return f"revoked, replaced by {device.successor[:ID_SHOWN]}" if device.successor else "revoked"
+    if device.seen is None:
+        return "not seen yet"
+    return "online" if device.state == "alive" else show_seen(device.seen, now)

@@ -1,0 +1,73 @@
+"""`mount`: all files and snapshots in a folder that any program can read."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import shlex
+from argparse import ArgumentParser, Namespace
+from collections import deque
+from contextlib import suppress
+from pathlib import Path
+from typing import Final
+
+from capsa.api.home.folder import Home
+from capsa.api.mount.mount_point import mount_point
+from capsa.api.mount.volume import NOW, SNAPSHOTS, open_volume
+from capsa.errors import CapsaError, UsageError
+from capsa.frontends.cli.homes import home_root
+from capsa.frontends.cli.options import add_keys, expanded
+from capsa.frontends.cli.output import Screen, path_as_text
+from capsa.frontends.cli.start import at_home
+from capsa.frontends.mount.session import serve
+from capsa.platform.fuse import load_fuse, unmount_command
+
+EXPLANATION: Final = (
+    "In the mounted folder, now/ contains your current files. snapshots/ contains a folder for each snapshot, named "
+    "after its time, a link for each named snapshot, and latest/ with the newest snapshot of each folder. The mount "
+    "is read-only, and only you can access it.\n\n"
+    "Data is fetched on demand. If no reachable node has the data, the read fails within seconds, and this command "
+    "prints the reason.\n\n"
+    "The command runs until you press Ctrl-C or unmount the folder. It needs the package fuse3 on Linux, and macFUSE "
+    "on macOS. On Windows there is no mount; use WebDAV instead."
+)
+EXAMPLES: Final = (
+    ("capsa mount ~/capsa", "mount all files and snapshots on this folder until you press Ctrl-C"),
+    ("capsa mount --json ~/capsa", "mount from a script, which waits for the first line of output"),
+)
+
+_REMEMBERED: Final = 16
+
+
+def add_options(parser: ArgumentParser) -> None:
+    parser.add_argument("folder", metavar="DIR", help="an empty folder, or a new folder in an existing one")
+    add_keys(parser)
+
+
+async def main(options: Namespace, screen: Screen) -> None:
+    """Show the files until the folder is unmounted, or a signal comes: that is how it is meant to end."""
+    if not options.folder:
+        raise UsageError("The name of the folder is empty.", "Name one, such as ~/capsa.")
+    home, fuse = Home.open(home_root(options)), load_fuse()
+    said: deque[tuple[str, str]] = deque(maxlen=_REMEMBERED)
+
+    def complain(path: str, error: CapsaError) -> None:
+        if (path, error.message) not in said:
+            said.append((path, error.message))
+            screen.complain(error, f"{path_as_text(path[1:])}:")
+
+    def ready() -> None:
+        screen.document({"event": "ready", "folder": path_as_text(folder), "pid": os.getpid()})
+        screen.say(f"Your files are in {folder / NOW}, their snapshots in {folder / SNAPSHOTS}.")
+        screen.say(f"To unmount, press Ctrl-C or run: {shlex.join(unmount_command(folder))}")
+        screen.flush()
+        if not connection.facts.serving:
+            screen.note(
+                "The node is not running, so this command is using the data directory. Unmount before you run 'capsa "
+                "up'."
+            )
+
+    with mount_point(Path(expanded(options.folder)), home.root) as folder:
+        async with at_home(options, keys=True, members=True) as connection, open_volume(connection) as volume:
+            with suppress(asyncio.CancelledError):
+                await serve(fuse, volume, folder, ready, complain)

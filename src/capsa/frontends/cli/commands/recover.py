@@ -1,0 +1,364 @@
+"""`recover`: a new device of an owner who has the recovery words and a contact card."""
+
+from __future__ import annotations
+
+import os
+import sys
+from argparse import ArgumentParser, Namespace
+from collections.abc import Iterator
+from contextlib import AbstractAsyncContextManager, contextmanager
+from typing import Final
+
+from capsa.advice import advise, join_advice
+from capsa.api.home.connection import HomeConnection
+from capsa.api.home.create import FROM_DISK_HINT, is_home_of, recovering
+from capsa.api.home.folder import Home
+from capsa.api.home.recovery_phrase import read_phrase, wordlist
+from capsa.api.members.replacement import NO_MEMBER_KNOWN, find_replaced, list_replaceable, replace_computer
+from capsa.api.members.revoke import revoke
+from capsa.api.members.roster import ID_SHOWN
+from capsa.api.recovery import find_source
+from capsa.api.results import Backups, RecoveredHome
+from capsa.api.schedule.backups import list_backups
+from capsa.core.keys import OwnerKeys
+from capsa.core.keystore.recovery_phrase import PHRASE_WORDS
+from capsa.core.members.cards import ContactCard, parse_card_or_invite
+from capsa.core.snapshots.selector import ID_SHOWN as SNAPSHOT_ID_SHOWN
+from capsa.core.target_kinds import FORMS, KINDS
+from capsa.core.text.armour import SCHEME_CARD, has_card, has_scheme
+from capsa.core.text.quantities import count_of
+from capsa.errors import CapsaError, RefusedError, UsageError
+from capsa.frontends.cli.commands.init import ids_of, show_ids
+from capsa.frontends.cli.commands.peers import show_seen
+from capsa.frontends.cli.commands.resume import backup_lines
+from capsa.frontends.cli.exits import Exit
+from capsa.frontends.cli.homes import home_root
+from capsa.frontends.cli.inputs import STDIN, read_pasted, read_text
+from capsa.frontends.cli.keys.forgotten import recover_keystore
+from capsa.frontends.cli.keys.passphrases import new_passphrase
+from capsa.frontends.cli.keys.prompts import (
+    ask_shown,
+    ask_whether,
+    ask_words,
+    is_interactive,
+    read_or_paste,
+    somebody_is_there,
+)
+from capsa.frontends.cli.losses import warnings_of
+from capsa.frontends.cli.options import add_keys, expanded
+from capsa.frontends.cli.output import Screen, is_terminal, safe_line, show_name
+from capsa.frontends.cli.runner import run
+from capsa.frontends.cli.start import at_home
+from capsa.frontends.cli.targets import add_service, service_of
+
+EXPLANATION: Final = (
+    "This computer becomes another of your devices: it can list and fetch all your files, and files that you store "
+    "here appear on your other devices. So the command also adds a node to a cluster of your own computers. If the "
+    "network has other members, and fewer than three of them answer, the newest files may be missing. In that "
+    "case, repeat the command when more members are online.\n\n"
+    "--from recovers from a target. That needs only the recovery words, and no member has to be online. The target is "
+    "only read. Keep it connected until your files are restored. With a recovery kit or a contact card, --from also "
+    "accepts the data directory of a failed computer, or the S3 prefix of a node that stored its data in a bucket, "
+    "and copies your data from there. If blocks are still missing, repeat the command with another location.\n\n"
+    "--replaces permanently revokes one of your computers that is lost, unless that computer still answers. This "
+    "computer then takes over its folders for backups, snapshots and --mirror. At a terminal, the command asks which "
+    "computer to replace; --replaces '' replaces none. Either way, 'capsa resume --restore' then restores your "
+    "folders."
+)
+EXAMPLES: Final = (
+    ("capsa recover --from /media/usb", "recover from a backup disk; the command asks for the 24 recovery words"),
+    (
+        "capsa recover --kit kit.txt --name laptop",
+        "recover with a recovery kit, which contains the words and a contact card",
+    ),
+    (
+        "capsa recover --kit kit.txt --from /mnt/ben/capsa",
+        "recover from the data directory of a friend's failed computer",
+    ),
+    ("capsa recover --kit kit.txt card.txt", "use another member's contact card, if the kit's card is out of date"),
+    (
+        "capsa recover --phrase-file words.txt capsa-card:…",
+        "recover with a contact card and a file that contains the recovery words",
+    ),
+    ("capsa recover --replaces laptop", "on a computer that is already set up: replace a lost computer"),
+)
+_WHICH: Final = (
+    "\nDoes this computer replace a lost one? The lost computer is revoked permanently, and this one takes over its "
+    "backups.\nYou can restore your folders either way, and replace the computer later.\n"
+)
+_INCOMPLETE: Final = advise(
+    "The recovery is incomplete. `capsa verify` names what is missing; you can restore the rest."
+)
+_MAYBE_INCOMPLETE: Final = advise(
+    "The recovery is incomplete, so your newest files may be missing. You can restore the files that `capsa ls` lists."
+)
+_NUMBER: Final = "Type its number, or press Enter for none: "
+
+
+def add_options(parser: ArgumentParser) -> None:
+    parser.add_argument(
+        "card",
+        nargs="?",
+        metavar="CARD|INVITE",
+        help="a contact card, an invite, or a file with either ('-' for stdin)",
+    )
+    parser.add_argument(
+        "--kit",
+        type=expanded,
+        metavar="FILE",
+        help="read the recovery kit from this file; CARD overrides its contact card",
+    )
+    parser.add_argument(
+        "--phrase-file",
+        type=expanded,
+        metavar="FILE",
+        help="read the 24 recovery words from this file ('-' for stdin) instead of asking",
+    )
+    parser.add_argument(
+        "--from", dest="source", metavar="PLACE", help=f"recover from the target or data directory in {FORMS}"
+    )
+    add_service(parser)
+    parser.add_argument("--name", default="", metavar="NAME", help="a name for this computer (default: host name)")
+    parser.add_argument("--replaces", metavar="NAME", help="revoke this lost computer, and take over its folders")
+    parser.add_argument("--yes", action="store_true", help="with --replaces: do not ask for confirmation")
+    parser.add_argument("--verbose", action="store_true", help="also print ids and notes that concern only networks")
+    add_keys(parser, making=True)
+
+
+def main(options: Namespace, screen: Screen) -> Exit:
+    """Make a home for an owner who has others; a repeat in the same folder asks all members again."""
+    root = home_root(options)
+    if (
+        options.replaces
+        and not (options.card or options.kit or options.phrase_file or options.source)
+        and Home.exists(root)
+    ):
+        run(_replace_at_home(options, screen))
+        return Exit.DONE
+    source = None
+    if options.source is None:
+        entropy, card = _given(options, screen)
+    else:
+        entropy, offered = _given_with_source(options, screen)
+        source, card = run(find_source(options.source, service_of(options), entropy, offered))
+    known = is_home_of(root, OwnerKeys.from_entropy(entropy), card)
+    if known:
+        run(recover_keystore(root, entropy, options, screen))
+    passphrase = None if known else new_passphrase(options, screen)
+    recovery = recovering(root, entropy, card, name=options.name, passphrase=passphrase, source=source)
+    return run(_recover(recovery, options.replaces, screen, verbose=options.verbose))
+
+
+async def _recover(
+    recovery: AbstractAsyncContextManager[tuple[HomeConnection, RecoveredHome]],
+    replaces: str | None,
+    screen: Screen,
+    *,
+    verbose: bool,
+) -> Exit:
+    async with recovery as (connection, home):
+        shows_network = verbose or bool(home.others or home.answered)
+        if shows_network:
+            show_ids(home, screen)
+        else:
+            screen.result(f"home     {home.home}")
+        screen.result(f"files    {home.files}")
+        if home.computers and home.others == 1:
+            screen.result(f"answered {count_of(home.computers, 'other computer')} of yours")
+        elif home.others or home.answered:
+            screen.result(f"answered {home.answered} of {home.others} other members")
+        for warning in home.warnings:
+            (screen.note if home.complete else screen.warn)(warning)
+        replaced, backups = None, Backups()
+        try:
+            name = await _ask_which(connection, screen) if replaces is None else replaces
+            replaced = await _replace(connection, name, screen, verbose=verbose) if name else None
+            backups = await _name_backups(connection, screen)
+        finally:  # the home is recovered all the same
+            found = {"files": home.files, "answered": home.answered, "warnings": home.warnings}
+            damaged = [snapshot[:SNAPSHOT_ID_SHOWN] for snapshot in home.damaged_snapshots]
+            lacks = {"complete": home.complete, "missing": home.missing, "damaged_snapshots": damaged}
+            screen.document({**ids_of(home), **found, **lacks, "replaced": replaced, "backups": backups})
+    if not home.complete:
+        screen.warn((_INCOMPLETE if home.missing or home.damaged_snapshots else _MAYBE_INCOMPLETE).text)
+    screen.say("")
+    if shows_network:
+        screen.say(advise("Start the node with `capsa up`.").text)
+    _show_next_step(backups, screen, has_replaced=bool(replaced))
+    return Exit.DONE if home.complete else Exit.INTEGRITY
+
+
+def _show_next_step(backups: Backups, screen: Screen, *, has_replaced: bool) -> None:
+    states = ("paused",) if has_replaced else ("paused", "stopped", "elsewhere")
+    folders = [one for one in backups.folders if one.state in states]
+    if not folders:
+        step = advise("List your files with `capsa ls`, and fetch them with `capsa get PATH`.")
+    elif any(one.warning for one in folders):
+        step = advise("Read the warning above first. To restore the newest backups anyway: `capsa resume --restore`")
+    elif has_replaced and all(one.restored for one in folders):
+        step = advise("Next, take over the backups of the restored folders: `capsa resume --restore`")
+    else:
+        step = advise("Next, restore your folders: `capsa resume --restore`")
+    screen.say(step.text)
+
+
+async def _replace_at_home(options: Namespace, screen: Screen) -> None:
+    async with at_home(options, keys=True, members=True) as connection:
+        name = options.replaces
+        if is_interactive(screen) and not options.yes:  # many messages suggest this command
+            name = await _confirm_revoking(connection, name)
+        replaced = await _replace(connection, name, screen, verbose=options.verbose)
+        backups = await _name_backups(connection, screen)
+        screen.document({"replaced": replaced, "backups": backups})
+        _show_next_step(backups, screen, has_replaced=True)
+
+
+async def _confirm_revoking(connection: HomeConnection, name: str) -> str:
+    """Return the id of the computer that a name means; raise `RefusedError` unless it may be revoked."""
+    lost = await find_replaced(connection, name)
+    question = f"Revoke {safe_line(lost.name)} ({lost.node[:ID_SHOWN]}) permanently, and take over its backups? [y/N] "
+    if lost.state != "revoked" and not await ask_whether(question, connection.workers, instead="Give --yes."):
+        raise RefusedError("Nothing was revoked.")
+    return lost.node
+
+
+async def _name_backups(connection: HomeConnection, screen: Screen) -> Backups:
+    backups = await list_backups(connection)
+    for line in backup_lines(backups):
+        screen.result(f"backup   {line}")
+    for target in backups.targets:
+        screen.result(safe_line(f"target   {target.sentence} {target.advice}".strip()))
+    if "elsewhere" in {one.state for one in backups.folders} | {one.state for one in backups.targets}:
+        screen.note(
+            advise(
+                "If a computer is lost, `capsa recover --replaces NAME` lets this computer take over its backups."
+            ).text
+        )
+    return backups
+
+
+async def _replace(connection: HomeConnection, name: str, screen: Screen, *, verbose: bool) -> str:
+    """Replace a computer, and return its id."""
+    done = await replace_computer(connection, name)
+    screen.say(f"This computer replaces {show_name(done.name, done.node)}, which is revoked.")
+    for warning in warnings_of(done.revocation.loss):
+        screen.note(warning)
+    for note in done.notes:
+        if note != NO_MEMBER_KNOWN or verbose or screen.json:
+            screen.note(safe_line(note))
+    return done.node
+
+
+async def _ask_which(connection: HomeConnection, screen: Screen) -> str:
+    """Ask at a terminal which of the silent computers this one replaces; return its id, or nothing."""
+    if screen.json or not (is_terminal(sys.stdin) and somebody_is_there()):
+        return ""
+    silent = [one for one in await list_replaceable(connection) if not one.answers]
+    choices, now = {str(number): one for number, one in enumerate(silent, 1)}, connection.clock.now()
+    lines = "".join(
+        f"  {number}  {safe_line(one.name)} ({one.node[:ID_SHOWN]}): {count_of(one.files, 'file')}, "
+        f"{'revoked' if one.revoked else show_seen(one.seen, now)}\n"
+        for number, one in choices.items()
+    )
+    question = f"{_WHICH}{lines}{_NUMBER}"
+    screen.flush()
+    while choices and (answer := await ask_shown(question, connection.workers, instead="Give --replaces.")):
+        if answer in choices:
+            return choices[answer].node if await _is_meant(connection, choices[answer].node) else ""
+        question = _NUMBER
+    return ""
+
+
+async def _is_meant(connection: HomeConnection, node: str) -> bool:
+    """Whether revoking a computer loses nothing, or the person at the terminal wants it all the same."""
+    warnings = warnings_of((await revoke(connection, node, preview=True)).loss)
+    question = "\n".join((*warnings, "If that computer is only off, switch it on first. Replace it now? [y/N] "))
+    return not warnings or await ask_whether(question, connection.workers, instead="Give --replaces.")
+
+
+def _given(options: Namespace, screen: Screen) -> tuple[bytes, ContactCard]:
+    """Return the owner's entropy and the card; `UsageError` if they are malformed, or words are given twice.
+
+    A card that was given beside a kit counts in place of the kit's, which may be old or missing.
+    """
+    if options.kit is None:
+        if options.card is None and is_terminal(sys.stdin):
+            screen.note(FROM_DISK_HINT.text)
+        text = _card_text(options.card)
+        card = _card(text)
+        if options.phrase_file is None and wordlist().count(text) >= PHRASE_WORDS:  # a kit, given as CARD
+            return read_phrase(text), card
+        return read_phrase(_phrase_text(options.phrase_file, screen)), card
+    if options.phrase_file is not None:
+        raise UsageError("A kit already has the recovery words.", "Leave out --kit or --phrase-file.")
+    kit = read_text(options.kit)
+    if has_scheme(SCHEME_CARD, kit) and wordlist().count(kit) < PHRASE_WORDS // 2:
+        raise UsageError(
+            "This is a contact card, not a kit: it has no recovery words.",
+            "Give it as CARD, and type the words when asked.",
+        )
+    entropy = read_phrase(kit)
+    if options.card is not None:
+        return entropy, _card(_card_text(options.card))
+    try:
+        return entropy, _card(kit)
+    except UsageError as error:
+        problem, advice = (error.message, error.hint) if has_card(kit) else ("This kit has no contact card.", "")
+        other = advise("A card from any member (`capsa card`) does as well: give it as CARD in addition to --kit.")
+        hint = join_advice(advice.removesuffix(FROM_DISK_HINT.text).strip(), other, FROM_DISK_HINT)
+        raise UsageError(problem, hint) from None
+
+
+def _given_with_source(options: Namespace, screen: Screen) -> tuple[bytes, ContactCard | None]:
+    """Return the owner's entropy, and the card if one was given: a target needs none."""
+    if options.kit is not None and options.phrase_file is not None:
+        raise UsageError("A kit already has the recovery words.", "Leave out --kit or --phrase-file.")
+    card = None if options.card is None else _card_text(options.card)
+    words = read_text(options.kit) if options.kit is not None else _phrase_text(options.phrase_file, screen)
+    card = card or (words if has_card(words) else None)
+    return read_phrase(words), None if card is None else parse_card_or_invite(card)
+
+
+def _card_text(given: str | None) -> str:
+    """Return the card as it was given: itself, within an invite, or in a file; on stdin for `-` or nothing."""
+    if given in (None, STDIN):
+        return read_or_paste(STDIN, "the contact card")
+    if given.lower().startswith("s3://"):
+        raise UsageError("This is a bucket, not a contact card.", "To recover from it, give it with --from.")
+    if any(kind.prefix and given.lower().startswith(kind.prefix) for kind in KINDS):
+        raise UsageError("This is a target, not a contact card.", "To recover from it, give it with --from.")
+    if os.path.isdir(given):  # noqa: PTH112 - unlike `Path`, this does not raise for a long card
+        hint = advise("To recover from it, give it with --from: `capsa recover --from={place}`", place=given)
+        raise UsageError(f"{given} is a folder, not a contact card.", hint)
+    with _mentioning_disks():
+        return read_pasted(given, "a contact card")
+
+
+@contextmanager
+def _mentioning_disks() -> Iterator[None]:
+    """Add to an error about the card that a disk needs none."""
+    try:
+        yield
+    except CapsaError as error:
+        error.advice += FROM_DISK_HINT
+        raise
+
+
+def _card(text: str) -> ContactCard:
+    """Return the card in a text, which may be an invite's; `UsageError` if there is none, or it leads nowhere."""
+    with _mentioning_disks():
+        card = parse_card_or_invite(text)
+        if not any(contact.addresses for contact in card.members):
+            raise UsageError("This card has no addresses.", "Ask a member whose node runs for a new one.")
+    return card
+
+
+def _phrase_text(path: str | None, screen: Screen) -> str:
+    """Read the recovery words from a file, or have them typed at the terminal, which does not show it."""
+    if path is not None:
+        return read_text(path)
+    if not somebody_is_there():
+        raise UsageError(
+            "No recovery words were given, and there is no terminal to ask for them.", "Give --phrase-file."
+        )
+    return ask_words(f"The {PHRASE_WORDS} recovery words: ")

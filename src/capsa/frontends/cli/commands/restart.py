@@ -1,0 +1,36 @@
+"""`restart`: let the home's node start again."""
+
+from __future__ import annotations
+
+from argparse import Namespace
+from typing import Final
+
+from capsa.api.home.running_node import restart_node
+from capsa.api.home.settings import read_settings
+from capsa.frontends.cli.homes import home_root
+from capsa.frontends.cli.output import Screen
+from capsa.frontends.cli.start import tell_of_silence
+from capsa.frontends.service.homes import installed_service, may_change, restart_service
+
+EXPLANATION: Final = (
+    "The node shuts down cleanly and starts again in the same place with the same options, using the installed "
+    "version of capsa and the current settings. If 'capsa service' installed a service for this data directory, that "
+    "service is restarted. Unlocked keys are locked again. Running commands continue when the node is back."
+)
+EXAMPLES: Final = (
+    ("capsa restart", "restart the node after an upgrade or a change to capsa.toml"),
+    ("capsa --json restart", "restart the node and print the result as JSON"),
+)
+
+
+async def main(options: Namespace, screen: Screen) -> None:
+    """Restart the node, and wait until it answers."""
+    root = home_root(options)
+    read_settings(root)  # a node that could not start again is left running
+    service = installed_service(root)
+    if service is not None and may_change(service):
+        await restart_service(root, service, tell_of_silence)
+    else:
+        await restart_node(root, tell_of_silence)
+    screen.document({"restarted": True})
+    screen.say("The node has restarted.")

@@ -1,0 +1,272 @@
+"""`resume`: restore a lost computer's folders, and take over their backups if this computer replaces it."""
+
+from __future__ import annotations
+
+import json
+from argparse import ArgumentParser, Namespace
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Final
+
+from msgspec.structs import asdict
+
+from capsa.advice import Advice, advise
+from capsa.api.home.connection import HomeConnection
+from capsa.api.keystore.unattended import WAYS, can_open_unattended
+from capsa.api.results import Backup, Backups, Restoration, Resumption
+from capsa.api.schedule.backups import FoundBackup, list_backups
+from capsa.api.schedule.restore_plan import FolderPlan, find_file_outside_backups, plan_all_folders
+from capsa.api.schedule.resume import (
+    dismiss_backup,
+    find_named_backup,
+    refuse_place,
+    restore_backup,
+    resume_backup,
+)
+from capsa.api.targets.listing import warn_of_bad_sectors
+from capsa.core.backups import advise_restore, describe_pinned
+from capsa.core.text.quantities import count_of, show_size
+from capsa.core.text.times import show_moment
+from capsa.errors import CapsaError, LostConnectionError, RefusedError, UsageError
+from capsa.frontends.cli.commands.restore import VisitReport
+from capsa.frontends.cli.drawing.progress import Progress
+from capsa.frontends.cli.exits import Exit, exit_of
+from capsa.frontends.cli.keys.prompts import ask_whether, is_interactive
+from capsa.frontends.cli.options import add_keys, expanded
+from capsa.frontends.cli.output import Json, Screen, about, describe, safe_line
+from capsa.frontends.cli.schedule.dialogue import ScheduleDialogue, scheduling
+
+EXPLANATION: Final = (
+    "--restore restores the last complete backup of STORED_PATH, or of all folders of a lost computer, to where they "
+    "were. It overwrites no file; if it is interrupted, run it again to continue. At a terminal, it shows the "
+    "locations and asks first. A hidden or system folder is restored only to a location that you give with "
+    "--folder.\n\n"
+    "Schedules are resumed only after 'capsa recover --replaces', which pauses the lost computer's backups. A backup "
+    "is not resumed while files are missing from its folder. Without STORED_PATH and --restore, this command lists "
+    "the backups of all your computers."
+)
+EXAMPLES: Final = (
+    ("capsa resume --restore", "restore all folders of a lost computer"),
+    ("capsa resume", "list the backups, and show which are paused"),
+    ("capsa resume documents --restore", "restore a folder to its original location, and resume its backup"),
+    (
+        "capsa resume documents --restore --folder ~/Papers",
+        "restore the folder to another location, and back it up from there",
+    ),
+    ("capsa resume music --dismiss", "do not resume this backup; its files stay stored"),
+)
+_LOCKED: Final = f"Scheduled backups will not run, since the node would find the keys locked. {WAYS}"
+
+
+def add_options(parser: ArgumentParser) -> None:
+    parser.add_argument("key", nargs="?", metavar="STORED_PATH", help="a backed-up folder (default: all)")
+    parser.add_argument("--restore", action="store_true", help="first restore the folder's last complete backup")
+    parser.add_argument("--wait", action="store_true", help="with --restore: wait for offline computers")
+    parser.add_argument(
+        "--folder", type=expanded, metavar="PATH", help="the local folder (default: its original location)"
+    )
+    parser.add_argument("--anyway", action="store_true", help="resume even if files are missing from the folder")
+    parser.add_argument("--dismiss", action="store_true", help="do not resume the backup, and stop listing it")
+    parser.add_argument("--yes", action="store_true", help="do not ask for confirmation")
+    add_keys(parser)
+
+
+async def main(options: Namespace, screen: Screen) -> Exit:
+    """List the backups, or restore all, or restore, resume or dismiss one."""
+    resumes = options.restore or options.anyway or options.folder is not None
+    if options.key is None and (options.anyway or options.folder is not None or options.dismiss):
+        raise UsageError("No backup was named.", advise("`capsa resume` lists them."))
+    if options.wait and not options.restore:
+        raise UsageError("--wait applies only to a restore.", "Add --restore.")
+    if options.dismiss and resumes:
+        raise UsageError("--dismiss neither restores nor resumes.", "Leave out the other options.")
+    async with scheduling(options, screen) as dialogue:
+        connection = dialogue.connection
+        if options.key is None and options.restore:
+            return await _restore_all(dialogue, options, screen)
+        if options.key is None:
+            screen.document(backups := await list_backups(connection))
+            screen.result("\n".join(backup_lines(backups)) or "None of your computers has scheduled backups.")
+            if any(one.state == "here" for one in backups.folders) and not await can_open_unattended(connection):
+                screen.warn(_LOCKED)
+        elif options.dismiss:
+            await dismiss_backup(connection, options.key)
+            screen.document({"key": options.key, "dismissed": True})
+            screen.say(safe_line(f"{options.key} is not backed up here. Its files and snapshots stay."))
+        else:
+            return await _resume_named(dialogue, options, screen)
+    return Exit.DONE
+
+
+async def _resume_named(dialogue: ScheduleDialogue, options: Namespace, screen: Screen) -> Exit:
+    connection = dialogue.connection
+    # A script takes success to mean that the schedule runs again, unless it says that a restore is enough.
+    any_computer = options.restore and (options.yes or is_interactive(screen))
+    backup = await find_named_backup(connection, options.key, any_computer=any_computer)
+    if options.folder is None:
+        if refusal := refuse_place(backup.shown, connection.home.root):
+            raise refusal
+        await _confirm_places(connection, [backup], options, screen)
+    await _prepare_schedules(dialogue, [backup], options)
+    status = await _take(connection, backup, options, screen, restores=options.restore)
+    _show_unreplaced([backup], screen)
+    return status
+
+
+async def _restore_all(dialogue: ScheduleDialogue, options: Namespace, screen: Screen) -> Exit:
+    """Restore and resume each folder. One that fails does not stop the others; the first failure is the status."""
+    connection = dialogue.connection
+    plan = await plan_all_folders(connection)
+    if plan.chosen:
+        await _confirm_places(connection, plan.chosen, options, screen)
+        await _prepare_schedules(dialogue, plan.chosen, options)
+    elif not plan.refused:
+        screen.say("No folder of a lost computer is left to restore.")
+    statuses, errors = list[Exit](), dict[str, CapsaError]()
+    for backup in plan.chosen:
+        try:
+            statuses.append(await _take(connection, backup, options, screen, restores=not backup.shown.restored))
+        except LostConnectionError:
+            raise
+        except CapsaError as error:
+            errors[backup.shown.key] = error
+    _show_unreplaced(plan.chosen, screen)
+    await _show_the_rest(connection, plan, screen)
+    for key, failure in (errors | plan.refused).items():  # last, so that they are not overlooked
+        screen.complain(failure, f"{key} is not restored:" if key in plan.refused else about(key, failure))
+        screen.document({"key": key, "error": describe(failure)})
+        statuses.append(exit_of(failure))
+    # Status 9 promises that all files are back.
+    return min(statuses, key=lambda one: (one is Exit.DONE, one is Exit.LOCKED), default=Exit.DONE)
+
+
+async def _confirm_places(
+    connection: HomeConnection, backups: Sequence[FoundBackup], options: Namespace, screen: Screen
+) -> None:
+    """Show a person the locations that come from stored records; raise `RefusedError` if they decline."""
+    if options.yes or not is_interactive(screen):
+        return
+    is_all_restored = options.key is None and all(one.shown.restored for one in backups)
+    restores, lines = options.restore and not is_all_restored, []
+    if not restores and not any(one.shown.state == "paused" for one in backups):
+        return
+    for backup in sorted(backups, key=lambda one: one.shown.key):
+        shown = backup.shown
+        size = "restored already" if shown.restored else f"{count_of(shown.files, 'file')}, {show_size(shown.size)}"
+        lines.append(f"{shown.key} of {shown.computer} ({size}) -> {shown.target}")
+        if restores and backup.pinned:
+            lines.append(f"  {backup.warning or describe_pinned(shown.key, backup.pinned)}")
+    places = "these locations" if backups[1:] else "this location"
+    question = f"Restore to {places}? No file is overwritten." if restores else f"Back up from {places}?"
+    screen.flush()
+    prompt = "\n".join((*map(safe_line, lines), f"{question} [Y/n] "))
+    if not await ask_whether(prompt, connection.workers, instead="Give --yes.", default=True):
+        hint = advise_restore(backups[0].shown.key, "PATH") if options.restore else "add --folder PATH."
+        raise RefusedError("Nothing was changed.", Advice.of("To choose another location:") + hint)
+
+
+async def _prepare_schedules(dialogue: ScheduleDialogue, backups: Sequence[FoundBackup], options: Namespace) -> None:
+    """Ask now how the node is to run and to unlock the keys, since a restore may take all night."""
+    if any(one.shown.state == "paused" and not one.is_unscheduled for one in backups):
+        await dialogue.offer_keys()
+        await dialogue.offer_service(may_ask=not options.yes)
+
+
+async def _take(
+    connection: HomeConnection, backup: FoundBackup, options: Namespace, screen: Screen, *, restores: bool
+) -> Exit:
+    """Restore a folder if the command `restores`, and then resume its backup if that is paused."""
+    shown, status = backup.shown, Exit.DONE
+    if restores:
+        status = Exit.DONE if (await _restore(connection, shown, options, screen)).complete else Exit.FAILED
+    elif shown.state != "paused":
+        screen.say(safe_line(f"{shown.target}: restored earlier. To repeat that: {advise_restore(shown.key)}"))
+    if shown.state != "paused":
+        return status
+    done = await resume_backup(connection, shown.key, options.folder, anyway=options.anyway)
+    show_resumption(connection, done, screen)
+    return Exit.LOCKED if done.locked and status is Exit.DONE else status
+
+
+def _show_unreplaced(backups: Sequence[FoundBackup], screen: Screen) -> None:
+    """Say that the folders of computers which this one has not replaced are not backed up here."""
+    for computer in sorted({one.shown.computer for one in backups if one.shown.state != "paused"}):
+        advice = advise(
+            "This computer has not taken over the backups of {computer}, so it does not back up the restored files. "
+            "If {computer} is lost for good, run: `capsa recover --replaces={computer}`",
+            computer=computer,
+        )
+        screen.warn(advice.text)
+
+
+async def _show_the_rest(connection: HomeConnection, plan: FolderPlan, screen: Screen) -> None:
+    """Name the stored folders and files that a restore of all folders leaves out."""
+    for other in (one.shown for one in plan.others):
+        reason = f"{other.key} is not restored, because {other.computer} does not seem to be lost."
+        screen.note(safe_line(f"{reason} To restore it: {advise_restore(other.key)}"))
+    if key := await find_file_outside_backups(connection, plan):
+        advice = advise("`capsa ls` lists them, and `capsa get {key}` fetches that one.", key=key)
+        screen.note(safe_line(f"Files outside the backed-up folders are not restored, such as {key}. {advice}"))
+
+
+def backup_lines(backups: Backups) -> list[str]:
+    """Name each kept folder, and each command that another computer ran on a problem."""
+    lines = [backup.sentence for backup in backups.folders]
+    for computer, words in backups.on_problem.items():
+        lines.append(
+            f"{computer} has on_problem = {json.dumps(words)}. Copy it to capsa.toml only if you recognise and trust "
+            "that command."
+        )
+    return [safe_line(line) for line in lines]
+
+
+async def _restore(connection: HomeConnection, backup: Backup, options: Namespace, screen: Screen) -> Restoration:
+    with Progress(screen, "restore") as progress:
+
+        def show(state: Restoration) -> None:
+            progress.set(state.size, state.size_total, state.files)
+
+        progress.begin(backup.key)
+        async with progress.watching(connection):
+            report = VisitReport(connection, screen)
+            done = await restore_backup(
+                connection,
+                backup.key,
+                options.folder,
+                show,
+                device=backup.device,
+                wait=options.wait,
+                on_wait=report.waiting,
+                on_prefetch=report.prefetching,
+            )
+    screen.document(_as_json(done))
+    made = f", as of {show_moment(done.made.timestamp())}" if done.made else ""
+    files = f"{done.files:,} of {count_of(done.files_total, 'file')}"
+    screen.say(safe_line(f"{done.folder}: restored {files}, {show_size(done.size)}{made}"))
+    for note in done.notes:
+        screen.warn(note)
+    for warning in await warn_of_bad_sectors(connection):
+        screen.warn(warning)
+    return done
+
+
+def _as_json(done: Restoration | Resumption) -> Json:
+    return {name: value for name, value in asdict(done).items() if name != "advice"}
+
+
+def show_resumption(connection: HomeConnection, done: Resumption, screen: Screen) -> None:
+    """Say that a folder is backed up again, and warn if the node would find the keys locked."""
+    screen.document(_as_json(done))
+    if not done.schedule:
+        name = None if Path(done.folder).name == done.key else done.key
+        command = advise("`capsa backup {folder} --as={name}`", folder=done.folder, name=name)
+        screen.say(safe_line(f"{done.key} had no schedule, so none was added. To back it up again: {command}"))
+        for note in done.notes:
+            screen.warn(note)
+        return
+    state = "is scheduled to be backed up" if done.locked or not connection.facts.serving else "is backed up"
+    screen.say(safe_line(f"{done.key} {state} {done.schedule} from {done.folder}."))
+    for note in done.notes:
+        screen.warn(note)
+    if done.locked:
+        screen.warn(_LOCKED)

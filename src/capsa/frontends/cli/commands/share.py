@@ -1,0 +1,47 @@
+"""`share`: the cap of a file or folder."""
+
+from __future__ import annotations
+
+from argparse import ArgumentParser, Namespace
+from typing import Final
+
+from capsa.api.files.shares import share
+from capsa.core.files.restore_paths import Selection
+from capsa.frontends.cli.options import add_key
+from capsa.frontends.cli.output import Screen
+from capsa.frontends.cli.point_in_time import add_at, view_at
+from capsa.frontends.cli.start import at_home
+
+EXPLANATION: Final = (
+    "A cap (read capability) is a share token. Any member of this network who has the cap can read this version of "
+    "this file, and nothing else. A cap cannot be revoked, so send it over a private channel.\n\n"
+    "The cap of a folder gives access to the folder as it is now. For this, capsa creates a snapshot named 'shared', "
+    "which keeps the files until you forget it. To let all members read a folder including its later changes, use "
+    "'capsa publish'."
+)
+EXAMPLES: Final = (
+    ("capsa share photos/sea.jpg > cap.txt", "save the cap of a file in cap.txt"),
+    ("capsa share photos/2024 > cap.txt", "share a folder; others fetch it with 'capsa get -r --cap-file'"),
+    ("capsa share report.txt --at 2026-12-15", "print the cap of the version that was current on that day"),
+    (
+        "capsa share sea.jpg | ssh ben capsa get - -o sea.jpg",
+        "send the cap directly to the computer that fetches the file",
+    ),
+)
+
+
+def add_options(parser: ArgumentParser) -> None:
+    add_key(parser)
+    add_at(parser)
+
+
+async def main(options: Namespace, screen: Screen) -> None:
+    """Print the cap of a file's version, or of a folder, and nothing else on stdout: it is to be piped on."""
+    asked = Selection.spellings(options.key)
+    async with at_home(options, keys=True) as context:
+        view = await view_at("now" if options.at is None else options.at, context, asked, screen)
+        shared = await share(view, asked, folders=True, at=options.at)
+    screen.document({"key": shared.key, "cap": shared.cap})
+    screen.result(shared.cap)
+    what = f"the folder as it {'was then' if options.at else 'is now'}" if shared.folder else "this version of the file"
+    screen.note(f"Any member who has this cap can read {what}. A cap cannot be revoked.")

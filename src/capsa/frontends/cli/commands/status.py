@@ -1,0 +1,243 @@
+"""`status`: how this node is."""
+
+from __future__ import annotations
+
+import sys
+import textwrap
+from argparse import ArgumentParser, Namespace
+from collections.abc import Callable, Sequence
+from datetime import datetime
+from functools import partial
+from typing import Final
+
+from msgspec.structs import asdict, astuple
+
+from capsa.api.health.status import BucketUsage, RepairWork, SlowedMember, Status, StatusReport, read_report
+from capsa.api.home.addresses import is_loopback
+from capsa.api.home.node_status import NodeCare
+from capsa.api.home.router import Router
+from capsa.api.results import KeptFolder, KeysState, NamedNode, WatchedFolder, moment_if
+from capsa.core.health.diagnosis.network import check_router, describe_copies, has_misplaced_files
+from capsa.core.schedule import describe_slower
+from capsa.core.text.quantities import count_of, show_seconds, show_size
+from capsa.core.text.times import moment, rfc3339, tell_time
+from capsa.frontends.cli.commands.peers import note_stopped_node
+from capsa.frontends.cli.drawing.terminal import columns_of
+from capsa.frontends.cli.output import Json, Screen, and_more, safe_line, show_name
+from capsa.frontends.cli.start import at_home
+from capsa.frontends.cli.versions import away_as_json, show_away
+
+_NODES_SHOWN: Final = 3
+_NETWORK_ROWS: Final = frozenset(("node", "copies", "repair", "peers", "reachable", "listens"))
+"""The rows that mean nothing on a computer that is used without a network."""
+_FIELDS: Final = (
+    "node owner network running admitted listening blocks bytes left peers underreplicated repair distrusted missed "
+    "offline damaged disk_failure bin scrub reachable waits_for keys health reasons as_of refusing version files kept "
+    "watched slowed copied backups drilled bin_days shortest_bin_days router paused_until bucket s3 dav "
+    "targets pause_reason targets_left_behind"
+)
+
+EXAMPLES: Final = (
+    ("capsa status", "show the health status, and the reason for each problem"),
+    ("capsa --json status | jq -r .health", "print ok, degraded or alone, for a monitoring script"),
+)
+
+
+def add_options(parser: ArgumentParser) -> None:
+    parser.add_argument("--verbose", action="store_true", help="show the node and its network even without members")
+
+
+async def main(options: Namespace, screen: Screen) -> None:
+    """Show how this node is."""
+    async with at_home(options, members=True) as context:
+        report = await read_report(context)
+    screen.document(_as_json(report, context.clock.now()))
+    with_network = options.verbose or not report.is_standalone
+    screen.result("\n".join(status_lines(report, columns_of(sys.stdout), with_network=with_network)))
+    if with_network and not report.status.running:
+        note_stopped_node(context.home.root, screen)
+
+
+def _as_json(report: StatusReport, now: float) -> Json:
+    """Return the fields of the status and those of the report, in the order that `--json` has."""
+    status, care = report.status, report.care
+    fields = asdict(status) | {
+        "offline": [away_as_json(line, now) for line in report.away],
+        "bin": {"blocks": care.binned, "bytes": care.binned_size, "hindrance": care.hindrance or None},
+        "scrub": {
+            "done_percent": care.scrub_percent,
+            "since": moment_if(care.scrub_since),
+            "last_finished": moment_if(care.scrub_finished),
+            "damaged": care.scrub_damaged,
+        },
+        "keys": _keys(report.keys, lambda until: rfc3339(until.timestamp())),
+        "files": {"safety": status.safety, "sentence": status.sentence, "advice": status.advice},
+        "kept": [_folder_as_json(folder) for folder in status.kept],
+        "watched": [_folder_as_json(folder) for folder in status.watched],
+    }
+    return {name: fields[name] for name in _FIELDS.split()}
+
+
+def _folder_as_json(folder: KeptFolder | WatchedFolder) -> Json:
+    return asdict(folder) | {"problem": folder.problem or None, "slower": folder.slower or None}
+
+
+def status_lines(report: StatusReport, width: int, *, with_network: bool = True) -> list[str]:
+    """Format how a node is: the verdict, and the figures."""
+    status, peers, now = report.status, report.status.peers, report.status.as_of
+    joined = int(status.copied.joined.timestamp()) if status.copied.joined else 0
+    facts = (
+        *(("to do", safe_line(step)) for step in _steps(report)),
+        ("node", status.node),
+        ("stored", f"{count_of(status.blocks, 'block')}, {show_size(status.bytes)}"),
+        *(_bucket(status.bucket) if status.bucket else ()),
+        ("copies", _copies(report)),
+        ("paused", f"sends no copies until {tell_time(now, status.paused_until)}" if status.paused_until else ""),
+        ("repair", _repair(status.repair)),
+        ("bin", _bin(report.care)),
+        ("recovery", _way_back(status.shortest_bin_days)),
+        ("checked", _scrub(report.care, now) if with_network or report.care.scrub_since else ""),
+        ("peers", f"{peers.alive} alive, {peers.suspect} suspect, {peers.gone} gone"),
+        ("reachable", _reachable(status)),
+        ("router", _router(status.router)),
+        ("keys", _keys(report.keys, partial(tell_time, now))),
+        *(("keeps", _kept(folder, now)) for folder in status.kept),
+        *(("backup", safe_line(backup.sentence)) for backup in status.backups),
+        *(("watches", _watched(folder)) for folder in status.watched),
+        ("drill", f"passed {tell_time(now, status.drilled)}" if status.drilled else ""),
+        ("copied", describe_copies(joining=status.copied.joining, joined=joined, now=status.as_of.timestamp())),
+        ("listens", ", ".join(map(safe_line, status.listening)) or "nowhere"),
+        *(("target", safe_line(f"{target.name}: {target.sentence}")) for target in status.targets),
+        *(("parity", safe_line(target.parity_advice)) for target in status.targets),
+        *(("target", safe_line(f"{one.sentence} {one.advice}")) for one in status.targets_left_behind),
+        ("S3", safe_line(status.s3 or "")),
+        ("WebDAV", safe_line(status.dav or "")),
+        ("distrusts", _nodes(status.distrusted)),
+        ("no space", _nodes(status.refusing, ": no more space there for your files")),
+        ("slowed", _slowed(status.slowed)),
+        (
+            "waits for",
+            _nodes(status.waits_for, " to connect with a current capsa; until then, older formats are used"),
+        ),
+    )
+    level = f"{status.health}: " if with_network or status.health != "alone" else ""
+    lines = textwrap.wrap(safe_line(level + status.sentence), width, subsequent_indent="  ")
+    for name, fact in facts:  # an empty one gives no line
+        if with_network or name not in _NETWORK_ROWS:
+            lines += textwrap.wrap(
+                fact, width, initial_indent=f"  {name:10} ", subsequent_indent=" " * 13, break_on_hyphens=False
+            )
+    return lines
+
+
+def _bucket(used: BucketUsage) -> list[tuple[str, str]]:
+    requests = f"{used.puts:,} PUT, {used.gets:,} GET, {used.lists:,} LIST, {used.deletes:,} DELETE"
+    sizes = f"{show_size(used.uploaded_bytes)} up, {show_size(used.downloaded_bytes)} down"
+    waiting = f"; {show_size(used.spool_bytes)} still to upload" if used.spool_bytes else ""
+    budget = (
+        f"{show_size(used.upkeep_bytes)} of {show_size(used.budget_bytes)} and {used.upkeep_requests:,} of "
+        f"{used.budget_requests:,} requests used this month to check the bucket and free space"
+    )
+    return [("bucket", f"holds {show_size(used.bytes)}; this month {sizes}; {requests}{waiting}"), ("budget", budget)]
+
+
+def _reachable(status: Status) -> str:
+    """Say whether other nodes have connected to this one. That need not have been from outside."""
+    if status.reachable != "yes":
+        return status.reachable
+    return "yes, but it listens on this computer only" if all(map(is_loopback, status.listening)) else "yes"
+
+
+def _steps(report: StatusReport) -> list[str]:
+    """Return the advice on each problem, the worst first, without repetitions."""
+    steps = dict.fromkeys(notice.advice.text for notice in report.notices if notice.advice)
+    return list(steps) or [report.status.advice]
+
+
+def _router(router: Router | None) -> str:
+    if router is None or not router.map_port:
+        return ""
+    finding = check_router(router.state, router.addresses, router.sentence, router.advice)
+    return safe_line(f"{finding.message} {finding.remedy}")
+
+
+def _kept(folder: KeptFolder, now: datetime) -> str:
+    """Say when a folder was stored last, and why not since, or not at once."""
+    last = f"stored {tell_time(now, folder.last)}" if folder.last else "not stored yet"
+    failed = f", but {count_of(folder.failed, 'file')} could not be" if folder.failed else ""
+    problem = f"; the last try failed: {folder.problem}" if folder.problem else ""
+    return safe_line(f"{folder.folder}: {last}{failed}{problem}{_slower(folder.slower)}")
+
+
+def _watched(folder: WatchedFolder) -> str:
+    problem = f"; not being stored: {folder.problem}" if folder.problem else _slower(folder.slower)
+    return safe_line(f"{folder.folder}: by 'capsa put --watch'{problem}")
+
+
+def _slower(reason: str) -> str:
+    return f"; {describe_slower(reason)}" if reason else ""
+
+
+def _nodes(nodes: Sequence[NamedNode], remark: str = "") -> str:
+    """Name the first of some nodes, followed by a remark; nothing if there are none."""
+    shown = [f"{safe_line(one.name) or '-'} ({one.node[:12]})" for one in nodes[:_NODES_SHOWN]]
+    return f"{', '.join(shown)}{and_more(len(nodes) - len(shown))}{remark}" if nodes else ""
+
+
+def _slowed(members: Sequence[SlowedMember]) -> str:
+    """Name the members who ask too much of this node, and say what to do."""
+    shown = [show_name(one.name, one.owner) for one in members[:_NODES_SHOWN]]
+    names = f"{', '.join(shown)}{and_more(len(members) - len(shown))}"
+    return (
+        f"{names}: rate-limited for sending too many requests; 'capsa revoke NAME' ends a membership" if members else ""
+    )
+
+
+def _repair(work: RepairWork) -> str:
+    """Describe the missing copies that this node makes."""
+    time = f", about {show_seconds(work.seconds)} left" if work.seconds else ""
+    return f"making missing copies: {show_size(work.bytes)} to send{time}" if work.bytes else ""
+
+
+def _copies(report: StatusReport) -> str:
+    """Say which copies are missing or offline, of the files that this home counts."""
+    if has_misplaced_files(report.status.disk_failure or ""):
+        return "not known until the node is restarted"
+    if report.status.targets and not any(astuple(report.status.peers)):
+        return "none on other computers; the targets are listed below"
+    # The health status goes by needed data alone; a claim that nothing needs may lack copies.
+    are_missing = report.status.underreplicated and report.status.safety != "safe"
+    facts = ["some are missing ('capsa verify' names the files)"] if are_missing else []
+    if report.away:
+        nodes = count_of(len(report.away), "node with copies is", "nodes with copies are")
+        facts.append(f"{nodes} offline{show_away(report.away)}")
+    return "; ".join(facts) or ("complete" if report.status.safety == "safe" else "")
+
+
+def _bin(care: NodeCare) -> str:
+    if not care.binned_size:
+        return "empty"
+    held = f"; nothing is deleted now, because {care.hindrance}" if care.hindrance else ""
+    return f"{show_size(care.binned_size)}{held}"
+
+
+def _way_back(days: int | None) -> str:
+    return f"removed files can be restored for {count_of(days, 'day')}" if days else ""
+
+
+def _scrub(care: NodeCare, now: datetime) -> str:
+    """Say how much of the stored data was read again and checked."""
+    if not care.scrub_since:
+        return "nothing yet"
+    found = f", {count_of(care.scrub_damaged, 'block')} damaged" if care.scrub_damaged else ""
+    if care.scrub_percent == 100:
+        return f"all, done {tell_time(now, moment(care.scrub_finished))}{found}"
+    return f"{care.scrub_percent} % since {tell_time(now, moment(care.scrub_since))}{found}"
+
+
+def _keys(keys: KeysState | None, show_time: Callable[[datetime], str]) -> str:
+    if keys is None:
+        return "unreadable"
+    if keys.until is not None:
+        return f"unlocked until {show_time(keys.until)}"
+    return "locked" if keys.passphrase else "open"

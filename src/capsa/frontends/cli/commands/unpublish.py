@@ -1,0 +1,33 @@
+"""`unpublish`: let other members read a folder no longer."""
+
+from __future__ import annotations
+
+from argparse import ArgumentParser, Namespace
+from typing import Final
+
+from capsa.api.publications.folders import unpublish
+from capsa.frontends.cli.options import add_keys
+from capsa.frontends.cli.output import Screen, one_line
+from capsa.frontends.cli.start import at_home
+
+EXPLANATION: Final = (
+    "The files stay stored. Members keep the files that they have already fetched. A member who saved the cap of a "
+    "file can still read that version for as long as you store it."
+)
+EXAMPLES: Final = (
+    ("capsa unpublish films", "stop publishing @YOU/films"),
+    ("capsa --json unpublish films", "stop publishing and print the result as JSON"),
+)
+
+
+def add_options(parser: ArgumentParser) -> None:
+    parser.add_argument("name", metavar="NAME", help="the folder's name, as 'capsa publish' lists it")
+    add_keys(parser)
+
+
+async def main(options: Namespace, screen: Screen) -> None:
+    """End a publication."""
+    async with at_home(options, keys=True, members=True) as context:
+        await unpublish(context, options.name)
+    screen.document({"name": options.name})
+    screen.say(f"{one_line(options.name)} is no longer published.")

@@ -1,0 +1,165 @@
+"""`verify`: whether all copies are there and whole. `repair` says what it finds in the same way."""
+
+from __future__ import annotations
+
+from argparse import ArgumentParser, Namespace
+from typing import Final
+
+from msgspec.structs import asdict
+
+from capsa.api.copies.reconciliation import repair_copies, verify_and_count
+from capsa.api.copies.verification import CopyReport, VerifiedVersion
+from capsa.api.home.connection import HomeConnection
+from capsa.api.results import Copies
+from capsa.core.health.lost_catalogs import warn_of_lost_catalogs
+from capsa.core.snapshots.selector import ID_SHOWN
+from capsa.core.text.quantities import count_of, join
+from capsa.core.text.times import show_moment
+from capsa.errors import RefusedError, UsageError
+from capsa.frontends.cli.drawing.progress import Progress
+from capsa.frontends.cli.exits import Exit
+from capsa.frontends.cli.keys.prompts import confirm
+from capsa.frontends.cli.options import add_keys
+from capsa.frontends.cli.output import Screen, one_line
+from capsa.frontends.cli.start import at_home
+from capsa.frontends.cli.targets import show_checks, without_empty
+from capsa.frontends.cli.versions import show_absent_holders, show_copies, show_unreadable
+
+EXPLANATION: Final = (
+    "The command asks the other nodes to prove that they hold every block of all versions and snapshots. Copies on "
+    "offline nodes are counted as existing. With --deep, this computer and the other nodes read every byte from their "
+    "disks, which can take hours. No file data is transferred.\n\n"
+    "Connected targets are also checked and updated, and --deep reads them completely. As long as the network has no "
+    "other node, an up-to-date target is enough.\n\n"
+    "The exit status is 0 if all copies exist, and 4 if some are missing. Your node makes missing copies "
+    "automatically, and 'capsa repair' makes them now. The exit status is 5 if no node has some of the blocks."
+)
+EXAMPLES: Final = (
+    ("capsa verify", "check all files"),
+    ("capsa verify photos", "check one file, one folder, or all paths with this prefix"),
+    ("capsa verify --deep letters", "also detect damaged copies"),
+)
+
+
+def add_options(parser: ArgumentParser) -> None:
+    parser.add_argument("key", nargs="?", default="", metavar="STORED_PATH", help="a file or folder (default: all)")
+    parser.add_argument("--deep", action="store_true", help="read every byte of every copy")
+    add_keys(parser)
+
+
+async def main(options: Namespace, screen: Screen) -> Exit:
+    """Name the files that lack copies, and sum up."""
+    report = await check(options, screen, deep=options.deep)
+    if report.left > report.lost and not _may_be_on_absent_targets(report):
+        screen.note("Your node makes missing copies when it can; 'capsa repair' makes them now.")
+    return finish(report, screen)
+
+
+async def check(options: Namespace, screen: Screen, *, deep: bool = False, repair: bool = False) -> CopyReport:
+    """Verify what the options name, name each file that lacks copies, and return the sums."""
+    with Progress(screen, "repair" if repair else "verify") as progress:
+
+        def show(found: VerifiedVersion) -> None:
+            progress.end()
+            if found.missing or found.damaged:
+                _show_lacking(found, screen)
+
+        def announce(missing: int) -> None:
+            screen.note(
+                f"Making missing copies of {count_of(missing, 'block')}. The node continues if you press Ctrl-C."
+            )
+
+        async with at_home(options, keys=True, members=True) as context:
+            if not repair:
+                return await verify_and_count(context, options.key, deep=deep, on_version=show, progress=progress)
+            if options.release_unneeded and not options.yes:
+                await _confirm_release(context)
+            return await repair_copies(
+                context,
+                options.key,
+                release_unneeded=options.release_unneeded,
+                on_version=show,
+                on_repair=announce,
+                progress=progress,
+            )
+
+
+async def _confirm_release(context: HomeConnection) -> None:
+    await confirm(
+        "Data that no known file or snapshot needs goes to the bin, also that of revoked computers. "
+        "If a lost computer turns up later, files that only it knew of may be gone. Release it?",
+        context.workers,
+        unasked=UsageError("Releasing unneeded data needs a confirmation.", "Add --yes."),
+        declined=RefusedError("Nothing was released."),
+    )
+
+
+def finish(report: CopyReport, screen: Screen) -> Exit:
+    """Print the sums; return the exit code that they mean."""
+    sums = {name: count for name, count in asdict(report.verification).items() if name != "lacking"}
+    sums["damaged_snapshots"] = [one.id[:ID_SHOWN] for one in report.damaged_snapshots]
+    screen.document(without_empty(sums, "unchecked", "unchecked_targets", "needs_target", "lost_catalogs"))
+    for one in report.damaged_snapshots:
+        folder = "" if one.unreadable else f" of {one_line(one.prefix or 'everything')}"
+        screen.say(f"Snapshot {one.id[:ID_SHOWN]}{folder} ({show_moment(one.created.timestamp())}) is damaged.")
+    what = f"{count_of(report.files, 'file')}, {count_of(report.blocks, 'block')}: "
+    found = [
+        (report.missing, "with too few copies"),
+        (report.corrupt, "damaged copies"),
+        (report.repaired, "repaired"),
+        (report.lost, "lost"),
+        (report.unchecked, "could not be checked"),
+        (len(report.damaged_snapshots), "damaged snapshot" + "s" * (len(report.damaged_snapshots) > 1)),
+        (len(report.lost_catalogs), "lost catalog" + "s" * (len(report.lost_catalogs) > 1)),
+    ]
+    fine = "no target has all of them" if report.needs_target else "all copies exist"
+    screen.say(what + (", ".join(f"{count:,} {name}" for count, name in found if count) or fine))
+    show_checks(report.targets, screen)
+    if _may_be_on_absent_targets(report):
+        which = one_line(join(report.absent_targets)) or "the target that cannot be read now"
+        verb = "plug in" if all(one.is_disk for one in report.targets if one.state != "current") else "connect to"
+        screen.note(f"Some data may be only on a target, and could not be checked: {verb} {which}, and try again.")
+    if report.needs_target and not report.lost:
+        screen.note("Some changes are only on this computer. Run 'capsa target sync' while a target is connected.")
+    if report.away:
+        screen.note(show_absent_holders(report.away))
+    if report.unchecked_snapshots:
+        unchecked = count_of(report.unchecked_snapshots, "snapshot")
+        screen.note(f"{unchecked} could not be checked: no computer that answers has the catalog.")
+    if report.sampled:
+        names = ", ".join(line.name for line in report.sampled)
+        screen.note(f"Only samples were read on {names}: update capsa there to use --deep.")
+    if report.lost:
+        screen.note("No node has the lost blocks. If you have these files elsewhere, store them again.")
+    if report.loss_advice and (report.lost or report.damaged_snapshots):
+        screen.note(one_line(report.loss_advice))
+    elif report.damaged_snapshots:
+        screen.note(
+            "A backup repairs snapshots with the files that are still on the disk. If one stays damaged, its other "
+            "files can still be restored; 'capsa forget ID' removes it."
+        )
+    for warning in warn_of_lost_catalogs(report.lost_catalogs):
+        screen.note(one_line(warning))
+    if report.lost or report.damaged_snapshots or report.lost_catalogs:
+        return Exit.INTEGRITY
+    return Exit.FEWER_COPIES if report.left or report.needs_target else Exit.DONE
+
+
+def _may_be_on_absent_targets(report: CopyReport) -> bool:
+    return bool(report.unchecked or (report.unchecked_snapshots and report.absent_targets))
+
+
+def _show_lacking(found: VerifiedVersion, screen: Screen) -> None:
+    copies, snapshot = found.copies, found.snapshot[:ID_SHOWN]
+    counts = {"blocks": found.blocks, "missing": found.missing, "corrupt": found.damaged, "lost": found.lost}
+    durable = {"durable": copies.durable, "wanted": copies.wanted, "offline": copies.offline}
+    screen.document(
+        {"key": found.key or None, "copies": durable, **counts, **({"snapshot": snapshot} if snapshot else {})}
+    )
+    shown = show_copies(Copies(**durable), local=copies.at_home)
+    shown += "" if found.lost or found.unchecked else show_unreadable(copies.durable)
+    damaged = f", {count_of(found.damaged, 'damaged copy', 'damaged copies')}" if found.damaged else ""
+    lost = f", {found.lost:,} of {count_of(found.blocks, 'block')} lost" if found.lost else ""
+    lost += f", {count_of(found.unchecked, 'block')} could not be checked" if found.unchecked else ""
+    where = f" in snapshot {snapshot}" if snapshot else ""
+    screen.say(f"{one_line(found.key) or 'the catalog and the lists of snapshots'}{where}: {shown}{damaged}{lost}")

@@ -1,0 +1,103 @@
+"""`wait`: until all copies are there."""
+
+from __future__ import annotations
+
+from argparse import ArgumentParser, Namespace
+from collections.abc import Sequence
+from typing import Final
+
+from capsa.api.copies.wait import list_short, wait_for_copies
+from capsa.api.results import VersionCopies, copies_of
+from capsa.core.files.names import spellings
+from capsa.core.text.consistency import describe_awaited
+from capsa.core.text.quantities import count_of, join, parse_duration
+from capsa.frontends.cli.exits import Exit
+from capsa.frontends.cli.options import add_keys
+from capsa.frontends.cli.output import Screen, safe_line
+from capsa.frontends.cli.start import at_home
+from capsa.frontends.cli.versions import show_unreadable, show_version_copies
+
+EXPLANATION: Final = (
+    "The exit status is 0 when all copies exist, and 4 if some are still missing at the timeout. If no node is "
+    "running, the command makes the copies itself. As long as the network has no other node, a target on another disk "
+    "is enough."
+)
+EXAMPLES: Final = (
+    ("capsa wait", "wait until all your files have all their copies"),
+    ("capsa wait backups/shop.sql --timeout 1h", "wait for one file, for at most an hour"),
+)
+
+
+def add_options(parser: ArgumentParser) -> None:
+    parser.add_argument(
+        "keys", nargs="*", metavar="STORED_PATH", help="files to wait for (default: all that are missing copies)"
+    )
+    parser.add_argument("--timeout", metavar="TIME", help="give up after this long (default: never)")
+    add_keys(parser)
+
+
+async def main(options: Namespace, screen: Screen) -> Exit:
+    """Wait for the copies of some files, or of all; `FEWER_COPIES` if the time is up first."""
+    timeout = None if options.timeout is None else parse_duration(options.timeout)
+    keys = list(dict.fromkeys(spellings(key) for key in options.keys))
+
+    def show(copies: VersionCopies) -> None:
+        screen.document({"key": copies.version.key, "copies": copies_of(copies)})
+        screen.say(copies_line(copies))
+
+    def announce(wanted: int, online: int) -> None:
+        if not keys:
+            screen.note("Some data lacks copies; waiting for them.")
+        if wanted > online:
+            there = count_of(online - 1, "other computer is", "other computers are")
+            screen.note(f"{there} online. The missing copies are made when more computers are online.")
+
+    def show_silent(names: Sequence[str]) -> None:
+        screen.note(safe_line(describe_awaited(names)))
+
+    targets: list[str] = []
+
+    def show_targets(names: Sequence[str], have_all: bool) -> None:
+        if have_all:
+            where = join(names) or "your targets together"
+            screen.say(safe_line(f"{'These files are' if keys else 'Everything is'} on {where}."))
+        else:
+            targets[:] = names
+            screen.note(safe_line(f"Waiting for a target to be connected and updated: {', '.join(names)}."))
+
+    def show_failure(sentence: str) -> None:
+        screen.note(safe_line(sentence))
+
+    async with at_home(options, keys=True, members=True) as context:
+        short = await wait_for_copies(
+            context,
+            keys,
+            timeout,
+            on_file=show,
+            on_wait=announce,
+            on_silent=show_silent,
+            on_targets=show_targets,
+            on_failure=show_failure,
+        )
+        if short and not keys and not targets:
+            versions = 0
+            async for copies in list_short(context):
+                show(copies)
+                versions += 1
+            short = max(versions, 1)  # a page of the catalog is no file, and counts all the same
+    screen.document({"short": short})
+    if short and targets:
+        screen.note("The time is up: no target has everything. 'capsa status' says why.")
+    elif short:
+        screen.note(
+            f"The time is up: {count_of(short, 'file lacks', 'files lack')} copies. Run 'capsa wait' again later."
+        )
+    return Exit.FEWER_COPIES if short else Exit.DONE
+
+
+def copies_line(copies: VersionCopies) -> str:
+    """Return how many copies a file has, and what else helps where no other node takes an offloaded one."""
+    more = show_unreadable(copies.durable)
+    if copies.offloaded and 0 < copies.durable < copies.wanted:
+        more = "; 'capsa offload --undo' makes one here"
+    return f"{copies.version.key}: {show_version_copies(copies)}{more}"

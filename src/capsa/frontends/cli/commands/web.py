@@ -1,0 +1,191 @@
+"""`web`: the page of a home in a browser, with its node or without, and even where no home is yet."""
+
+from __future__ import annotations
+
+import asyncio
+import webbrowser
+from argparse import ArgumentParser, Namespace
+from collections.abc import Callable
+from contextlib import suppress
+from pathlib import Path
+from threading import Thread
+from typing import Final
+
+from capsa.api import AsyncClient
+from capsa.api.home.folder import Home
+from capsa.api.home.node_factory import free_listen
+from capsa.api.home.running_node import wait_for_node
+from capsa.api.home.settings import HomeSettings, read_settings
+from capsa.api.runtime import SystemEntropy
+from capsa.api.web.endpoint import (
+    ask_login,
+    find_address,
+    link_of,
+    listen_for_http,
+    new_code,
+    read_local_secret,
+    read_token,
+    save_address,
+)
+from capsa.errors import CapsaError, UsageError
+from capsa.frontends.cli.exits import as_capsa_error
+from capsa.frontends.cli.homes import home_root
+from capsa.frontends.cli.node_process import keep_running
+from capsa.frontends.cli.output import Screen
+from capsa.frontends.cli.runner import run
+from capsa.frontends.http.server import END_SECONDS, HttpServer, http_server
+from capsa.frontends.http.tls import trust_own
+from capsa.platform.desktop import is_windowless, show_error
+
+_USUAL_TIME: Final = "1h"
+
+EXPLANATION: Final = (
+    "The command prints a sign-in link and opens it in your browser. The link works once, within ten minutes. If no "
+    "node is running, the command runs the node as 'capsa up' does, until you press Ctrl-C. If capsa is not set up "
+    "yet, the web UI lets you create a network or join one with an invite.\n\n"
+    "With --lan, the command shows a QR code that signs in a phone on the same local network. The phone has access "
+    "until the time is up or you press Ctrl-C.\n\n"
+    "With --token, the command prints only the API token, which programs send as 'Authorization: Bearer …'."
+)
+EXAMPLES: Final = (
+    ("capsa web", "open the web UI, or set up capsa in the browser"),
+    ("capsa web --no-open", "only print the sign-in link"),
+    ("capsa web --lan --for 20m", "give a phone on the local network access for twenty minutes"),
+    ("capsa web --token > token", "save the API token in a file"),
+)
+
+
+def add_options(parser: ArgumentParser) -> None:
+    parser.add_argument("--token", action="store_true", help="print only the token for the HTTP API")
+    parser.add_argument("--no-open", action="store_true", help="print the sign-in link without opening a browser")
+    parser.add_argument("--lan", action="store_true", help="give a phone on the local network access")
+    parser.add_argument("--for", dest="time", metavar="TIME", help="with --lan: how long access lasts (default 1h)")
+
+
+def main(options: Namespace, screen: Screen) -> None:
+    """Open the page, or print the token."""
+    try:
+        _open(options, screen)
+    except Exception as error:
+        explained = as_capsa_error(error)
+        show_error(f"{explained.message} {explained.hint}".strip())
+        raise
+
+
+def _open(options: Namespace, screen: Screen) -> None:
+    root: Path = home_root(options)
+    if options.token:
+        token = read_token(Home.open(root).root)
+        screen.document({"token": token})
+        screen.say(token)
+        return
+
+    if options.time is not None and not options.lan:
+        raise UsageError("--for applies only with --lan.", "Give both, or neither.")
+    url = run(find_address(root)) if Home.exists(root) else None
+    if url is None and is_windowless() and Home.exists(root):
+        url = run(_start_service(root))
+    if options.lan:
+        _let_phones_in(root, screen, options.time or _USUAL_TIME, runs=url is not None)
+        return
+
+    def show(link: str) -> Thread:
+        screen.document({"url": link})
+        screen.say(link)
+        # Some browsers run in the terminal, and would keep the page that they wait for from being served.
+        opening = Thread(target=webbrowser.open, args=(link,), daemon=True)
+        if not options.no_open:
+            opening.start()
+        return opening
+
+    if url:
+        asking = asyncio.to_thread(ask_login, url, read_token(root), trust_own(root, url), read_local_secret(root))
+        opening = show(run(asking))
+        if not options.no_open:
+            opening.join()
+        return
+    code = new_code(SystemEntropy(), local=True)
+    if url is not None:
+        server = HttpServer(root, *listen_for_http(root, None), codes=(code,))
+        show(link_of(server.url, code))
+        try:
+            run(server.run())
+        finally:
+            save_address(root, "")  # the node itself has no page
+    elif Home.exists(root):
+        _run_node(root, screen, code, show)
+    else:
+        _begin(root, screen, code, show)
+
+
+async def _start_service(root: Path) -> str | None:
+    """Start the installed service, which restarts a node that fails. Return as `find_address`."""
+    from capsa.frontends.service.homes import installed_service, restart_service
+
+    if (service := installed_service(root)) is not None:
+        with suppress(CapsaError):  # the node is then run in this process, which shows why it fails
+            # Just after logon, the service runs, but its node may not answer yet.
+            await (wait_for_node(root) if service.state().running else restart_service(root, service, lambda _: None))
+    return await find_address(root)
+
+
+def _start_at_logon(root: Path) -> None:
+    """Install the service, as the installer does where a data directory exists. It starts at the next logon."""
+    from capsa.frontends.service.homes import service_of
+    from capsa.platform.services.managers import manager_of
+
+    with suppress(CapsaError, OSError):  # the web UI then offers it
+        manager_of(service_of(root)).install()
+
+
+def _run_node(root: Path, screen: Screen, code: str, show: Callable[[str], object]) -> None:
+    """Run the home's node, with its page even if `capsa.toml` says that it has none."""
+
+    def serve(root: Path, settings: HomeSettings) -> HttpServer:
+        server = http_server(root, settings, (code,)) or HttpServer(root, *listen_for_http(root, None), codes=(code,))
+        show(link_of(server.url, code))
+        return server
+
+    keep_running(root, _given(root), screen, serve, again=_up(root))
+
+
+def _let_phones_in(root: Path, screen: Screen, time: str, *, runs: bool) -> None:
+    """Serve the page in the local network; where no node `runs`, run that, too, and go on with it afterwards."""
+    from capsa.frontends.cli.commands.web_phones import PhoneServer
+
+    phones = PhoneServer(Home.open(root).root, time)
+    phones.show(screen)
+    if runs:
+        run(phones.run())
+        screen.say("Phones no longer have access.")
+    else:
+        keep_running(root, _given(root), screen, http_server, beside=(phones.run,), again=_up(root))
+
+
+def _begin(root: Path, screen: Screen, code: str, show: Callable[[str], object]) -> None:
+    """Let the page make a home; then run its node, which answers at the same socket."""
+    from capsa.frontends.http.first_steps import take_first_steps
+
+    listener, url = listen_for_http(root, None)
+    show(link_of(url, code))
+    passphrase = run(take_first_steps(root, listener, code, END_SECONDS))
+    if is_windowless():
+        _start_at_logon(root)
+
+    async def unlock() -> None:
+        with suppress(CapsaError):  # else the page asks for it
+            async with AsyncClient(root) as client:
+                await client.unlock(passphrase)
+
+    server = HttpServer(root, listener, url, prepare=unlock if passphrase else None)
+    keep_running(root, _given(root), screen, lambda *_: server, again=_up(root))
+
+
+def _given(root: Path) -> HomeSettings:
+    """Return what is not as remembered: a node that runs for the first time listens at a port that is free."""
+    return HomeSettings(listen=(free_listen(),) if read_settings(root).listen is None else None)
+
+
+def _up(root: Path) -> tuple[str, ...]:
+    """Return how Python runs the node when it starts again: then nobody waits for a link."""
+    return ("-P", "-m", "capsa", "--home", str(root), "up")

@@ -1,0 +1,53 @@
+"""`web --lan`: the page for a phone in the same network."""
+
+from __future__ import annotations
+
+import asyncio
+import sys
+from contextlib import suppress
+from pathlib import Path
+
+from capsa.api.runtime import SystemClock, SystemEntropy
+from capsa.api.web.endpoint import link_of, new_code
+from capsa.core.text.quantities import show_seconds
+from capsa.core.text.times import moment, rfc3339
+from capsa.frontends.cli.drawing.codes import code_rows, lit
+from capsa.frontends.cli.output import Screen, wants_colour
+from capsa.frontends.http.phones import check_time, open_door
+from capsa.frontends.http.runner import serve
+from capsa.frontends.http.server import END_SECONDS
+from capsa.frontends.kit_page import text_code
+
+
+class PhoneServer:
+    """The page at an address of the local network, for a while."""
+
+    def __init__(self, root: Path, time: str) -> None:
+        """Listen for so long."""
+        self._root = root
+        self._seconds = check_time(time)
+        self._door = open_door(root)
+        self._code = new_code(SystemEntropy())
+
+    def show(self, screen: Screen) -> None:
+        """Show the link, as text and as a code, and what the phone will say."""
+        link, mark = link_of(self._door.url, self._code), self._door.fingerprint
+        until = rfc3339(moment(SystemClock().now() + self._seconds).timestamp())
+        screen.document({"url": link, "until": until, "fingerprint": mark})
+        rows = code_rows(text_code(link))
+        for row in lit(rows) if wants_colour(sys.stdout) else rows:
+            screen.drawn(row)
+        screen.result(link)
+        screen.say(
+            "\nScan this with a phone on the same network, within ten minutes. It signs in one phone.\n\n"
+            "The phone will warn that the connection is not private. The connection is encrypted, but\nthis "
+            "computer's certificate is self-signed. To be sure that nobody intercepts it, look\nat the certificate: "
+            f"its SHA-256 fingerprint begins with {mark}.\nThen continue to the web UI.\n\n"
+            f"Phones have access for {show_seconds(self._seconds)}, or until you press Ctrl-C."
+        )
+
+    async def run(self) -> None:
+        """Answer until the time is up, or until cancelled."""
+        with suppress(TimeoutError):
+            async with asyncio.timeout(self._seconds):
+                await serve(self._root, self._door.listener, self._door.tls, END_SECONDS, (self._code,))

@@ -1,0 +1,71 @@
+"""`what-if`: what would be lost with some nodes."""
+
+from __future__ import annotations
+
+from argparse import ArgumentParser, Namespace
+from typing import Final
+
+from msgspec.structs import replace
+
+from capsa.api.copies.what_if import predict
+from capsa.api.members.network import ask_balance
+from capsa.api.results import Loss
+from capsa.api.targets.listing import find_recovery_targets
+from capsa.core.ids import format_id
+from capsa.core.text.quantities import count_of, join, show_size
+from capsa.frontends.cli.exits import Exit
+from capsa.frontends.cli.losses import loss_as_json, paragraphs, warnings_of
+from capsa.frontends.cli.options import add_keys
+from capsa.frontends.cli.output import Screen, safe_line, show_name
+from capsa.frontends.cli.start import at_home
+
+EXPLANATION: Final = (
+    "The answer covers the files of all your computers, including older versions and snapshots. The command also "
+    "spends a few seconds looking for last copies of other members' files. The exit status is 0 if none of your files "
+    "would be lost. It is 4 if some would be lost, or if the answer is unknown because other nodes do not respond."
+)
+EXAMPLES: Final = (
+    ("capsa what-if attic", "show what would be lost if all computers in the zone 'attic' failed"),
+    ("capsa what-if Ben Cleo", "show whether two members can leave at the same time"),
+)
+
+
+def add_options(parser: ArgumentParser) -> None:
+    parser.add_argument(
+        "names",
+        nargs="+",
+        metavar="NODE|OWNER|ZONE",
+        help="names or ids, as 'capsa peers' shows them; this node is allowed too",
+    )
+    add_keys(parser)
+
+
+async def main(options: Namespace, screen: Screen) -> Exit:
+    """Tell what would be left of this owner's files without some nodes; `FEWER_COPIES` unless all would be."""
+    async with at_home(options, keys=True, members=True) as context:
+        loss = await predict(context, options.names)
+        here = any(one.node == format_id(context.home.node) for one in loss.nodes)
+        kept = (await ask_balance(context)).kept_for if here else 0
+        command = "capsa recover --from TARGET" if await find_recovery_targets(context) else "capsa recover"
+    screen.document(loss_as_json(loss))
+    screen.result(paragraphs(loss_lines(loss)))
+    if kept:
+        screen.note(f"This computer also keeps {show_size(kept)} for other members.")
+    if here and (loss.safe or loss.lost + loss.unknown < loss.files):
+        back = "everything" if loss.safe else "the rest"
+        screen.note(f"With this computer its keys are lost, too: your 24 words bring {back} back ('{command}').")
+    return Exit.DONE if loss.safe else Exit.FEWER_COPIES
+
+
+def loss_lines(loss: Loss) -> list[str]:
+    """Return the answer for people: what is left, and whether that is all."""
+    names = ", ".join(dict.fromkeys(show_name(one.name, one.node) for one in loss.nodes))
+    left = [f"{count_of(loss.lost, 'file') if loss.lost else 'no file'} of yours lost"]
+    if loss.one_copy:
+        left.append(f"{loss.one_copy:,} with one copy left")
+    if loss.fewer > loss.one_copy:
+        left.append(f"{loss.fewer:,} with fewer copies than wanted")
+    rest = warnings_of(replace(loss, lost=0))
+    if loss.targets:
+        rest.insert(0, f"This counts the copies on {safe_line(join(loss.targets))}.")
+    return [f"Without {names}: {', '.join(left)}.", *rest, f"Safe for your files: {'yes' if loss.safe else 'no'}"]

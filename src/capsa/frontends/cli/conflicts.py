@@ -1,0 +1,23 @@
+"""Warn of files with conflicting versions."""
+
+from __future__ import annotations
+
+from capsa.api.catalog.conflicts import find_conflicts
+from capsa.api.home.connection import HomeConnection
+from capsa.core.files.names import Spellings
+from capsa.core.text.consistency import advise_on_conflict, describe_conflicts
+from capsa.frontends.cli.output import Screen
+
+
+def warn_of_conflicts(screen: Screen, first: str, count: int) -> None:
+    """Print one warning for so many files, which names the `first`; nothing if there are none."""
+    if count:
+        screen.warn(f"{describe_conflicts(first, count)} {advise_on_conflict(first)}")
+
+
+async def report_conflicts(screen: Screen, connection: HomeConnection, path: Spellings) -> None:
+    """Warn of the conflicts of a file, or of all files in a folder."""
+    first, count = "", 0
+    async for view in find_conflicts(connection, path):
+        first, count = first or view.key, count + 1
+    warn_of_conflicts(screen, first, count)

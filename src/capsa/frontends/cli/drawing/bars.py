@@ -1,0 +1,111 @@
+"""How far a transfer is, as lines of text with bars."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final
+
+from msgspec import Struct
+
+from capsa.core.text.quantities import count_of, show_seconds, show_size
+from capsa.frontends.cli.drawing.cells import cells, cut, left
+from capsa.frontends.cli.drawing.style import Column, Paint, Style, beside, ends, fitting, width_of
+
+NODES_MAX: Final = 8
+"""Nodes with a line of their own."""
+_BAR_MIN: Final = 8
+_NAME_MIN: Final = len("100 %")
+_NAME_MAX: Final = 16
+
+
+class NodeShare(Struct, frozen=True):
+    """What one node received or sent: bytes, bytes a second, and blocks if those are shown instead of bytes."""
+
+    name: str
+    size: int
+    rate: float = 0.0
+    blocks: int | None = None
+    home: bool = False
+
+
+class Transfer(Struct, frozen=True):
+    """The state of a put or get. Sizes are bytes, rates bytes a second; None is unknown."""
+
+    label: str
+    done: int
+    total: int | None
+    rate: float = 0.0
+    current: str = ""
+    files: int = 0
+    """Files done."""
+    copies: tuple[float, int] | None = None
+    """The remote copies of each block so far, on average, and how many are wanted."""
+    nodes: Sequence[NodeShare] = ()
+
+
+def transfer_lines(transfer: Transfer, width: int, style: Style) -> list[str]:
+    """Return a title, a bar for the whole transfer and one for each node; no line is wider than `width` cells."""
+    nodes = transfer.nodes if len(transfer.nodes) <= NODES_MAX else transfer.nodes[: NODES_MAX - 1]
+    done, total = transfer.done, transfer.total
+    share = done / total if total else None
+    whole = total or max((node.size for node in nodes), default=0)
+    amounts = [f"{show_size(done)} of {show_size(total)}" if total else show_size(done), *map(_amount, nodes)]
+    columns = [
+        Column(amounts, dropped=3, width_min=len("1,000 blocks") if nodes else 0),
+        Column(
+            list(map(show_rate, [transfer.rate, *(node.rate for node in nodes)])), dropped=1, width_min=len("999 MB/s")
+        ),
+        Column([_remaining(transfer), *[""] * len(nodes)], dropped=2, width_min=len("59 s left") if total else 0),
+    ]
+    bars = [
+        ("total" if share is None else f"{100 * share:3.0f} %", share, Paint.ACCENT),
+        *(
+            (node.name, node.size / whole if whole else None, Paint.GOOD if node.home else Paint.ACCENT)
+            for node in nodes
+        ),
+    ]
+    lines = [_title(transfer, width, style), *bar_lines(bars, columns, width, style)]
+    if len(nodes) < len(transfer.nodes):
+        lines.append(style.paint(left(f" and {len(transfer.nodes) - len(nodes)} more", width), Paint.FAINT))
+    return lines
+
+
+def bar_lines(
+    bars: Sequence[tuple[str, float | None, Paint]], columns: Sequence[Column], width: int, style: Style
+) -> list[str]:
+    """Return a line for each name, with a bar filled to its share, and the columns for which there is room."""
+    name_width = min(max(cells(name) for name, _, _ in bars), _NAME_MAX, max(_NAME_MIN, width // 3))
+    before = 1 + name_width + 1
+    columns = fitting(columns, width - before - _BAR_MIN)
+    bar_width = max(0, width - before - width_of(columns))
+    return [
+        (cut(f" {left(name, name_width)} ", width) + style.bar(share, bar_width, paint) + beside(columns, row)).rstrip()
+        for row, (name, share, paint) in enumerate(bars)
+    ]
+
+
+def show_rate(rate: float | None) -> str:
+    """Return bytes a second as people read them, and nothing for none."""
+    return f"{show_size(rate)}/s" if rate is not None and rate >= 1 else ""
+
+
+def _title(transfer: Transfer, width: int, style: Style) -> str:
+    counts = []
+    if transfer.files > 1:
+        counts.append(f"{count_of(transfer.files, 'file')} done")
+    if transfer.copies is not None:
+        counts.append(f"{transfer.copies[0]:.1f} of {count_of(transfer.copies[1], 'remote copy', 'remote copies')}")
+    title, behind = ends(f"{transfer.label}  {transfer.current}".rstrip(), counts, width)
+    return style.paint(title, Paint.BOLD) + behind
+
+
+def _amount(node: NodeShare) -> str:
+    return show_size(node.size) if node.blocks is None else count_of(node.blocks, "block")
+
+
+def _remaining(transfer: Transfer) -> str:
+    if not transfer.total:
+        return ""
+    if transfer.done >= transfer.total:
+        return "finishing"
+    return f"{show_seconds((transfer.total - transfer.done) / transfer.rate)} left" if transfer.rate >= 1 else ""

@@ -1,0 +1,213 @@
+"""How far a command is: how much is done, how fast, how long it will take, and where the copies are.
+
+On stderr, only on a terminal, in a few lines that are gone at the end.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import sys
+import time
+from collections.abc import AsyncIterator, Callable, Iterator, Sequence
+from contextlib import AbstractContextManager, asynccontextmanager, contextmanager
+from typing import Final, Self
+
+from capsa.api.home.connection import HomeConnection
+from capsa.api.home.node_status import NodeTransfers, PeerLine, ask_peers, ask_transfers
+from capsa.core.ids import NodeId, format_id
+from capsa.core.meters import Meter
+from capsa.errors import CapsaError
+from capsa.frontends.cli.drawing.bars import NodeShare, Transfer, transfer_lines
+from capsa.frontends.cli.drawing.terminal import Region, Terminal
+from capsa.frontends.cli.output import Screen, safe_line
+from capsa.runtime import flat_task_group
+
+_REDRAW_SECONDS: Final = 0.1
+_POLL_SECONDS: Final = 0.2
+_RETURN_SECONDS: Final = 0.02
+"""After a line was printed: sooner than the next drawing would be due, so that it is seen between many lines."""
+
+
+class _NodeMeters:
+    """What one node received and sent since the command began."""
+
+    def __init__(self, start: NodeTransfers | None) -> None:
+        self.copies = Meter(start.copies if start else 0)
+        self.copied = Meter(start.copies_size if start else 0)
+        self.promises = Meter(start.promised if start else 0)
+        self.promised = Meter(start.promised_size if start else 0)
+        self.fetched = Meter(start.fetched_size if start else 0)
+
+    def note(self, now: float, line: NodeTransfers) -> None:
+        self.copies.note(now, line.copies)
+        self.copied.note(now, line.copies_size)
+        self.promises.note(now, line.promised)
+        self.promised.note(now, line.promised_size)
+        self.fetched.note(now, line.fetched_size)
+
+    @property
+    def blocks(self) -> int:
+        """Return how many blocks it has. Those that it had before are counted by their receipts alone."""
+        return max(self.copies.total, self.promises.total)
+
+    @property
+    def size(self) -> int:
+        """Return how many bytes these blocks have."""
+        return max(self.copied.total, self.promised.total)
+
+
+class Progress(AbstractContextManager["Progress"]):
+    """Use as a context around the work, and call it with each number of further bytes done; from one thread."""
+
+    def __init__(
+        self, screen: Screen, label: str, total: int | None = None, clock: Callable[[], float] = time.monotonic
+    ) -> None:
+        """`clock` returns seconds that never go back; `total` is in bytes, None if unknown."""
+        terminal = None if screen.quiet else Terminal.on(sys.stderr)
+        self._region = Region(terminal) if terminal is not None else None
+        self._screen = screen
+        self._label = label
+        self._clock = clock
+        self._done = 0
+        self._meter = Meter()
+        self._total = total
+        self._current = ""
+        self._files = 0
+        self._home: NodeId | None = None
+        self._wanted = 0
+        self._nodes: dict[NodeId, _NodeMeters] = {}
+        self._names: dict[NodeId, str] = {}
+        self._next = clock() + _REDRAW_SECONDS
+
+    def __call__(self, size: int) -> None:
+        self._done += size
+        self._draw()
+
+    def set(self, done: int, total: int, files: int) -> None:
+        """Show bytes and files that the work counts by itself."""
+        self._done, self._total, self._files = done, total, files
+        self._draw()
+
+    def begin(self, name: str) -> None:
+        """Show the name of the file that is worked on. From any thread."""
+        self._current = safe_line(name)
+
+    def end(self) -> None:
+        """Count one more file as done."""
+        self._files += 1
+
+    def clear(self) -> None:
+        """Make room for another line; the progress is drawn again below it."""
+        if self._region is not None and self._region.drawn:
+            self._region.erase()
+            self._next = min(self._next, self._clock() + _RETURN_SECONDS)
+
+    @contextmanager
+    def hidden(self) -> Iterator[None]:
+        """Draw nothing within, so that a question at the terminal is not overwritten."""
+        self.clear()
+        region, self._region = self._region, None
+        try:
+            yield
+        finally:
+            self._region = region
+
+    @asynccontextmanager
+    async def watching(self, connection: HomeConnection, *, wanted: int = 0) -> AsyncIterator[None]:
+        """Within, show a line for each node that copies go to, or blocks come from.
+
+        A put is to make `wanted` copies, the home's own included; a get 0. Nothing is shown while the connection to
+        the home's node is lost.
+        """
+        if self._region is None:
+            yield
+            return
+        link, self._home, self._wanted = connection.link, connection.home.node, wanted
+        before = link.on_lost
+
+        def clear_and_report() -> None:
+            self.clear()
+            before()
+
+        link.on_lost = clear_and_report
+        try:
+            async with flat_task_group() as group:
+                watch = group.create_task(self._watch(connection))
+                try:
+                    yield
+                finally:
+                    watch.cancel()
+        finally:
+            link.on_lost = before
+
+    def __enter__(self) -> Self:
+        self._screen.erase_progress = self.clear if self._region is not None else None
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self._screen.erase_progress = None
+        self.clear()
+
+    async def _watch(self, connection: HomeConnection) -> None:
+        """Ask the node and draw, until cancelled. An error ends only this: the work does not depend on it."""
+        try:
+            self._nodes = {NodeId(line.node): _NodeMeters(line) for line in await ask_transfers(connection.link)}
+            while True:
+                await asyncio.sleep(_POLL_SECONDS)
+                lines = await ask_transfers(connection.link)
+                if any(NodeId(line.node) not in self._names for line in lines):
+                    self._names |= _names(await ask_peers(connection.link))
+                for line in lines:
+                    node = NodeId(line.node)
+                    self._names.setdefault(node, format_id(node)[:12])
+                    self._nodes.setdefault(node, _NodeMeters(None)).note(self._clock(), line)
+                self._draw()
+        except CapsaError:
+            self._nodes = {}
+
+    def _draw(self) -> None:
+        now = self._clock()
+        if self._region is None or now < self._next:
+            return
+        self._next = now + _REDRAW_SECONDS
+        self._meter.note(now, self._done)
+        self._region.draw(transfer_lines(self._transfer(), self._region.room()[0], self._region.style))
+
+    def _transfer(self) -> Transfer:
+        nodes = self._shares()
+        here = self._nodes[self._home].size if self._home in self._nodes else 0
+        sent, wanted = sum(node.size for node in nodes if not node.home), self._wanted - 1
+        return Transfer(
+            label=self._label,
+            done=self._done,
+            total=self._total,
+            rate=self._meter.rate,
+            current=self._current,
+            files=self._files,
+            copies=(min(sent / here, wanted), wanted) if wanted > 0 and here else None,
+            nodes=nodes,
+        )
+
+    def _shares(self) -> list[NodeShare]:
+        """Return what each node received or sent, the home first."""
+        shares = []
+        for node, meters in self._nodes.items():
+            home = node == self._home
+            name = self._names.get(node, "")
+            if self._wanted and meters.blocks:
+                name = "here" if home else name
+                shares.append(NodeShare(name, meters.size, meters.copied.rate, meters.blocks, home=home))
+            elif not self._wanted and meters.fetched.total:
+                shares.append(NodeShare(name, meters.fetched.total, meters.fetched.rate))
+        return sorted(shares, key=lambda share: (not share.home, share.name))
+
+
+def _names(peers: Sequence[PeerLine]) -> dict[NodeId, str]:
+    """Return each node's name, with the end of its id where several nodes have the same."""
+    names = [line.name for line in peers]
+    return {
+        NodeId(line.node): safe_line(line.name)
+        if line.name and names.count(line.name) == 1
+        else f"{safe_line(line.name)} {format_id(line.node)[-6:]}".strip()
+        for line in peers
+    }

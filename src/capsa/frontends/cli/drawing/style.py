@@ -1,0 +1,94 @@
+"""Colours, bars, and columns that fit the width of a terminal."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from enum import StrEnum
+from typing import Final
+
+from msgspec import Struct
+
+from capsa.frontends.cli.drawing.cells import cells, cut, left, right
+
+_GAP: Final = "  "
+_PAINTING: Final = re.compile(r"\x1b\[[0-9;]*m")
+
+
+class Paint(StrEnum):
+    """How text looks, as the parameter of the terminal's SGR sequence (ECMA-48, 8.3.117)."""
+
+    BOLD = "1"
+    FAINT = "2"
+    BAD = "31"
+    GOOD = "32"
+    WARNING = "33"
+    ACCENT = "36"
+
+
+class Style(Struct, frozen=True):
+    """What the terminal can show: colours, and more than ASCII."""
+
+    colour: bool = False
+    drawn: bool = True
+
+    def paint(self, text: str, *paints: Paint) -> str:
+        """Return the text in these colours, or unchanged if colours are off."""
+        return f"\x1b[{';'.join(paints)}m{text}\x1b[0m" if self.colour and text and paints else text
+
+    def bar(self, share: float | None, width: int, paint: Paint) -> str:
+        """Return a bar of `width` cells that is filled to a share between 0 and 1, or blanks if that is None."""
+        if share is None:
+            return " " * width
+        full, half, empty = ("━", "╸", "─") if self.drawn else ("=", "", "-")
+        halves = round(2 * width * min(max(share, 0.0), 1.0))
+        if not halves and share > 0 and width > 0:
+            halves = 1  # a transfer that has begun is seen to have begun
+        filled = full * (halves // 2) + (half if halves % 2 else "")
+        return self.paint(filled, paint) + self.paint(empty * (width - len(filled)), Paint.FAINT)
+
+
+class Column(Struct, frozen=True):
+    """One column of a table. Where there is too little room, the columns with the highest `dropped` are left out."""
+
+    texts: Sequence[str]
+    dropped: int = 0
+    width_min: int = 0
+
+    @property
+    def width(self) -> int:
+        """Return how many cells it takes."""
+        return max(self.width_min, max(map(cells, self.texts), default=0))
+
+
+def fitting(columns: Sequence[Column], room: int) -> list[Column]:
+    """Return the columns for which there is room."""
+    kept = [column for column in columns if column.width]
+    while kept and width_of(kept) > room:
+        kept.remove(max(kept, key=lambda column: column.dropped))
+    return kept
+
+
+def beside(columns: Sequence[Column], row: int) -> str:
+    """Return one row of the columns, right-aligned, with a gap before each."""
+    return "".join(_GAP + right(column.texts[row], column.width) for column in columns)
+
+
+def width_of(columns: Sequence[Column]) -> int:
+    """Return how many cells a row of `beside` takes."""
+    return sum(column.width + len(_GAP) for column in columns)
+
+
+def ends(first: str, last: Sequence[str], width: int) -> tuple[str, str]:
+    """Return a line's beginning and its right end: as many texts of `last`, from the last one, as there is room for."""
+    for start in range(len(last)):
+        end = ", ".join(last[start:])
+        room = width - cells(end) - len(_GAP)
+        if room >= min(cells(first), width // 2):
+            return left(first, room), _GAP + end
+    return cut(first, width), ""
+
+
+def plain(line: str) -> str:
+    """Return a line without its colours."""
+    return _PAINTING.sub("", line)

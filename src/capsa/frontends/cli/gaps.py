@@ -1,0 +1,55 @@
+"""End a command that could not read the newest catalog of one of the owner's computers, or got no answer from one."""
+
+from __future__ import annotations
+
+from argparse import Namespace
+from collections.abc import Coroutine
+from typing import Final
+
+from capsa.errors import IncompleteError, NotFoundError
+from capsa.frontends.cli.exits import Exit
+from capsa.frontends.cli.output import Screen, safe_line, sentence
+
+_NOT_READERS: Final = frozenset({"put", "wait", "leave", "revoke", "unpublish"})
+"""Commands whose result does not depend on hidden files: they print a note, and keep their exit code."""
+_REPORTERS: Final = frozenset({"status", "doctor", "support-bundle"})
+"""Commands that report it in their own way."""
+_ANSWERERS: Final = frozenset({"get", "ls", "info", "history", "find", "du", "diff", "snapshots"})
+"""Commands that show what is stored, and name the computers whose latest changes they may not know."""
+_OUTWEIGHED: Final = (Exit.DONE, Exit.NOT_FOUND, Exit.FEWER_COPIES)
+
+
+async def heeding_gaps(work: Coroutine[None, None, int | None], options: Namespace, screen: Screen) -> int:
+    """Run a command; raise `IncompleteError` when it is done if it read around a gap (`at_home` keeps the log)."""
+    try:
+        code = await work or Exit.DONE
+    except NotFoundError as error:
+        if (unread := _unread(options)) is None or not _reads(options):
+            if "gaps" in options and _reads(options):
+                options.gaps.explain(error)
+            raise
+        screen.complain(error)
+        raise unread from None
+    if (unread := _unread(options)) is None or options.command in _REPORTERS:
+        if "gaps" in options and options.command in _ANSWERERS and (silent := options.gaps.describe_silent()):
+            screen.note(safe_line(silent))
+        return code
+    if _reads(options) and code in _OUTWEIGHED:
+        raise unread
+    if _reads(options):
+        screen.complain(unread)
+    else:
+        screen.note(sentence(_unread(options, "Some of your files may be hidden") or unread))
+    return code
+
+
+def _reads(options: Namespace) -> bool:
+    return options.command not in _NOT_READERS and (options.command != "bin" or options.action == "list")
+
+
+def _unread(options: Namespace, *consequence: str) -> IncompleteError | None:
+    if "gaps" not in options or not (gaps := options.gaps.since()):
+        return None
+    from capsa.core.catalog.gaps import incomplete  # here, since many commands need no catalog
+
+    return incomplete(gaps, *consequence)

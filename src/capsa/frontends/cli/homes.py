@@ -1,0 +1,67 @@
+"""Which home a command works with, and how to type a command for another one."""
+
+from __future__ import annotations
+
+import os
+import sys
+from argparse import Namespace
+from pathlib import Path
+
+from capsa.core.text.typed_paths import with_tilde
+from capsa.errors import HomeError, UsageError
+from capsa.frontends.cli.options import expanded
+from capsa.shell import quote_all
+
+
+def home_root(options: Namespace) -> Path:
+    """Return `--home`, else `CAPSA_HOME`, else the platform's data directory; absolute.
+
+    Raises `UsageError` for a user without a home folder, as in many containers, where neither is given.
+    """
+    if options.home == "":  # a script's variable is not set: another home is not meant
+        raise UsageError("--home is empty.", "Name a folder, or leave out --home.")
+    if options.home:
+        return _expanded(options.home)
+    if (usual := usual_home()) is not None:
+        return usual
+    from capsa.api.home.folder import default_home
+
+    try:
+        root = default_home()
+        if root.is_absolute():
+            return root
+    except RuntimeError:  # older versions leave the `~` instead
+        pass
+    raise UsageError("This user has no home directory.", "Choose a folder for capsa with --home.")
+
+
+def usual_home() -> Path | None:
+    """Return the home that `CAPSA_HOME` names; None without one."""
+    named = os.environ.get("CAPSA_HOME")
+    return _expanded(named) if named else None
+
+
+def command_line(*arguments: str) -> str:
+    """Return what to type to run this very capsa with these arguments, from any folder."""
+    import shutil  # here, since every command loads this module
+
+    program = Path(sys.executable if getattr(sys, "frozen", False) else sys.argv[0])
+    if program.stem != "capsa":
+        return quote_all([sys.executable, "-m", "capsa", *arguments])
+    in_path = shutil.which("capsa")
+    is_in_path = in_path is not None and Path(in_path).resolve().with_suffix("") == program.resolve().with_suffix("")
+    return quote_all(["capsa" if is_in_path else str(program.absolute()), *arguments])
+
+
+def _expanded(typed: str) -> Path:
+    """Return an absolute path; `~` and `$HOME` that no shell expanded are home folders. Raises `HomeError`."""
+    root = Path(expanded(typed)).absolute()
+    if not with_tilde(typed).startswith("~"):
+        return root
+    literal = Path(typed).absolute()
+    folder = typed.partition("/")[0]
+    if root == literal:
+        raise HomeError(f"There is no user {literal.relative_to(Path.cwd()).parts[0][1:]!r}.", "Write the whole path.")
+    if (literal / "home.json").exists() and not root.exists():
+        raise HomeError(f"The data directory {typed} is in a folder named '{folder}'.", f"Move {literal} to {root}.")
+    return root

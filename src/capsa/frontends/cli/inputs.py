@@ -1,0 +1,135 @@
+"""Read what a command was given: numbers, and secrets that come by file or stdin."""
+
+from __future__ import annotations
+
+import os
+import sys
+from argparse import Namespace
+from pathlib import Path
+from typing import Final
+
+from capsa.errors import NotFoundError, UsageError, from_os_error
+
+STDIN: Final = "-"
+TEXT_SIZE_MAX: Final = 1024 * 1024
+"""Bytes of a file that holds a cap, a card, an invite or recovery words, and whatever surrounds them."""
+_READ_WHERE_STDIN: Final = (
+    "paths what cap_file invite invite_file card kit phrase_file passphrase_file new_passphrase_file"
+)
+"""Options and arguments that read stdin where they are `-`."""
+_KEYS: Final = ("what", "key", "keys", "prefix", "sources", "target", "exclude", "subjects")
+_STORED: Final = ("what", "key", "keys", "prefix", "sources", "target")
+_NEW_KEYS: Final = ("put", "backup")
+"""Options and arguments that are keys, or patterns for them."""
+_STDIN_WITHOUT: Final = (("invite", "invite_file"), ("card", "kit", "source"))
+"""Options of which one must be given: without any, stdin is read."""
+
+
+def check_stdin(options: Namespace) -> None:
+    """Raise `UsageError` if these options of one command would read two things from stdin."""
+    given = vars(options)
+    readers = sum(STDIN in _as_list(given.get(name)) for name in _READ_WHERE_STDIN.split())
+    readers += sum(all(given.get(name, STDIN) is None for name in names) for names in _STDIN_WITHOUT)
+    if readers > 1:
+        raise UsageError("Two inputs cannot both come from stdin.", "Give one of them in a file.")
+
+
+def read_keys_as_utf8(options: Namespace) -> None:
+    """Take keys, and patterns for them, for UTF-8 where they can be, though the locale says otherwise.
+
+    So names are on disks, whence a shell has them. What a Latin-1 terminal sends is read as the locale says.
+    """
+    if sys.getfilesystemencoding() != "utf-8":
+        for name in _KEYS:
+            value = getattr(options, name, None)
+            if isinstance(value, list):
+                setattr(options, name, [_as_utf8(text) for text in value])
+            elif isinstance(value, str):
+                setattr(options, name, _as_utf8(value))
+
+
+def read_paths_as_keys(options: Namespace) -> None:
+    """Take the path of a stored folder, or of something in it, for its key."""
+    for name in _STORED:
+        value = getattr(options, name, None) if options.command not in _NEW_KEYS else None
+        typed = value if isinstance(value, list) else [value]
+        if any(isinstance(text, str) and _is_path(text) for text in typed):
+            from capsa.api.home.places import key_at  # here, since few type a path
+            from capsa.frontends.cli.homes import home_root
+
+            keys = [key_at(home_root(options), str(text)) for text in typed]
+            setattr(options, name, keys if isinstance(value, list) else keys[0])
+
+
+def _is_path(text: str) -> bool:
+    return text.replace(os.sep, "/").startswith(("/", "../", "~/")) or Path(text).is_absolute()
+
+
+def _as_utf8(text: str) -> str:
+    try:
+        return os.fsencode(text).decode()
+    except UnicodeError:
+        return text
+
+
+def whole_number(text: str, what: str) -> int:
+    """Parse a whole number of at most nine digits, given to the option `what`; raise `UsageError`."""
+    if not (text.isascii() and text.isdecimal() and len(text) <= 9):
+        raise UsageError(f"{what} takes a whole number, not {text!r}.", "Write it in digits.")
+    return int(text)
+
+
+def read_pasted(given: str, what: str) -> str:
+    """Return an argument that is a card, an invite or a cap; else the text of the file that it names, or of stdin.
+
+    Raises `NotFoundError`, which does not repeat what may be a secret, if there is no such file either; `what` was
+    asked for. Else as `read_text`.
+    """
+    from capsa.core.text.armour import SCHEMES, has_scheme  # here, since this module is loaded with every command
+
+    if any(has_scheme(scheme, given) for scheme in SCHEMES):
+        return given
+    if given == STDIN or _is_there(given):
+        return read_text(given)
+    raise NotFoundError(f"This is neither {what} nor an existing file.", "Check the path, or copy the whole text.")
+
+
+def read_text(source: str) -> str:
+    """Read a file, or stdin for `-`, of which only the ASCII text matters, as of caps and recovery words.
+
+    Raises `UsageError` if it is no text or longer than `TEXT_SIZE_MAX`, `NotFoundError` and the like if it cannot be
+    read.
+    """
+    from capsa.core.text.charsets import decode_text, with_mail_parts
+
+    where = "The input on stdin" if source == STDIN else source
+    try:
+        if source == STDIN:
+            if sys.stdin is None:
+                raise UsageError("Stdin is closed.", "Name a file, or use a pipe.")
+            data = sys.stdin.buffer.read(TEXT_SIZE_MAX + 1)
+        else:
+            with Path(source).open("rb") as file:
+                data = file.read(TEXT_SIZE_MAX + 1)
+    except IsADirectoryError:
+        raise UsageError(f"{source} is a folder, not a file.", "Name the file itself.") from None
+    except OSError as error:
+        raise from_os_error(error, f"{where} cannot be read", "Check the path.") from None
+    if len(data) > TEXT_SIZE_MAX:
+        raise UsageError(f"{where} is too long.", "Check that it is the right file: at most 1 MiB is allowed.")
+    text = with_mail_parts(decode_text(data, where, ascii_matters=True))
+    if not text.strip():
+        raise UsageError(f"{where} is empty.", "Check the output of the command that should have written it.")
+    return text
+
+
+def _as_list(value: object) -> list[object]:
+    return value if isinstance(value, list) else [value]
+
+
+def _is_there(path: str) -> bool:
+    """Whether a path names anything; what is too long for a name does not."""
+    try:
+        return Path(path).exists()
+    except (OSError, ValueError):
+        return False

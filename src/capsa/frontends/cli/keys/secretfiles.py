@@ -1,0 +1,77 @@
+"""Files that hold a passphrase."""
+
+from __future__ import annotations
+
+import asyncio
+import errno
+import os
+import sys
+from contextlib import suppress
+from pathlib import Path
+from typing import Final
+
+from capsa.core.keystore.key_file import (
+    PASSPHRASE_FILE_SIZE_MAX,
+    passphrases_in_file,
+)
+from capsa.errors import NotFoundError, UsageError, from_os_error
+from capsa.frontends.cli.inputs import STDIN
+from capsa.frontends.cli.output import Screen
+from capsa.platform.files import open_file
+from capsa.platform.pipes import Wakeable
+from capsa.platform.privacy import how_to_make_private, is_readable_by_others
+from capsa.runtime import Lane, Workers
+
+_NOT_THERE: Final = frozenset({errno.ENOENT, errno.ENOTDIR, errno.ENAMETOOLONG})
+
+
+async def read_passphrases(path: str, screen: Screen, workers: Workers) -> tuple[str, ...]:
+    """Read what may be the passphrase in a file, or on stdin for `-`, the likeliest first.
+
+    Cancellation ends the wait for a pipe; close `workers` after that. Raises `UsageError` if it is empty, longer than
+    a passphrase may be, or no text, and `NotFoundError` and the like if it cannot be read.
+    """
+    try:
+        if path == STDIN:
+            if sys.stdin is None:
+                raise UsageError("Stdin is closed: no passphrase can be read.", "Name a file.")
+            descriptor = os.dup(sys.stdin.fileno())
+        else:
+            # Without waiting for the writer of a named pipe: the reader does that, and can be called away.
+            descriptor = open_file(path)
+            with suppress(OSError):  # the file has been opened, so a warning that fails must not end the command
+                if is_readable_by_others(Path(path)):
+                    screen.note(f"Other users can read {path}: {how_to_make_private(Path(path))}.")
+        data = await _read_all(descriptor, workers)
+    except OSError as error:
+        if error.errno == errno.EISDIR:
+            raise UsageError(f"{path} is a folder, not a file with a passphrase.", "Check the path.") from None
+        if error.errno in _NOT_THERE:  # maybe the passphrase itself: it is not repeated
+            raise NotFoundError(
+                "The passphrase file does not exist.", "Give the path of a file, not the passphrase itself."
+            ) from None
+        where = "Stdin" if path == STDIN else path
+        raise from_os_error(error, f"{where} cannot be read", "Check the path.") from None
+    return passphrases_in_file(data, "The input on stdin" if path == STDIN else path)
+
+
+async def _read_all(descriptor: int, workers: Workers) -> bytes:
+    source = Wakeable(descriptor)
+    try:
+        return await workers.run(Lane.READ, _read, source, descriptor)
+    except asyncio.CancelledError:
+        source.wake()
+        raise
+
+
+def _read(source: Wakeable, descriptor: int) -> bytes:
+    """Read to the end, or one byte more than is allowed, and close the descriptor."""
+    data = b""
+    try:
+        while len(data) <= PASSPHRASE_FILE_SIZE_MAX and (
+            piece := source.read(PASSPHRASE_FILE_SIZE_MAX + 1 - len(data))
+        ):
+            data += piece
+    finally:
+        os.close(descriptor)
+    return data

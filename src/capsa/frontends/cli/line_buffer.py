@@ -1,0 +1,39 @@
+"""Lines that go out together: what a command with very many of them says."""
+
+from __future__ import annotations
+
+import asyncio
+import sys
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from typing import Final
+
+from capsa.frontends.cli.output import Screen, is_terminal
+from capsa.runtime import flat_task_group
+
+_FLUSH_SECONDS: Final = 1.0
+
+
+@asynccontextmanager
+async def gathering(screen: Screen) -> AsyncIterator[None]:
+    """Write to a file or a pipe only about once a second while this is open; to a terminal still at once."""
+    if is_terminal(sys.stdout):
+        yield
+        return
+    screen.gathers = True
+    try:
+        async with flat_task_group() as group:
+            flushing = group.create_task(_flush_often(screen))
+            try:
+                yield
+            finally:
+                flushing.cancel()
+    finally:
+        screen.gathers = False
+    screen.flush()
+
+
+async def _flush_often(screen: Screen) -> None:
+    while True:
+        await asyncio.sleep(_FLUSH_SECONDS)
+        screen.flush()

@@ -1,0 +1,79 @@
+"""Begin and end the log of `up`, as options, settings and environment say."""
+
+from __future__ import annotations
+
+import logging
+import os
+import sys
+from pathlib import Path
+from typing import Final, TextIO
+
+from capsa.api.home.settings import HomeSettings
+from capsa.errors import UsageError, from_os_error
+from capsa.frontends.cli.logs.formats import JournalFormat, JsonFormat, TextFormat
+from capsa.frontends.cli.logs.writer import FileOutlet, LogWriter, StreamOutlet
+
+LEVELS: Final = ("debug", "info", "warning", "error")
+FILE_SIZE: Final = 10_000_000
+FILES: Final = 5
+
+
+def level_of_environment() -> str:
+    """Return the level that `CAPSA_LOG` names; empty without one, `UsageError` if there is none of that name."""
+    level = os.environ.get("CAPSA_LOG", "").lower()
+    if level and level not in LEVELS:
+        raise UsageError(f"CAPSA_LOG cannot be {level!r}.", f"Choose one of {', '.join(LEVELS)}.")
+    return level
+
+
+def start_logging(settings: HomeSettings) -> None:
+    """Log to stderr, and to a file if one is set.
+
+    Unless `CAPSA_LOG` says otherwise, a file and the journal of systemd get what an owner may want to read (info), and
+    stderr only what needs attention (warning): it may be a terminal, or mailed.
+    """
+    named = level_of_environment().upper()
+    journal = _is_journal(sys.stderr)
+    plain = JsonFormat() if settings.log == "json" else TextFormat()
+    stream = StreamOutlet(sys.stderr)
+    stream.setFormatter(JournalFormat() if journal and settings.log != "json" else plain)
+    stream.setLevel(named or ("INFO" if journal else "WARNING"))
+    outlets: list[logging.Handler] = [stream]
+    if settings.log_file:
+        file = _open(Path(settings.log_file), settings)
+        file.setFormatter(plain)
+        file.setLevel(named or "INFO")
+        outlets.append(file)
+    root = logging.getLogger()
+    writer = LogWriter(outlets)
+    root.addHandler(writer)
+    # What libraries say of themselves is for those who look for a fault.
+    root.setLevel(logging.DEBUG if writer.level == logging.DEBUG else max(writer.level, logging.WARNING))
+    logging.getLogger("capsa").setLevel(writer.level)
+
+
+def end_logging() -> None:
+    """Write what waits, and close the log."""
+    root = logging.getLogger()
+    for handler in [each for each in root.handlers if isinstance(each, LogWriter)]:
+        root.removeHandler(handler)
+        handler.close()
+        logging.getLogger("capsa").setLevel(logging.NOTSET)
+
+
+def _open(path: Path, settings: HomeSettings) -> FileOutlet:
+    size = FILE_SIZE if settings.log_size is None else settings.log_size
+    files = FILES if settings.log_files is None else settings.log_files
+    try:
+        return FileOutlet(path, maxBytes=size, backupCount=files - 1, encoding="utf-8", errors="backslashreplace")
+    except OSError as error:
+        raise from_os_error(error, f"The log {path} cannot be written", "Choose another with --log-file.") from None
+
+
+def _is_journal(stream: TextIO) -> bool:
+    """Whether this leads to the journal of systemd, as `JOURNAL_STREAM` says (systemd.exec(5))."""
+    try:
+        status = os.fstat(stream.fileno())
+    except OSError:
+        return False
+    return os.environ.get("JOURNAL_STREAM") == f"{status.st_dev}:{status.st_ino}"

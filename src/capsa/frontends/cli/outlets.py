@@ -1,0 +1,101 @@
+"""Places that bytes flow to and do not stay: stdout, pipes, devices, and descriptors that the shell opened."""
+
+from __future__ import annotations
+
+import errno
+import os
+import stat
+import sys
+from pathlib import Path
+from typing import Final
+
+from capsa.advice import at_terminal
+from capsa.errors import RefusedError, from_os_error
+from capsa.frontends.cli.output import OutputClosedError
+from capsa.platform.pipes import copy_inherited, descriptor_of, is_reader_gone, is_text_pipe, open_device
+
+STDOUT: Final = 1
+DASH: Final = "-"
+"""Stands for stdout where a path is asked for."""
+
+
+class Outlet:
+    """An open descriptor as a place for plaintext; called on a lane."""
+
+    def __init__(self, descriptor: int, name: str) -> None:
+        self._descriptor = descriptor
+        self._name = name
+
+    def write(self, data: memoryview, /) -> None:
+        """Write all of it; `OutputClosedError` once the reader is gone."""
+        try:
+            while data:
+                data = data[os.write(self._descriptor, data) :]
+        except OSError as error:
+            if is_reader_gone(error):
+                raise OutputClosedError from None
+            raise from_os_error(error, f"{self._name} cannot be written") from None
+
+    def close(self) -> None:
+        """Let go of it."""
+        os.close(self._descriptor)
+
+
+def is_stdout(path: str) -> bool:
+    """Whether what is written to a path comes out of our stdout, so that nothing else may.
+
+    So it is with `-`, with /dev/stdout and its like, and with the very file or pipe that stdout is redirected to.
+    """
+    if path == DASH or descriptor_of(path) == STDOUT:
+        return True
+    try:
+        there, ours = Path(path).stat(), os.fstat(STDOUT)
+    except OSError:
+        return False
+    return os.path.samestat(there, ours) and not stat.S_ISCHR(there.st_mode)  # a terminal, or /dev/null
+
+
+def check_binary_pipe(descriptor: int, alternative: str) -> None:
+    """Raise `RefusedError` if the shell may change the data in a descriptor, and recommend an `alternative` option.
+
+    The user can overrule this, because a pipe does not show whether PowerShell itself or a .NET program is at its end.
+    """
+    if os.environ.get("CAPSA_TRUST_PIPES") != "1" and is_text_pipe(descriptor):
+        raise RefusedError(
+            "Windows PowerShell treats piped and redirected data as text, which would damage it.",
+            at_terminal(
+                "Use {alternative}, or run the command in cmd.exe or in PowerShell 7.4 or later. If the data is text "
+                "that may be re-encoded, or your script handles the raw bytes, first run: $env:CAPSA_TRUST_PIPES = 1",
+                alternative=alternative,
+            ),
+        )
+
+
+def open_stdout() -> Outlet:
+    """Open stdout for binary data. Raises `RefusedError` if the shell would change that data."""
+    check_binary_pipe(STDOUT, "-o with a path")
+    sys.stdout.flush()
+    try:
+        return Outlet(copy_inherited(STDOUT), "Stdout")
+    except OSError as error:
+        raise from_os_error(error, "Stdout cannot be written") from None
+
+
+def open_outlet(path: str) -> Outlet | None:
+    """Open a pipe or a device; return None if the path is for files. `RefusedError` for one that cannot be used."""
+    try:
+        number = descriptor_of(path)
+        if number is not None:  # what we opened ourselves, such as the home's database, is no place for plaintext
+            return Outlet(copy_inherited(number), path)
+        try:
+            mode = Path(path).stat().st_mode
+        except OSError:
+            return None
+        if stat.S_ISREG(mode) or stat.S_ISDIR(mode):
+            return None
+        if stat.S_ISBLK(mode) or stat.S_ISSOCK(mode):
+            raise RefusedError(f"{path} is not a regular file.", "Choose another place with -o; - is stdout.")
+        return Outlet(open_device(path), path)
+    except OSError as error:
+        hint = "Start its reader first." if error.errno == errno.ENXIO else "Choose another place with -o."
+        raise from_os_error(error, f"{path} cannot be written", hint) from None

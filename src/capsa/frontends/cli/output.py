@@ -1,0 +1,232 @@
+"""What a command says: JSON or text on stdout, one-sentence errors and notes on stderr."""
+
+from __future__ import annotations
+
+import io
+import json
+import os
+import re
+import sys
+import unicodedata
+from collections.abc import Callable, Mapping
+from contextlib import suppress
+from typing import Final, TextIO, TypeAlias
+
+import msgspec
+from msgspec import Struct
+
+from capsa.core.files.filenames import show_spelt
+from capsa.errors import CapsaError, without_secrets
+from capsa.platform import terminal
+from capsa.platform.pipes import is_reader_gone
+
+Json: TypeAlias = Mapping[str, object]
+
+_RED: Final = "\x1b[31m"
+_PLAIN: Final = "\x1b[0m"
+_TURNING: Final = {"LRE", "RLE", "LRO", "RLO", "PDF", "LRI", "RLI", "FSI", "PDI"}
+"""Characters that show what follows in the other direction: `gpj.exe` could pass as `exe.jpg`."""
+_WORDY: Final = re.compile(r"(?:[a-z]{3,8}[\W\d_]+){7}[a-z]{3,8}", re.IGNORECASE)
+"""As many words of this length in a row as few sentences have: only then is the list of words loaded."""
+_FAILING: Final = ("strict", "surrogateescape")
+"""Of the ways in which Python meets a character that an encoding lacks, those that end in an error."""
+
+
+class OutputClosedError(Exception):
+    """The reader of our stdout has ended, as `head` does."""
+
+
+class Screen:
+    """Where a command speaks. With `json`, stdout holds nothing but JSON; with `quiet`, only results and errors."""
+
+    def __init__(self, *, json: bool = False, quiet: bool = False) -> None:
+        self.json = json
+        self.quiet = quiet
+        self.gathers = False
+        """Whether lines may wait for others: see `capsa.frontends.cli.line_buffer`."""
+        self.erase_progress: Callable[[], None] | None = None
+        """Is called before each line that a terminal may show."""
+
+    def document(self, value: Json | Struct) -> None:
+        """Print one JSON document on a line of its own, at once; nothing without `--json`.
+
+        A result of `capsa.api`, also within a document, is printed with all its fields, in their order.
+        """
+        if self.json:
+            if isinstance(value, Struct):
+                value = msgspec.structs.asdict(value)
+            if "error" in value:
+                value = {name: conceal(each) if isinstance(each, str) else each for name, each in value.items()}
+            self._print(_encoded(value))
+
+    def result(self, text: str) -> None:
+        """Print a line that was asked for; nothing with `--json`."""
+        if not self.json:
+            self._print(printable(text))
+
+    def drawn(self, line: str) -> None:
+        """Print as `result` does a line that may have colours: text from outside was made printable before."""
+        if not self.json:
+            self._print(line)
+
+    def say(self, text: str) -> None:
+        """Print a line on what was done; nothing with `--json` or `--quiet`."""
+        if not self.quiet:
+            self.result(text)
+
+    def flush(self) -> None:
+        """Let go out what was gathered."""
+        try:
+            sys.stdout.flush()
+        except OSError as error:
+            raise (OutputClosedError if is_reader_gone(error) else error) from None
+
+    def note(self, text: str) -> None:
+        """Print a remark on stderr; nothing with `--quiet`."""
+        if not self.quiet:
+            self._remark(printable(conceal(text)))
+
+    def warn(self, text: str) -> None:
+        """Print a line on stderr, even with `--quiet`: the result is not what the user is likely to expect."""
+        self._remark(safe_line(conceal(text)))
+
+    def complain(self, error: CapsaError, about: str = "") -> None:
+        """Print what went wrong and what to do, on one line of stderr."""
+        self._remark(f"{_label()}{safe_line(sentence(error, about))}")
+
+    def fail(self, error: CapsaError) -> None:
+        """Print the error that ended a command on stderr, and with `--json` also as the last document."""
+        self.complain(error)
+        self.document({"error": describe(error)})
+
+    def _print(self, line: str) -> None:
+        if self.erase_progress is not None and is_terminal(sys.stdout):
+            self.erase_progress()
+        _write_line(line, flush=not self.gathers)
+
+    def _remark(self, line: str) -> None:
+        if self.erase_progress is not None:
+            self.erase_progress()
+        remark(line)
+
+
+def describe(error: CapsaError) -> Json:
+    """Return an error as `--json` shows it, without the secrets that were typed."""
+    message, hint = conceal(error.message), conceal(error.hint)
+    return {"kind": error.kind, "message": message, "hint": hint, "retryable": error.retryable}
+
+
+def sentence(error: CapsaError, about: str = "") -> str:
+    """Return an error as people read it, without the secrets that were typed."""
+    return conceal(" ".join(part for part in (about, error.message, error.hint) if part))
+
+
+def about(key: str, error: CapsaError) -> str:
+    """Return what stands before an error of one file: its key, unless the error names it itself."""
+    return "" if safe_line(key) in safe_line(error.message) else f"{key}:"
+
+
+def printable(text: str) -> str:
+    """Escape what could move the cursor, turn the line around or does not encode; line breaks stay."""
+    if text.isprintable():  # none of what is unsafe is
+        return text
+    return "".join(character if _is_safe(character) else _escaped(character) for character in text)
+
+
+def one_line(text: str) -> str:
+    """Escape line breaks, which a file's name may have."""
+    return text.replace("\n", "\\x0a")
+
+
+def safe_line(text: str) -> str:
+    """Make a name from outside safe to stand within a line."""
+    return one_line(printable(text))
+
+
+def show_name(name: str, identifier: str) -> str:
+    """Return what a member or a node is called on the screen: its name, else the beginning of its id."""
+    return safe_line(name) or identifier[:12]
+
+
+def and_more(number: int) -> str:
+    """Return ` and 2 more`; nothing for none."""
+    return f" and {number:,} more" if number > 0 else ""
+
+
+def is_terminal(stream: TextIO | None) -> bool:
+    """Whether this stream is a terminal."""
+    return terminal.is_terminal(stream)
+
+
+def wants_colour(stream: TextIO | None) -> bool:
+    """Whether this stream is watched at a terminal with colours, and they were not switched off (https://no-color.org)."""
+    if stream is None or not is_terminal(stream) or os.environ.get("NO_COLOR"):
+        return False
+    return terminal.terminal_type(stream) != "dumb"
+
+
+def _is_safe(character: str) -> bool:
+    if character == "\n":
+        return True
+    if show_spelt(character) is not None:
+        return False
+    return unicodedata.category(character) not in {"Cc", "Cs"} and unicodedata.bidirectional(character) not in _TURNING
+
+
+def _escaped(character: str) -> str:
+    if (spelt := show_spelt(character)) is not None:
+        return spelt
+    number = ord(character)
+    if 0xDC80 <= number <= 0xDCFF:  # a byte of a file's name that is not UTF-8 (PEP 383)
+        number -= 0xDC00
+    return f"\\x{number:02x}" if number <= 0xFF else f"\\u{number:04x}"
+
+
+def _label() -> str:
+    return f"{_RED}capsa:{_PLAIN} " if wants_colour(sys.stderr) else "capsa: "
+
+
+def remark(line: str) -> None:
+    """Print a line on stderr. If that fails, as after a terminal was closed, the work goes on."""
+    try:
+        print(line, file=sys.stderr, flush=True)
+    except OSError:
+        terminal.forget(sys.stderr)
+
+
+def _encoded(value: Json) -> str:
+    """Encode as `json.dumps` does, but with msgspec where the result is the same: it takes a quarter of the time."""
+    with suppress(UnicodeEncodeError):  # a file's name that is not UTF-8
+        encoded = msgspec.json.format(msgspec.json.encode(value), indent=0)
+        if encoded.isascii():
+            return encoded.decode("ascii")
+    return json.dumps(value, default=msgspec.to_builtins)
+
+
+def _write_line(line: str, *, flush: bool) -> None:
+    try:
+        print(line, flush=flush)
+    except OSError as error:
+        raise (OutputClosedError if is_reader_gone(error) else error) from None
+
+
+def conceal(text: str) -> str:
+    """Replace caps, cards, invites and recovery words with a noun: an error may repeat what was typed."""
+    text = without_secrets(text)
+    if _WORDY.search(text):
+        from capsa.api.home.recovery_phrase import wordlist
+
+        text = wordlist().conceal(text, "(recovery words)")
+    return text
+
+
+def escape_unknown_characters() -> None:
+    """Let stdout show a character that its encoding does not have as stderr does: as in `\\u20ac`."""
+    if isinstance(sys.stdout, io.TextIOWrapper) and sys.stdout.errors in _FAILING:
+        sys.stdout.reconfigure(errors="backslashreplace")
+
+
+def path_as_text(path: str | os.PathLike[str]) -> str:
+    """Return a path as UTF-8, whatever the locale is; bytes that are not UTF-8 as in PEP 383."""
+    text = os.fspath(path)
+    return text if text.isascii() else os.fsencode(text).decode("utf-8", "surrogateescape")

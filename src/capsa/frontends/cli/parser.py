@@ -1,0 +1,210 @@
+"""From what was typed to options. Only the command that was typed is imported: start-up stays fast.
+
+For the same reason it is argparse, and logging is the standard library's: cyclopts, rich and structlog take 200 ms
+to import.
+"""
+
+from __future__ import annotations
+
+import argparse
+import re
+import sys
+from collections.abc import Container, Iterable, Sequence
+from typing import Any, Final, NoReturn
+
+from capsa.errors import UsageError
+from capsa.frontends.cli.argument_order import arranged, known_options
+from capsa.frontends.cli.commands import FORMER_NAMES, OPTION_POINTERS, POINTERS, SUMMARIES, USUAL_OPTIONS
+from capsa.frontends.cli.loader import load
+from capsa.frontends.cli.options import add_common
+
+_UNKNOWN_COMMAND: Final = re.compile(r"argument COMMAND: invalid choice: ('[^']*'|\"[^\"]*\")")
+_EXPLICIT: Final = re.compile(r"ignored explicit argument .*", re.DOTALL)
+_LACKING: Final = "The following arguments are required"
+_HOME: Final = "--home"
+
+
+class NoCommandError(UsageError):
+    """The command line names no command."""
+
+
+class Parser(argparse.ArgumentParser):
+    """An argument parser that raises `UsageError` instead of ending the process."""
+
+    def error(self, message: str) -> NoReturn:
+        if unknown := _UNKNOWN_COMMAND.match(message):  # argparse knows no command but the one that was typed
+            hint = f"{suggest_command(unknown[1][1:-1])}See '{self.prog} --help'."
+            raise UsageError(f"There is no command {unknown[1]}.", hint)
+        message = _EXPLICIT.sub("takes no value", message)  # which may be a secret
+        raise UsageError(f"{message[:1].upper()}{message[1:]}.", f"See '{self.prog} --help'.")
+
+
+class _WholeParser(Parser):
+    """The parser of the whole command line, whose help lists the commands by purpose."""
+
+    def format_help(self) -> str:
+        from capsa.frontends.cli.manual.help_text import overview  # here, since few ask for help
+
+        return overview()
+
+    def print_help(self, file: Any = None) -> None:
+        """Answer `--help` with the short overview."""
+        from capsa.frontends.cli.manual.help_text import short_overview
+
+        self._print_message(short_overview(), file or sys.stdout)
+
+
+class _CommandParser(Parser):
+    """The parser of one command, which is explained when asked for."""
+
+    def format_help(self) -> str:
+        from capsa.frontends.cli.manual.help_text import (
+            HelpFormatter,
+            describe,
+            describe_action,
+            show_actions,
+            show_examples,
+        )
+
+        self.formatter_class = HelpFormatter
+        name, _, action = self.prog.removeprefix("capsa ").partition(" ")
+        if action:
+            self.description = describe_action(name, action, self.description or "")
+            self.epilog = show_examples(name, action)
+        else:
+            self.description, self.epilog = describe(name), show_actions(self) + show_examples(name)
+        return super().format_help()
+
+    def print_help(self, file: Any = None) -> None:
+        """Answer `--help`: briefly, if the command has many options."""
+        from capsa.frontends.cli.manual.help_text import short_help
+
+        name = self.prog.removeprefix("capsa ")
+        self._print_message(short_help(name, self) if name in USUAL_OPTIONS else self.format_help(), file or sys.stdout)
+
+
+def parse(argv: Sequence[str]) -> argparse.Namespace:
+    """Parse the command and its options; raise `UsageError`, `VersionAsked`, or `SystemExit` after `--help`."""
+    parser, words = _laid_out(argv)
+    try:
+        options, rest = parser.parse_known_args(words)
+    except UsageError as error:
+        name = _command_word(argv)
+        if name in SUMMARIES and error.message.startswith(_LACKING) and (word := _unknown_option(name, argv)):
+            raise _not_understood(word, name) from None  # it was meant to be what lacks
+        raise
+    if rest:
+        if rest[0].startswith("-") and rest[0] in argv[argv.index("--") if "--" in argv else len(argv) :]:
+            raise UsageError(f"{rest[0]!r} comes after '--', where every word is a name.", "Put options before '--'.")
+        # The value of an unknown option is left over, too, and comes first.
+        unknown = options.command and not rest[0].startswith("-") and _unknown_option(options.command, argv)
+        raise _not_understood(unknown if unknown in rest else rest[0], options.command)
+    if options.command is None:
+        raise NoCommandError("No command was given.", "See 'capsa --help'.")
+    return options
+
+
+def _unknown_option(command: str, argv: Sequence[str]) -> str | None:
+    """Return the first word that looks like an option, and that a command does not have."""
+    known = known_options(command_parser(command))
+    words = argv[: argv.index("--")] if "--" in argv else argv
+    return next((word for word in words if word.startswith("-") and word != "-" and _is_unknown(word, known)), None)
+
+
+def _is_unknown(word: str, known: Container[str]) -> bool:
+    return word.partition("=")[0] not in known and (word.startswith("--") or word[:2] not in known)
+
+
+def _laid_out(argv: Sequence[str]) -> tuple[Parser, Sequence[str]]:
+    """Return the parser of the command that was typed, or of none, and the words in the order that it wants."""
+    for word in dict.fromkeys(word for word in argv if word in SUMMARIES or word in FORMER_NAMES):
+        parser = make_parser(word)
+        if (words := arranged(parser, argv)) is not None:
+            return parser, words
+    name = _command_word(argv)
+    return make_parser(name if name in SUMMARIES else None), argv
+
+
+def _not_understood(word: str, command: str | None) -> UsageError:
+    """Say what is wrong with a word that nothing takes. Only options are repeated: others may be secrets."""
+    if command is not None and not word.startswith("-"):
+        hint = f"Put quotes around names with spaces, or see 'capsa {command} --help'."
+        return UsageError(f"'capsa {command}' does not take so many arguments.", hint)
+    word, hint = word.partition("=")[0], ""
+    if command is not None and word.startswith("-"):
+        shown = [action for action in command_parser(command)._actions if action.help != argparse.SUPPRESS]
+        hint = nearest(word, (option for action in shown for option in action.option_strings))
+        if ours := OPTION_POINTERS.get((command, word)):
+            hint = f"Here, {ours}. "
+        if not word.startswith("--"):
+            hint = hint or "A name that begins with a dash goes after '--'. "
+    return UsageError(
+        f"{word!r} is not understood.", f"{hint}See '{' '.join(filter(None, ('capsa', command)))} --help'."
+    )
+
+
+def nearest(word: str, known: Iterable[str]) -> str:
+    """Ask whether one of the known words was meant; return nothing if none is near."""
+    from difflib import get_close_matches  # here, since few mistype
+
+    near = get_close_matches(word, list(known), 1)
+    return f"Did you mean '{near[0]}'? " if near else ""
+
+
+def suggest_command(word: str) -> str:
+    """Name the command that an unknown word probably stands for; return nothing if there is none."""
+    return f"Here, {POINTERS[word]}. " if word in POINTERS else nearest(word, SUMMARIES)
+
+
+def help_on(name: str | None, action: str | None = None) -> str:
+    """Return the full help for all commands, for one, or for an action such as `add` of `access`.
+
+    Raises `UsageError` if the command has no such action.
+    """
+    if name is None:
+        return make_parser().format_help()
+    parser = command_parser(name)
+    return (parser if action is None else _action_parser(parser, action)).format_help()
+
+
+def _action_parser(parser: Parser, action: str) -> argparse.ArgumentParser:
+    """Return the parser that explains an action; for `service`, whose actions share their options, the command's."""
+    choices = next((each.choices for each in parser._actions if each.dest == "action"), None) or ()
+    if action not in choices:
+        hint = f"{nearest(action, choices)}See '{parser.prog} --help'."
+        raise UsageError(f"'{parser.prog}' has no action {action!r}.", hint)
+    return choices[action] if isinstance(choices, dict) else parser
+
+
+def command_parser(name: str) -> Parser:
+    """Return the parser of one command by itself."""
+    parser = _CommandParser(f"capsa {name}", allow_abbrev=False)
+    load(name).add_options(parser)
+    add_common(parser, home=None, json=False, quiet=False)
+    return parser
+
+
+def make_parser(name: str | None = None) -> Parser:
+    """Return the parser of what is typed behind `capsa`, which knows one command, or none."""
+    parser = _WholeParser("capsa", allow_abbrev=False)
+    add_common(parser, home=None, json=False, quiet=False)
+    children = parser.add_subparsers(dest="command", metavar="COMMAND", parser_class=_CommandParser)
+    if name is not None:
+        command = FORMER_NAMES.get(name, name)
+        child = children.add_parser(name, prog=f"capsa {command}", allow_abbrev=False)
+        child.set_defaults(command=command)
+        load(command).add_options(child)
+        # Without defaults, what was given before the command stays.
+        add_common(child, home=argparse.SUPPRESS, json=argparse.SUPPRESS, quiet=argparse.SUPPRESS)
+    return parser
+
+
+def _command_word(argv: Sequence[str]) -> str | None:
+    """Return the first word that is neither an option nor the value of one; for a former name, today's."""
+    words = iter(argv)
+    for word in words:
+        if word == _HOME:
+            next(words, None)
+        elif not word.startswith("-"):
+            return FORMER_NAMES.get(word, word)
+    return None

@@ -1,0 +1,95 @@
+"""Run a command's coroutine: it can be interrupted at any moment, and the event loop prints no tracebacks."""
+
+from __future__ import annotations
+
+import asyncio
+import errno
+import gc
+import logging
+import os
+from collections.abc import Coroutine
+from typing import Any, Final, TypeVar
+
+from capsa.frontends.cli.exits import interrupted_error
+from capsa.platform.signals import on_stop
+from capsa.platform.sockets import is_harmless
+
+T = TypeVar("T")
+_SCARCE: Final = frozenset({errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM})
+_AGAIN_SECONDS: Final = 60.0
+
+_log = logging.getLogger(__name__)
+
+
+def run(work: Coroutine[None, None, T]) -> T:
+    """Run `work` to its end. On SIGINT, SIGTERM or SIGHUP it is cancelled, cleans up, and `InterruptError` is raised.
+
+    Under nohup(1), which has SIGHUP ignored, that stays so.
+    """
+    # A command speaks for itself: what the node inside it would log belongs to `up`.
+    logging.getLogger("capsa").addHandler(logging.NullHandler())
+    gc.freeze()  # what was imported stays: the collector need not look through it again and again
+    return asyncio.run(_interruptible(work))
+
+
+async def _interruptible(work: Coroutine[None, None, T]) -> T:
+    # The handler that asyncio.run itself installs can be too late: a signal that comes just before the loop starts
+    # to wait is seen when something else wakes the loop, and nothing may. One of the loop's own wakes it.
+    task = asyncio.current_task()
+    assert task is not None
+    interrupted = False
+
+    def interrupt(_: str) -> None:
+        nonlocal interrupted
+        interrupted = True
+        task.cancel()
+
+    Complaints().heed()
+    stop_listening = on_stop(interrupt)
+    try:
+        return await work
+    except asyncio.CancelledError:
+        if interrupted:
+            raise interrupted_error() from None
+        raise
+    finally:
+        stop_listening()
+
+
+def _is_for_another_loop(context: dict[str, Any]) -> bool:
+    """Whether the event loop only reports that gRPC woke it for an event of another loop.
+
+    All loops of a process share gRPC's queue of events. The loop that an event belongs to may be closed by now, or may
+    have taken the event first. No event that anyone waits for is lost (https://github.com/grpc/grpc/issues/25364).
+    """
+    is_from_queue = "PollerCompletionQueue._handle_events" in context.get("message", "")
+    return is_from_queue and isinstance(context.get("exception"), (RuntimeError, BlockingIOError))
+
+
+class Complaints:
+    """Logs in a sentence what the event loop reports while no caller waits: cron mails whatever a command prints.
+
+    A lack of descriptors or memory is logged once a minute at most.
+    """
+
+    def __init__(self) -> None:
+        self._said: dict[int, float] = {}
+
+    def heed(self) -> None:
+        """Handle the exceptions of the running loop from now on."""
+        asyncio.get_running_loop().set_exception_handler(self._take)
+
+    def _take(self, loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
+        if is_harmless(context) or _is_for_another_loop(context):
+            return
+        error = context.get("exception")
+        if not isinstance(error, OSError) or error.errno not in _SCARCE:
+            if os.environ.get("CAPSA_DEBUG"):
+                loop.default_exception_handler(context)
+            else:
+                what = " ".join(f"{context.get('message')} ({error!r})".split())
+                logging.getLogger("asyncio").error("internal error inside capsa: %s", what)
+            return
+        if loop.time() >= self._said.get(error.errno, 0.0):
+            self._said[error.errno] = loop.time() + _AGAIN_SECONDS
+            _log.warning("cannot accept connections for now: %s", os.strerror(error.errno))

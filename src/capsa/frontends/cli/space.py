@@ -1,0 +1,87 @@
+"""Messages about disk space, which `du`, `backup` and `target` share."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from typing import TYPE_CHECKING, Final
+
+from capsa.advice import advise, at_terminal
+from capsa.api.home.node_status import ask_status
+from capsa.core.health.space import Ranking, is_out_of_space
+from capsa.core.text.quantities import show_size
+from capsa.errors import CapsaError
+from capsa.frontends.cli.output import Json, Screen, path_as_text, safe_line
+
+if TYPE_CHECKING:
+    from capsa.api.backup.order import BackupSummary
+    from capsa.api.home.connection import HomeConnection
+
+_SIZE_WIDTH: Final = 10
+_LOCAL_COPY_SIZE_MIN: Final = 1_000_000
+"""A smaller local copy is not worth a line."""
+
+
+def ranking_as_lines(ranking: Ranking) -> list[str]:
+    """Return a ranking as a paragraph that begins with an empty line; nothing if there is nothing to say."""
+    if not (ranking.items or ranking.place.short):
+        return []
+    lines = ["", safe_line(ranking.heading)]
+    for item in ranking.items:
+        lines.append(f"{show_size(item.size):>{_SIZE_WIDTH}}  {safe_line(item.description)}")
+        lines.append(f"{'':{_SIZE_WIDTH}}  {safe_line(item.advice.text)}")
+    return [*lines, safe_line(ranking.advice.text)] if ranking.advice else lines
+
+
+def ranking_as_json(ranking: Ranking) -> Json:
+    items = [
+        {"use": item.use, "name": item.name, "size": item.size, "remedies": item.advice.remedies}
+        for item in ranking.items
+    ]
+    return {"place": ranking.place.kind, "names": ranking.place.names, "short": ranking.place.short, "items": items}
+
+
+async def show_shortages(connection: HomeConnection, screen: Screen, *, is_disk_full: bool = False) -> None:
+    """Say what takes the space, after a command has run out of it. This needs unlocked keys, and never fails."""
+    from capsa.api.space.report import rank_space  # here, since most commands have enough space
+
+    if connection.opened is None or screen.json or screen.quiet:
+        return
+    with suppress(CapsaError):
+        for ranking in await rank_space(connection, is_disk_full=is_disk_full):
+            if ranking.place.short:
+                screen.say("\n".join(ranking_as_lines(ranking)))
+
+
+async def show_space_of_backup(
+    connection: HomeConnection, done: BackupSummary, screen: Screen, *, has_new_target: bool
+) -> None:
+    """Say where a backup takes space that its owner may not expect, and what takes the space that it has lacked."""
+    if done.snapshot is None or done.snapshot.imported or screen.json or screen.quiet:
+        return
+    is_first, has_destination = has_new_target or done.new >= done.snapshot.files, bool(done.targets) or not done.alone
+    directory = path_as_text(connection.home.root.absolute())
+    if done.local_copy_waits:
+        screen.say(safe_line(f"Files keep their local copy in {directory} until all their other copies are verified."))
+    elif done.local_copy and is_first and has_destination and done.snapshot.size >= _LOCAL_COPY_SIZE_MIN:
+        size = min(done.snapshot.size, (await ask_status(connection.link)).size_bytes)
+        how = at_terminal("To do without it, add --local-copy no.")
+        screen.say(safe_line(f"A local copy takes up to {show_size(size)} in {directory}. {how}"))
+    if done.full or any(is_out_of_space(one.name, one.failure) for one in done.targets):
+        await show_shortages(connection, screen)
+    elif done.has_leftovers:
+        await _show_excluded(connection, done.key, screen)
+
+
+async def _show_excluded(connection: HomeConnection, key: str, screen: Screen) -> None:
+    """Say that files which a backup excludes are still stored, if that is so."""
+    from capsa.api.space.report import measure_excluded  # here, since most backups exclude nothing new
+
+    with suppress(CapsaError):
+        if excluded := await measure_excluded(connection, key):
+            advice = advise(
+                "Excluded files are still stored, and take up to {size}. To delete them from the backup, run: "
+                "`capsa free excluded {key}`",
+                size=show_size(excluded),
+                key=key,
+            )
+            screen.say(safe_line(advice.text))

@@ -1,0 +1,58 @@
+"""Connect a command to its home, and tell the terminal when that waits."""
+
+from __future__ import annotations
+
+import sys
+from argparse import Namespace
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from typing import Final
+
+from capsa.api.home.connection import SETTLE_SECONDS, HomeConnection, connect_home
+from capsa.api.publications.renewal import renewing
+from capsa.errors import HomeInUseError
+from capsa.frontends.cli.homes import home_root
+from capsa.frontends.cli.keys.passphrases import CommandUnlocker
+from capsa.frontends.cli.output import is_terminal, remark
+
+_READ_ONLY: Final = (
+    "The data directory's disk is read-only: only locally stored files can be read, and nothing can be stored."
+)
+
+
+@asynccontextmanager
+async def at_home(
+    options: Namespace, *, keys: bool = False, members: bool = False, unlocker: CommandUnlocker | None = None
+) -> AsyncIterator[HomeConnection]:
+    """Connect to the home that a command's options name; a person at a terminal is told when it waits for the node.
+
+    `keys` opens the owner's keys, as the options say. `members` is for a command that needs other members: where no
+    node runs, they are looked for first. An `unlocker` opens the keys in place of the usual one.
+    """
+    root = home_root(options)
+    async with connect_home(
+        root,
+        unlock=(unlocker or CommandUnlocker(options)) if keys else None,
+        settle=SETTLE_SECONDS if members else 0.0,
+        on_lost=_tell_of_waiting,
+        on_silent=tell_of_silence,
+    ) as context:
+        if context.home.root != root:
+            remark(f"capsa: {_READ_ONLY}")
+        if context.facts.shut_out and options.command not in ("status", "join"):  # these explain or end it
+            from capsa.core.health.diagnosis.network import RESCUE, SHUT_OUT  # here, since it is rarely needed
+
+            remark(f"capsa: {SHUT_OUT} {RESCUE}")
+        options.gaps = context.link.gaps  # for the exit code
+        async with renewing(context):
+            yield context
+
+
+def tell_of_silence(silent: HomeInUseError) -> None:
+    """Say on stderr that the command waits for a node that does not answer."""
+    remark(f"capsa: {silent.message} {silent.hint} Waiting for it.")
+
+
+def _tell_of_waiting() -> None:
+    if is_terminal(sys.stderr):
+        remark("The node does not answer; waiting for it to come back.")

@@ -1,0 +1,230 @@
+"""Gather what tells a person who helps how a home and its node are: nothing secret, and nobody's name."""
+
+from __future__ import annotations
+
+import asyncio
+import getpass
+import json
+import platform
+import re
+import socket
+import sys
+from collections.abc import Mapping
+from contextlib import suppress
+from importlib.metadata import PackageNotFoundError, requires, version
+from pathlib import Path
+from typing import Final
+
+from msgspec import Struct
+from msgspec.structs import asdict, replace
+
+from capsa.api.health.doctor.checks import examine
+from capsa.api.home.builds import this_build
+from capsa.api.home.connection import connect_home
+from capsa.api.home.folder import Home
+from capsa.api.home.node_status import (
+    NodeCare,
+    NodeStatus,
+    NodeTransfers,
+    PeerLine,
+    UnfinishedWork,
+    ask_care,
+    ask_peers,
+    ask_status,
+    ask_transfers,
+    ask_unfinished,
+)
+from capsa.api.home.settings import SECRET_SETTINGS, HomeSettings, read_settings
+from capsa.core.schedule import FolderRule
+from capsa.core.text.charsets import decode_text
+from capsa.errors import CapsaError
+from capsa.frontends.cli.exits import as_capsa_error
+from capsa.frontends.cli.support.masks import HIDDEN, Masker, vocabulary
+from capsa.frontends.service.homes import installed_service
+
+_PERSONAL: Final = {"copies", "backup", "schedule"}
+"""Findings that name folders, or people who are not called as their computers."""
+_PUBLIC_RULE_TEXTS: Final = ("retain", "local_copy")
+"""The only texts of a schedule that are shown. All others are paths, patterns or commands."""
+_OWN_LINE: Final = re.compile(r'(?:^|[ >])capsa(?:\.\w+)*: |"logger": "capsa')
+"""The name of a logger, which marks capsa's lines. A service's log also has what the owner's commands print."""
+_ASK_SECONDS: Final = 20.0
+_LOG_SIZE_MAX: Final = 2 * 1024 * 1024
+_README: Final = """\
+What 'capsa support-bundle' collected for a person who helps you.
+
+{files}
+
+Names of people, computers and places are replaced: the same one is name-1 everywhere, the same address host-1. Of the
+log, words that capsa does not use itself are replaced by ***. There are no keys, no recovery words, no passphrases,
+no caps, no invites, no tokens, no commands, and no names of files. Read it before you pass it on: these are all text
+files.
+"""
+
+
+class Network(Struct, frozen=True):
+    """What the home's node told; `problem` says why not, where it did not."""
+
+    status: NodeStatus | None = None
+    care: NodeCare | None = None
+    unfinished: UnfinishedWork | None = None
+    transfers: tuple[NodeTransfers, ...] = ()
+    peers: tuple[PeerLine, ...] = ()
+    version: str = ""
+    problem: str = ""
+
+
+async def gather(root: Path) -> dict[str, bytes]:
+    """Return the files of the bundle by name. Whatever fails on the way is named there."""
+    home = Home.open(root)
+    network = await _ask(root)
+    findings = [
+        replace(finding, message="") if finding.name in _PERSONAL else finding
+        for finding in (await examine(root, as_capsa_error)).findings
+    ]
+    settings, problem = _settings(root)
+    masker = _masker(home, settings, network.peers)
+    documents: Mapping[str, tuple[str, object]] = {
+        "settings.json": ("the settings in capsa.toml", {**_shown(settings), "problem": problem}),
+        "status.json": (
+            "the node's health, and its transfers",
+            {name: value for name, value in asdict(network).items() if name != "peers"},
+        ),
+        "peers.json": ("the nodes of the network, as this one sees them", network.peers),
+        "doctor.json": ("what 'capsa doctor' found", findings),
+        "sizes.json": ("the sizes of the data directory's files", _sizes(root)),
+    }
+    files = {name: json.dumps(masker.value(value), indent=1).encode() for name, (_, value) in documents.items()}
+    files["versions.json"] = json.dumps(_versions(network.version), indent=1).encode()
+    about = {name: what for name, (what, _) in documents.items()}
+    about["versions.json"] = "capsa, Python, the system, and the packages that capsa uses"
+    if log := _log(settings) or _service_log(root):
+        files["log.txt"] = "\n".join(_masked(line, masker) for line in log.splitlines() if line).encode()
+        about["log.txt"] = "the end of the log"
+    listed = "\n".join(f"{name:15}{what}" for name, what in about.items())
+    return {"README.txt": _README.format(files=listed).encode(), **files}
+
+
+async def _ask(root: Path) -> Network:
+    try:
+        async with asyncio.timeout(_ASK_SECONDS), connect_home(root) as context:
+            link = context.link
+            return Network(
+                status=await ask_status(link),
+                care=await ask_care(link),
+                unfinished=await ask_unfinished(link),
+                transfers=tuple(await ask_transfers(link)),
+                peers=tuple(await ask_peers(link)),
+                version=context.facts.version,
+            )
+    except (CapsaError, TimeoutError) as error:
+        return Network(problem=as_capsa_error(error).message)
+
+
+def _masker(home: Home, settings: HomeSettings, peers: tuple[PeerLine, ...]) -> Masker:
+    names = {home.name, settings.zone or "", socket.gethostname()}
+    names.update(text for peer in peers for text in (peer.name, peer.zone))
+    with suppress(OSError, KeyError):  # a user of a container may have no name
+        names.add(getpass.getuser())
+    ids = {home.node, home.owner, *(each for peer in peers for each in (peer.node, peer.owner))}
+    return Masker(vocabulary(), names, ids, _commands(home.root))
+
+
+def _commands(root: Path) -> list[str]:
+    """Return the commands in the settings. If those are invalid, return every value, since any may be a command."""
+    with suppress(CapsaError):
+        settings = read_settings(root)
+        hooks = (command for rule in settings.keep or () for command in (rule.before, rule.after, rule.stdin_from))
+        return [*(settings.on_problem or ()), *hooks]
+    with suppress(CapsaError, OSError), (root / "capsa.toml").open("rb") as file:
+        lines = decode_text(file.read(_LOG_SIZE_MAX), "capsa.toml", ascii_matters=True).splitlines()
+        return [line.split("=", 1)[-1].strip(" \"'“”„‘’") for line in lines if not line.startswith("#")]
+    return []
+
+
+def _versions(node: str) -> dict[str, object]:
+    packages = {}
+    with suppress(PackageNotFoundError):
+        for line in requires("capsa") or ():
+            name = line.split(";")[0].strip().partition(">")[0].partition("=")[0].partition("<")[0].partition("[")[0]
+            with suppress(PackageNotFoundError):
+                packages[name] = version(name)
+    return {
+        "capsa": str(this_build()),
+        "node": node,
+        "python": platform.python_version(),
+        "system": f"{platform.system()} {platform.machine()}",
+        "release": platform.release(),
+        "frozen": bool(getattr(sys, "frozen", False)),
+        "packages": packages,
+    }
+
+
+def _masked(line: str, masker: Masker) -> str:
+    """Return a line of the log, which may be JSON, masked."""
+    if not _OWN_LINE.search(line):
+        return masker.foreign_text(line)
+    if line.startswith("{"):
+        with suppress(ValueError):
+            return json.dumps(masker.value(json.loads(line)))
+    return masker.text(line)
+
+
+def _settings(root: Path) -> tuple[HomeSettings, str]:
+    try:
+        return read_settings(root), ""
+    except CapsaError as error:
+        return HomeSettings(), error.message
+
+
+def _shown(settings: HomeSettings) -> dict[str, object]:
+    """Return the settings that are set, without what may be a password in a command, or names of places."""
+    shown = {name: value for name, value in asdict(settings).items() if value is not None}
+    shown |= {
+        name: HIDDEN
+        for name in ("on_problem", "store", "store_endpoint", "store_credentials", *SECRET_SETTINGS)
+        if shown.get(name)
+    }
+    if settings.keep:
+        shown["keep"] = [_shown_rule(rule) for rule in settings.keep]
+    return shown
+
+
+def _shown_rule(rule: FolderRule) -> dict[str, object]:
+    """Return a schedule with its numbers and switches. Of its texts, it shows only which ones are set."""
+    return {
+        name: HIDDEN if value and isinstance(value, str | tuple) and name not in _PUBLIC_RULE_TEXTS else value
+        for name, value in asdict(rule).items()
+    }
+
+
+def _sizes(root: Path) -> dict[str, object]:
+    """Return the sizes of databases, and of all segment files together."""
+    names = ("state.db", "state.db-wal", "store/index.db", "store/index.db-wal", "capsa.toml")
+    sizes: dict[str, object] = {name: (root / name).stat().st_size for name in names if (root / name).is_file()}
+    segments = [file.stat().st_size for file in (root / "store" / "segments").glob("*")]
+    return {**sizes, "segments": {"files": len(segments), "bytes": sum(segments)}}
+
+
+def _service_log(root: Path) -> str:
+    """Return the end of what the home's service logged; nothing without one."""
+    try:
+        service = installed_service(root)
+        return "" if service is None else service.read_log()
+    except CapsaError:
+        return ""
+
+
+def _log(settings: HomeSettings) -> str:
+    """Return the end of the log, of the file before, too, if this one is short."""
+    if not settings.log_file:
+        return ""
+    data = b""
+    for name in (settings.log_file, f"{settings.log_file}.1"):
+        with suppress(OSError), Path(name).open("rb") as file:
+            size = file.seek(0, 2)
+            file.seek(max(0, size - (_LOG_SIZE_MAX - len(data))))
+            data = file.read(_LOG_SIZE_MAX - len(data)) + data
+        if len(data) >= _LOG_SIZE_MAX:
+            break
+    return data.decode("utf-8", "replace")

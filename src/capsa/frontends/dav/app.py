@@ -1,0 +1,117 @@
+"""The ASGI application: find the key of a request and its method, and report errors by their status."""
+
+from __future__ import annotations
+
+import logging
+import socket
+import ssl
+from collections.abc import Collection
+from email.utils import formatdate
+from pathlib import Path
+from typing import Final
+
+from starlette.requests import Request
+from starlette.responses import PlainTextResponse, Response
+from starlette.types import Receive, Scope, Send
+
+from capsa import errors
+from capsa.api.home.settings import settings_or_defaults
+from capsa.api.runtime import SystemEntropy
+from capsa.api.view.door import Door
+from capsa.core.access import DeniedError
+from capsa.core.catalog.histories import RetainedError
+from capsa.errors import CapsaError
+from capsa.frontends.dav.call import Call, Share
+from capsa.frontends.dav.locks import Locks
+from capsa.frontends.dav.methods import METHODS
+from capsa.frontends.dav.properties import XML, document
+from capsa.frontends.dav.requests import DavError
+from capsa.frontends.dav.scratch import Scratch
+from capsa.frontends.http.access import find_key
+from capsa.frontends.http.serving import answer
+from capsa.runtime import loop_time
+
+_log = logging.getLogger(__name__)
+_ALLOWED: Final = {"allow": ", ".join(("OPTIONS", *METHODS))}
+_OPTIONS: Final = {"dav": "1, 2", "ms-author-via": "DAV", "accept-ranges": "bytes", **_ALLOWED}
+_HEADERS_BY_STATUS: Final = {
+    401: {"www-authenticate": 'Basic realm="capsa", charset="UTF-8"'},
+    405: _ALLOWED,
+    503: {"retry-after": "10"},
+}
+_STATUSES: Final[tuple[tuple[type[CapsaError], int], ...]] = (
+    (DeniedError, 403),
+    (RetainedError, 403),
+    (errors.LockedError, 403),  # programs would repeat a 503, and ask for the password after a 401
+    (errors.SurpriseError, 412),
+    (errors.UsageError, 400),
+    (errors.RefusedError, 409),
+    (errors.BusyError, 503),
+    (errors.UnreachableError, 503),
+    (errors.ChangedError, 503),
+    (errors.OverstrainedError, 503),
+    (errors.NoSpaceError, 507),
+)
+"""The first that fits. A block that is not found is a 500: a 404 would say that the file was deleted."""
+_MISSING_TO_FINDER: Final = (500, 503)
+"""macOS reports these as "no such file" (`translate_status_to_error` in webdavfs), but 424 as "resource busy"."""
+
+
+async def serve(root: Path, listener: socket.socket, tls: ssl.SSLContext | None, end_seconds: int) -> None:
+    """Answer for a home until cancelled; requests under way may go on for `end_seconds`."""
+    async with Door(root) as door:
+        await answer(DavApp(door, settings_or_defaults(root).http_hosts or ()), listener, tls, end_seconds)
+
+
+class DavApp:
+    """Answers WebDAV for a door; `hosts` are names of web servers that pass requests on."""
+
+    def __init__(self, door: Door, hosts: Collection[str] = ()) -> None:
+        locks = Locks(loop_time, SystemEntropy())
+        self._share = Share(door, hosts, int(door.clock.now()), locks, Scratch())
+
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        request = Request(scope, receive)
+        try:
+            response = await self._answer(request)
+        except CapsaError as error:
+            response = _refusal(error)
+        except Exception:  # noqa: BLE001 - the log has it, and the node goes on
+            _log.exception("a request of WebDAV failed")
+            response = PlainTextResponse("Something went wrong in the node. Its log says what.\n", 500)
+        if response.status_code in _MISSING_TO_FINDER and "WebDAVFS/" in request.headers.get("user-agent", ""):
+            response.status_code = 424
+        response.headers.update(_HEADERS_BY_STATUS.get(response.status_code, {}))
+        response.headers["date"] = formatdate(self._share.door.clock.now(), usegmt=True)
+        response.headers["x-content-type-options"] = "nosniff"
+        if response.status_code >= 400 and "expect" in request.headers:
+            response.headers["connection"] = "close"  # its body may never come: the next request would be taken for it
+        try:
+            await response(scope, receive, send)
+        except CapsaError as error:  # the status was sent: only a closed connection shows it
+            _log.warning("an answer was cut off: %s", error.message)
+
+    async def _answer(self, request: Request) -> Response:
+        if request.method == "OPTIONS":  # Windows and Office ask before they log in
+            return Response(headers=_OPTIONS)
+        scheme, _, login = request.headers.get("authorization", "").partition(" ")
+        key = find_key(self._share.door, "basic", login.strip()) if scheme.lower() == "basic" else None
+        if key is None:
+            raise DavError(
+                401, "Log in with a key's id, not its name, and its secret.", "'capsa access add' makes one."
+            )
+        if (method := METHODS.get(request.method)) is None:
+            raise DavError(405, "WebDAV has no such method.")
+        return await method(await Call(request, await self._share.door.drive(key), self._share).looked_up())
+
+
+def _refusal(error: CapsaError) -> Response:
+    if isinstance(error, DavError) and error.condition:
+        return Response(document("error", f"<D:{error.condition}/>"), error.status, media_type=XML)
+    known = (status for kind, status in _STATUSES if isinstance(error, kind))
+    status, hint = error.status if isinstance(error, DavError) else next(known, 500), error.hint
+    if status == 500:
+        _log.warning("a request of WebDAV failed: %s", error.message)
+    if isinstance(error, errors.LockedError):
+        hint = "Its owner runs 'capsa unlock', or 'capsa unlock --unattended'."
+    return PlainTextResponse(f"{error.message} {hint}".strip() + "\n", status)

@@ -1,0 +1,171 @@
+"""One request of WebDAV: what its paths stand for, and whether its conditions and the locks let it go on."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection
+from typing import Final
+
+from blake3 import blake3
+from msgspec import Struct
+from starlette.requests import Request
+
+from capsa.api.view.door import Door
+from capsa.api.view.drive import DriveView, ExpectedVersion, as_seen
+from capsa.api.view.tree import Item
+from capsa.core.files.names import SEPARATOR
+from capsa.frontends.dav.if_header import ConditionList, parse_if
+from capsa.frontends.dav.locks import Lock, Locks
+from capsa.frontends.dav.properties import Facts, etag_of
+from capsa.frontends.dav.requests import DavError, path_in, path_of
+from capsa.frontends.dav.scratch import Scratch
+from capsa.frontends.http.conditions import Conditions, Validators
+from capsa.frontends.http.strictness import joined_headers
+
+_APPLE_AGENT: Final = re.compile(r"\b(?:WebDAVFS|WebDAVLib|Darwin|Macintosh|Mac OS X|macOS|iOS)\b")
+"""Finds macOS or iOS in a `User-Agent` header. There, all Unicode forms of a name are the same file."""
+_HARMLESS_METHODS: Final = ("GET", "HEAD", "PROPFIND", "UNLOCK")
+"""The methods that cannot change a file, and so may name it in any Unicode form."""
+
+
+class Share(Struct, frozen=True):
+    """What all requests have in common. Folders without a time of their own have that when it was `opened`."""
+
+    door: Door
+    hosts: Collection[str]
+    opened: int
+    locks: Locks
+    scratch: Scratch
+
+
+class Call:
+    """One request, with what its path stands for once it was `looked_up`."""
+
+    def __init__(self, request: Request, drive: DriveView, share: Share) -> None:
+        self.request = request
+        self.drive = drive
+        self.share = share
+        self.path = path_of(request.scope["raw_path"])
+        self._is_from_apple = bool(_APPLE_AGENT.search(request.headers.get("user-agent", "")))
+        self.key = ""
+        self.facts: Facts | None = None
+        headers = joined_headers(request)
+        self.conditions = Conditions.parse(headers, reads=request.method in ("GET", "HEAD")).with_quotes()
+        self._lists = parse_if(headers.get("if", ""))
+        self._tokens = {one.token for each in self._lists for one in each.conditions}
+        self._insisted_on = set[str]()
+        """The keys that a condition is about."""
+
+    async def looked_up(self) -> Call:
+        """Look up the request's path, and return this call. Raises as `check_name_forms` if it is to be changed."""
+        self.key, self.facts = await self.look_up(self.path)
+        # This includes DELETE: a client that cleans up after a refused upload would delete the other file.
+        if self.request.method not in _HARMLESS_METHODS:
+            await self.check_name_forms(self.path)
+        return self
+
+    async def check_name_forms(self, path: bytes) -> None:
+        """Raise `RefusedError` if the client may mean another file than the one that a path finds."""
+        if not self._is_from_apple:
+            await self.drive.check_name_forms(path)
+
+    def exact_name(self, path: bytes) -> bytes | None:
+        """Return the last part of a path; None if the client's system does not tell its Unicode forms apart."""
+        return None if self._is_from_apple else path.rpartition(b"/")[2]
+
+    async def look_up(self, path: bytes) -> tuple[str, Facts | None]:
+        """Return the key of a path, and what it holds."""
+        key, opened = await self.drive.key_of(path), self.share.opened
+        if (data := self.share.scratch.files.get(key)) is not None and self.drive.guard.key.reaches(key):
+            return key, Facts(Item(key), False, opened, len(data), etag=etag_of(blake3(data).digest()))
+        item = await self.drive.find(key)
+        return key, None if item is None else Facts.of(item, opened)
+
+    @property
+    def existing(self) -> Facts:
+        """Return what it is about, or raise 404."""
+        if self.facts is None:
+            raise DavError(404, "There is no such file or folder.")
+        return self.facts
+
+    @property
+    def is_scratch(self) -> bool:
+        """Whether it is about a file that is only in memory."""
+        return self.key in self.share.scratch.files
+
+    def check_readable(self, *, inside: bool) -> None:
+        """Raise as `DriveView.check_readable`."""
+        self.drive.check_readable(None if self.facts is None else self.facts.item, inside=inside)
+
+    async def check_folder_of(self, key: str) -> None:
+        """Raise 409 unless the folder exists that a new key is to lie in."""
+        if (folder := await self.drive.find(_folder_of(key))) is None or not Facts.of(folder, 0).is_folder:
+            raise DavError(409, "The parent folder does not exist.")
+
+    # --- conditions
+
+    async def validators(self) -> Validators | None:
+        """Return what conditions are compared with. A file has the time that its program gave it, which may be any."""
+        if (facts := self.facts) is None:
+            return None
+        has_date = self.conditions.modified_since is not None or "if-range" in self.request.headers
+        version = facts.item.version if has_date else None
+        is_strong = version is not None and await self.drive.has_unique_time(version)
+        return Validators(facts.etag, facts.modified, is_strong, may_go_back=True)
+
+    async def check_conditions(self) -> None:
+        """Raise 412 unless the conditions hold. Whether the client has the content already is left to a read."""
+        current, reads = await self.validators(), self.request.method in ("GET", "HEAD")
+        holds = self.conditions.is_expected(current) if reads else self.conditions.allow_change(current)
+        if self.conditions:
+            self._insisted_on.add(self.key)
+        if not holds or (self._lists and not await self._any_list_holds()):
+            raise DavError(412, "The file or its lock is not as this request expects.")
+
+    async def _any_list_holds(self, only_about: str | None = None) -> bool:
+        for one in self._lists:
+            key, facts = await self._subject_of(one)
+            # A lock on a folder alone also protects the names in it, and clients send its token without a URL.
+            locks = {lock.token for place in (key, _folder_of(key)) for lock in self.own_locks(place)}
+            if only_about in (None, key) and one.holds(locks, None if facts is None else facts.etag):
+                if any(condition.etag for condition in one.conditions):
+                    self._insisted_on.add(key)
+                return True
+        return False
+
+    async def check_destination(self, key: str) -> None:
+        """Raise 412 if the header `If` has lists about a destination, and none of them holds.
+
+        RFC 4918 is content with a list that holds for the source. But then a program whose lock on a document has ended
+        would move its draft over newer work.
+        """
+        subjects = [await self._subject_of(one) for one in self._lists]
+        if any(subject == key for subject, _ in subjects) and not await self._any_list_holds(key):
+            raise DavError(412, "The destination or its lock is not as this request expects.")
+
+    async def _subject_of(self, one: ConditionList) -> tuple[str, Facts | None]:
+        return (self.key, self.facts) if one.url is None else await self.look_up(path_in(one.url))
+
+    def expected(self, key: str, facts: Facts | None) -> ExpectedVersion | None:
+        """Return the check that a file is still the one for which the conditions held, if any is about it."""
+        if key not in self._insisted_on or (facts is not None and facts.is_folder):
+            return None
+        return as_seen(None if facts is None else facts.item)
+
+    # --- locks
+
+    def own_locks(self, key: str) -> list[Lock]:
+        """Return the locks on a key that this program holds, and whose tokens the request names."""
+        principal, locks = self.drive.guard.key.id, self.share.locks.covering(key)
+        return [lock for lock in locks if lock.principal == principal and lock.token in self._tokens]
+
+    def check_unlocked(self, key: str, *, changes_name: bool) -> None:
+        """Raise 423 unless it may change a key. To create or delete that also changes its folder and what it holds."""
+        locks, principal = self.share.locks, self.drive.guard.key.id
+        locks.check(key, principal, self._tokens, inside=changes_name)
+        if changes_name:
+            locks.check(_folder_of(key), principal, self._tokens)
+
+
+def _folder_of(key: str) -> str:
+    return key.rpartition(SEPARATOR)[0]

@@ -1,0 +1,114 @@
+"""Write locks (RFC 4918, 6 and 7). They live in memory, and bind only programs that come by WebDAV."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Container, Iterator
+from contextlib import contextmanager
+from typing import Final
+from uuid import UUID
+
+from msgspec import Struct
+
+from capsa.core.files.names import folders_of, lies_in
+from capsa.frontends.dav.requests import DavError
+from capsa.runtime import Entropy
+
+LOCKS_MAX: Final = 1000
+"""For each program."""
+SHARED_MAX: Final = 32
+"""Of the shared locks on one file or folder, including those on the folders around it: each listing repeats them."""
+SECONDS_MAX: Final = 3600
+"""After which a lock ends unless it is refreshed: its program may have crashed."""
+
+
+class Lock(Struct):
+    """A lock on a file or a folder."""
+
+    key: str
+    principal: str
+    """The id of the access key that took it. No other one can use its token."""
+    is_exclusive: bool = True
+    is_deep: bool = False
+    """Whether it also locks all that lies in a folder."""
+    is_folder: bool = False
+    owner: str = ""
+    """The XML by which the program describes itself."""
+    token: str = ""
+    ends: float = 0.0
+
+    def covers(self, key: str) -> bool:
+        return key == self.key or (self.is_deep and (not self.key or lies_in(key, self.key)))
+
+
+class Locks:
+    """The locks of all programs. `now` returns seconds of a clock that never jumps."""
+
+    def __init__(self, now: Callable[[], float], entropy: Entropy) -> None:
+        self.now = now
+        self._entropy = entropy
+        self._by_key: dict[str, list[Lock]] = {}
+        self._writing: list[str] = []
+
+    def covering(self, key: str) -> list[Lock]:
+        """Return the locks on a key itself, and the deep ones on the folders around it."""
+        if not self._by_key:
+            return []
+        around = (lock for one in dict.fromkeys(("", *folders_of(key), key)) for lock in self._by_key.get(one, ()))
+        return [lock for lock in around if lock.covers(key) and lock.ends > self.now()]
+
+    def _inside(self, key: str) -> list[Lock]:
+        return [lock for lock in self._all() if lock.key != key and (not key or lies_in(lock.key, key))]
+
+    def _all(self) -> list[Lock]:
+        """Return the locks that have not ended, and forget the others."""
+        now = self.now()
+        live = {key: [lock for lock in locks if lock.ends > now] for key, locks in self._by_key.items()}
+        self._by_key = {key: locks for key, locks in live.items() if locks}
+        return [lock for locks in self._by_key.values() for lock in locks]
+
+    def acquire(self, lock: Lock, seconds: int) -> None:
+        """Give a new lock its token, or raise why it cannot be had."""
+        others = [*self.covering(lock.key), *(self._inside(lock.key) if lock.is_deep else ())]
+        if any(lock.is_exclusive or one.is_exclusive for one in others) or any(map(lock.covers, self._writing)):
+            raise DavError(423, "This is locked, or being written.", condition="no-conflicting-lock")
+        if sum(one.principal == lock.principal for one in self._all()) >= LOCKS_MAX:
+            raise DavError(507, f"A key can hold {LOCKS_MAX:,} locks.")
+        if max(len(self.covering(key)) for key in {lock.key, *(one.key for one in others)}) >= SHARED_MAX:
+            raise DavError(507, f"A file or folder can have {SHARED_MAX} shared locks.")
+        lock.token = UUID(bytes=self._entropy.take(16), version=4).urn
+        self.refresh(lock, seconds)
+        self._by_key.setdefault(lock.key, []).append(lock)
+
+    def refresh(self, lock: Lock, seconds: int) -> None:
+        """Let a lock last so long from now; 0 stands for as long as is allowed."""
+        lock.ends = self.now() + min(seconds or SECONDS_MAX, SECONDS_MAX)
+
+    def release(self, lock: Lock) -> None:
+        lock.ends = self.now()
+
+    def release_under(self, key: str) -> None:
+        """End the locks on a key that is gone, and on all that lay in it."""
+        for lock in self._by_key.get(key, ()):
+            self.release(lock)
+        self.release_inside(key)
+
+    def release_inside(self, key: str) -> None:
+        """End the locks on all that lay in a folder that is gone or replaced."""
+        for lock in self._inside(key):
+            self.release(lock)
+
+    def check(self, key: str, principal: str, tokens: Container[str], *, inside: bool = False) -> None:
+        """Raise unless a request has the tokens to change a key, and with `inside` all that lies in it."""
+        for one in {key, *(lock.key for lock in (self._inside(key) if inside else ()))}:
+            locks = self.covering(one)  # several can only be shared ones, of which any will do
+            if locks and not any(lock.token in tokens and lock.principal == principal for lock in locks):
+                raise DavError(423, "This is locked by another program.", condition="lock-token-submitted")
+
+    @contextmanager
+    def writing(self, key: str) -> Iterator[None]:
+        """Refuse new locks on a key meanwhile: their holders would read content that is about to be replaced."""
+        self._writing.append(key)
+        try:
+            yield
+        finally:
+            self._writing.remove(key)

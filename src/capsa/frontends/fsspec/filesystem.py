@@ -1,0 +1,597 @@
+"""A home as a file system of fsspec: `capsa://films/a.txt` is the file of the key `films/a.txt`."""
+
+from __future__ import annotations
+
+import errno
+import os
+import re
+import shutil
+import stat
+import warnings
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager, suppress
+from datetime import datetime
+from functools import partial
+from hashlib import sha256
+from pathlib import Path
+from types import SimpleNamespace
+from typing import Any, BinaryIO, Final, TypeAlias
+
+from fsspec.callbacks import DEFAULT_CALLBACK
+from fsspec.implementations.local import LocalFileSystem
+from fsspec.spec import AbstractFileSystem
+from fsspec.utils import isfilelike
+
+from capsa.api import Client, File
+from capsa.api.catalog.gaps import warn
+from capsa.api.files.disk_names import is_renamed, target_of
+from capsa.api.files.put import PutArguments
+from capsa.api.keywords import check_keywords
+from capsa.api.snapshots.point_in_time import When
+from capsa.core.files.caps import looks_like_cap
+from capsa.core.files.names import SEPARATOR, folders_of, last_part, spellings
+from capsa.core.files.restore_paths import RestorePath, check_link
+from capsa.errors import IncompleteError, NotFoundError, RefusedError, UsageError
+from capsa.frontends.fsspec import paths
+from capsa.frontends.fsspec.clients import SharedClient
+from capsa.frontends.fsspec.open_files import NewFile, NewTextFile, StoredFile
+from capsa.frontends.fsspec.paths import Pair
+from capsa.platform.folders import HAS_WINDOWS_NAMES, make_link, open_parent, read_link
+from capsa.platform.status import read_status
+
+Info: TypeAlias = dict[str, Any]
+"""What fsspec wants to know of a file or folder: at least `name`, `size` and `type`."""
+
+_FROM_HERE: Final = re.compile(r"\A(?:\.?/)*(?:\.\Z)?")
+_PUT_OPTIONS: Final = frozenset(PutArguments.__annotations__)
+_HINTS: Final = frozenset(
+    {
+        "asynchronous",
+        "loop",
+        "use_listings_cache",
+        "listings_expiry_time",
+        "max_paths",
+        "auto_mkdir",
+        "batch_size",
+        "block_size",
+        "cache_options",
+        "cache_type",
+    }
+)
+"""Options that programs give to any file system. They say how to work, not what to do, and can be passed over."""
+
+
+class CapsaFileSystem(AbstractFileSystem):  # type: ignore[misc] # fsspec has no types
+    """The files of a home. Folders exist as long as something is stored in them.
+
+    Raises `FileNotFoundError`, `FileExistsError` and `PermissionError` as Python's own files do, and otherwise what
+    `Client` raises.
+    """
+
+    protocol = "capsa"
+
+    def __init__(
+        self, home: str | os.PathLike[str] | None = None, passphrase: Any = None, at: When | None = None, **options: Any
+    ) -> None:
+        """Use a home, as `Client` does; it opens when it is first needed.
+
+        With `at`, files are as they were at that time, by a snapshot, and cannot be changed. `options` are those of all
+        file systems, and those of `Client.put` for all files that are written; with others, nothing can be changed.
+        """
+        super().__init__(**options)
+        self.at = at
+        self._options = _without_hints(options)
+        self._client = SharedClient(home, passphrase)
+
+    @property
+    def _home(self) -> Client:
+        return self._client()
+
+    def close(self) -> None:
+        """Let the home go, in all threads, until it is needed again; fsspec keeps file systems until the end."""
+        self._client.close()
+
+    def to_dict(self, *, include_password: bool = True) -> dict[str, Any]:
+        found: dict[str, Any] = super().to_dict(include_password=include_password)
+        if not include_password:
+            found.pop("passphrase", None)
+            found["args"] = found["args"][:1]
+        return found
+
+    @classmethod
+    def _strip_protocol(cls, path: Any) -> Any:
+        stripped = super()._strip_protocol(path)
+        return stripped if isinstance(stripped, list) else _FROM_HERE.sub("", stripped)
+
+    # --- listing
+
+    def ls(self, path: str, detail: bool = True, **_: Any) -> list[Any]:
+        path = self._strip_protocol(path)
+        found = self._below(path, 1)
+        if not found and (info := self.info(path))["type"] != "directory":
+            found = {path: info}
+        return [found[name] if detail else name for name in sorted(found)]
+
+    def find(
+        self, path: str, maxdepth: int | None = None, withdirs: bool = False, detail: bool = False, **_: Any
+    ) -> Any:
+        if maxdepth is not None and maxdepth < 1:
+            raise ValueError("maxdepth must be at least 1")
+        path = self._strip_protocol(path)
+        found = self._below(path, maxdepth)
+        if path and (withdirs or not found) and self.exists(path):
+            found[path] = self.info(path)
+        names = sorted(name for name, info in found.items() if withdirs or info["type"] != "directory")
+        return {name: found[name] for name in names} if detail else names
+
+    def info(self, path: str, **_: Any) -> Info:
+        path = self._strip_protocol(path)
+        if not path:
+            return _folder(path)
+        if (file := self._file(path)) is not None:
+            return _info(file)
+        with _errors_of_python():
+            first = next(self._home.ls(path + SEPARATOR, at=self.at), None)
+        if first is None:
+            raise FileNotFoundError(f"Nothing is stored under {path}.")
+        return _folder([*folders_of(first.key)][path.count(SEPARATOR)])  # as it is spelt there
+
+    def exists(self, path: str, **_: Any) -> bool:
+        try:
+            self.info(path)
+        except FileNotFoundError:  # others are raised: a locked home is no empty one
+            return False
+        return True
+
+    def isdir(self, path: str) -> bool:
+        """Whether a folder is known; unlike `exists`, it answers while a list of files cannot be read."""
+        return _as_far_as_known(super().isdir, path)
+
+    def lexists(self, path: str, **_: Any) -> bool:
+        """Whether a name is known, as `isdir` tells it of folders."""
+        return _as_far_as_known(self.exists, path)
+
+    def glob(self, path: str, maxdepth: int | None = None, detail: bool = False, **options: Any) -> Any:
+        found = paths.glob(self, os.fspath(path), maxdepth, **options)
+        return found if detail else list(found)
+
+    def expand_path(self, path: Any, recursive: bool = False, maxdepth: int | None = None, **_: Any) -> list[str]:
+        return list(paths.expand(self, path, recursive=recursive, maxdepth=maxdepth))
+
+    def modified(self, path: str) -> datetime:
+        """Return when a file was modified; for a folder, the newest in it."""
+        info = self.info(path)
+        below = [info] if "mtime" in info else self._below(info["name"], None).values()
+        if not (times := [one["mtime"] for one in below if "mtime" in one]):
+            raise FileNotFoundError("Nothing is stored.")
+        newest: datetime = max(times)
+        return newest
+
+    def ukey(self, path: str) -> str:
+        """Return a text that is another one as soon as the content is."""
+        path = self._strip_protocol(path)
+        if (file := self._file(path)) is None:
+            raise FileNotFoundError(f"Nothing is stored under {path}.")
+        return sha256(file.cap.encode()).hexdigest()
+
+    def checksum(self, path: str) -> int:
+        return int(self.ukey(path), 16)
+
+    def _file(self, path: str) -> File | None:
+        """Return the file of a key without asking other nodes, as `Client.info` does."""
+        forms = spellings(path)
+        with _errors_of_python():
+            first = next(self._home.ls(path, at=self.at), None)  # a key comes before all longer ones that begin with it
+        return first if first is not None and first.key in forms else None
+
+    def _below(self, path: str, maxdepth: int | None) -> dict[str, Info]:
+        """Return the files and folders in a folder, so many levels deep."""
+        found: dict[str, Info] = {}
+        above = path.count(SEPARATOR) + 1 if path else 0
+        for file in self._known(path + SEPARATOR if path else ""):
+            parts = file.key.split(SEPARATOR)
+            deepest = len(parts) if maxdepth is None else above + maxdepth
+            for depth in range(above + 1, min(len(parts) - 1, deepest) + 1):
+                folder = SEPARATOR.join(parts[:depth])
+                found.setdefault(folder, _folder(folder))
+            if len(parts) <= deepest:
+                found[file.key] = _info(file)
+        return found
+
+    def _known(self, prefix: str) -> Iterator[File]:
+        try:
+            yield from self._home.ls(prefix, at=self.at)
+        except IncompleteError as error:  # one computer's unreadable list must not hide all others
+            warn(error)
+
+    # --- reading and writing
+
+    def open(
+        self,
+        path: str,
+        mode: str = "rb",
+        block_size: int | None = None,
+        cache_options: Any = None,
+        compression: str | None = None,
+        **options: Any,
+    ) -> Any:
+        if "r" in mode:
+            return super().open(path, mode, block_size, cache_options, compression, **options)
+        if compression is not None:
+            raise ValueError("Write compressed files with fsspec.open(url, mode, compression=...).")
+        text = {name: options.pop(name) for name in ("encoding", "errors", "newline") if name in options}
+        file = super().open(path, mode.replace("t", "").replace("b", "") + "b", **options)
+        return file if "b" in mode else NewTextFile(file, **text)
+
+    def _open(
+        self,
+        path: str,
+        mode: str = "rb",
+        block_size: int | None = None,
+        autocommit: bool = True,
+        cache_options: Any = None,
+        **options: Any,
+    ) -> Any:
+        """Open a file; `options` are `version` for reading, and those of `Client.write` for writing."""
+        if looks_like_cap(path):  # it would be shown wherever the path is
+            raise UsageError("This is a cap, but the path of a stored file is needed.", "Read caps with capsa.Client.")
+        if mode == "rb":
+            version = options.get("version")
+            if version is None and self.at is None and (file := self._file(path)) is not None:
+                version = file.version  # so that a pickled file goes on in the same one
+            cache = {"cache_type": options.get("cache_type") or "none", "cache_options": cache_options}
+            with _errors_of_python():
+                return StoredFile(self, path, self._client, version, block_size, **cache)
+        if mode not in {"wb", "xb", "ab"}:
+            raise ValueError(f"Files are opened to read, write, append or create them, not with mode {mode!r}.")
+        options = self._put_options(path, options, "modified", "expected", exclusive=mode == "xb")
+        earlier = self._file(path) if mode == "ab" else None
+        if mode != "wb":  # of two that do so at once, one fails
+            held, also = earlier and earlier.version, options.get("expected") or (lambda _: True)
+            options["expected"] = lambda version: version == held and also(version)
+        if earlier is not None:
+            options = self._protected_as(earlier.key, options)
+
+        def store(content: BinaryIO) -> None:
+            with _errors_of_python(FileExistsError if mode == "xb" else PermissionError):
+                self._home.write(path, content, **options)
+
+        new = NewFile(path, store, autocommit=autocommit)
+        if earlier is not None:
+            try:
+                with self.open(path, version=earlier.version) as old:
+                    shutil.copyfileobj(old, new, self.blocksize)
+            except BaseException:
+                new.discard()
+                raise
+        return new
+
+    def _put_options(self, path: str, given: dict[str, Any], *others: str, exclusive: bool) -> dict[str, Any]:
+        """Return the options with which to store a file; raise why it cannot be stored."""
+        self._check_change(path, given, *_PUT_OPTIONS, "progress", *others)
+        if exclusive and self.exists(path):
+            raise FileExistsError(f"{path} is stored already.")
+        options = {"new_version": True, **self._options, **_without_hints(given)}
+        return {**options, "new_version": False} if exclusive else options
+
+    def _protected_as(self, key: str, options: dict[str, Any]) -> dict[str, Any]:
+        """Return options that keep the privacy and the copies of a file whose bytes are stored anew."""
+        with _errors_of_python():
+            details = self._home.details(key)
+        return {"private": details.private, "copies": details.copies, **options}
+
+    def _check_change(self, path: Any, options: dict[str, Any], *known: str) -> None:
+        """Refuse a change of the past, and one with options that are not understood."""
+        check_keywords(self._options, _PUT_OPTIONS)
+        check_keywords(_without_hints(options), known)
+        if self.at is not None:
+            raise PermissionError(f"{path} is a view of the past, and cannot be changed. Leave out 'at'.")
+
+    def _change(self, change: Callable[[], object]) -> None:
+        """Make a change now; in a transaction, when that is committed, in order with the files that it writes."""
+        if self._intrans:
+            self.transaction.files.append(SimpleNamespace(commit=change, discard=lambda: None))
+        else:
+            change()
+
+    def pipe_file(self, path: str, value: bytes, mode: str = "overwrite", **options: Any) -> None:
+        with self.open(path, "xb" if _is_exclusive(mode) else "wb", **options) as file:
+            file.write(value)
+
+    # --- from and to the local disk
+
+    def put(
+        self,
+        lpath: Any,
+        rpath: Any,
+        recursive: bool = False,
+        callback: Any = DEFAULT_CALLBACK,
+        maxdepth: int | None = None,
+        **options: Any,
+    ) -> None:
+        if not all(map(os.fspath, paths.listed(lpath))):  # to fsspec it would be the current folder
+            raise UsageError("A path is empty.", "Write . for the current folder.")
+        pairs = paths.pair_up(LocalFileSystem(), lpath, self, rpath, recursive=recursive, maxdepth=maxdepth)
+        super().put([one.source for one in pairs], [one.target for one in pairs], callback=callback, **options)
+
+    def put_file(
+        self, lpath: Any, rpath: str, callback: Any = DEFAULT_CALLBACK, mode: str = "overwrite", **options: Any
+    ) -> None:
+        """Store a local file, without the temporary one that `open` needs."""
+        path, exclusive = self._strip_protocol(rpath), _is_exclusive(mode)
+        if os.path.isdir(lpath):  # noqa: PTH112 - fsspec gives a text, or what is like a path
+            return
+        if self._intrans:  # the file may be gone at the commit
+            with Path(lpath).open("rb") as source, self.open(path, "xb" if exclusive else "wb", **options) as target:
+                shutil.copyfileobj(source, target, self.blocksize)
+            return
+        options = {"progress": callback.relative_update, **self._put_options(path, options, exclusive=exclusive)}
+        with _errors_of_python(FileExistsError if exclusive else PermissionError):
+            stored = self._home.put(lpath, path, **options)
+        if exclusive and stored.unchanged:  # another program stored the same bytes meanwhile
+            raise FileExistsError(f"{path} is stored already.")
+        callback.set_size(stored.size)
+
+    def get(
+        self,
+        rpath: Any,
+        lpath: Any,
+        recursive: bool = False,
+        callback: Any = DEFAULT_CALLBACK,
+        maxdepth: int | None = None,
+        **options: Any,
+    ) -> None:
+        """Fetch files and folders. Links come last; one that may lead out of `lpath` is skipped with a warning."""
+        local = LocalFileSystem()
+        pairs = paths.pair_up(self, rpath, local, lpath, recursive=recursive, maxdepth=maxdepth)
+        top = local._strip_protocol(lpath) if isinstance(lpath, str | os.PathLike) else None
+        links: list[Pair] = []
+        callback.set_size(len(pairs))
+        for one in callback.wrap(pairs):
+            if HAS_WINDOWS_NAMES and top is not None:
+                _check_on_windows(one, Path(top))
+            if not one.is_folder and self.info(one.source)["type"] == "link":
+                links.append(one)
+                continue
+            with callback.branched(one.source, one.target) as child:
+                self.get_file(one.source, one.target, callback=child, **options)
+        for one in links:
+            try:
+                self._get_link(one.source, Path(one.target), top)
+            except OSError as error:
+                if len(pairs) == 1 or not (isinstance(error, PermissionError) or error.errno == errno.ENOTSUP):
+                    raise
+                warnings.warn(f"{error} It is skipped.", stacklevel=2)
+
+    def get_file(
+        self,
+        rpath: str,
+        lpath: Any = None,
+        callback: Any = DEFAULT_CALLBACK,
+        outfile: Any = None,
+        mode: str = "overwrite",
+        **options: Any,
+    ) -> None:
+        """Fetch a file to a path: whole, or not at all, and faster than by reading it."""
+        check_keywords(_without_hints(options), {"version"})
+        version, overwrite = options.get("version"), not _is_exclusive(mode)
+        if outfile is not None or isfilelike(lpath):
+            out = lpath if outfile is None else outfile
+            with self.open(rpath, **options) as file:
+                callback.set_size(file.size)
+                while data := file.read(self.blocksize):
+                    out.write(data)
+                    callback.relative_update(len(data))
+            return
+        info, target = self.info(rpath), Path(lpath)
+        if info["type"] == "directory":
+            target.mkdir(parents=True, exist_ok=True)
+            return
+        if not overwrite and os.path.lexists(target):
+            raise FileExistsError(f"{target} exists.")
+        if version is None:
+            callback.set_size(info["size"])
+        target.parent.mkdir(parents=True, exist_ok=True)
+        with _errors_of_python(PermissionError if overwrite else FileExistsError):
+            progress = callback.relative_update
+            self._home.get(info["name"], target, version=version, at=self.at, overwrite=overwrite, progress=progress)
+
+    def _get_link(self, key: str, target: Path, top: str | None) -> None:
+        """Make a link that stays within the folder `top`, by default its own; it replaces nothing."""
+        folder = target.parent.resolve()
+        inside = top is not None and folder.is_relative_to(Path(top).resolve())
+        folders = folder.relative_to(Path(top or "").resolve()).parts if inside else ()
+        with _errors_of_python():
+            leads_to = self._home.details(key, at=self.at).link_target
+            check_link(RestorePath(folders, last_part(key), 0), leads_to, has_drives=HAS_WINDOWS_NAMES)
+        target.parent.mkdir(parents=True, exist_ok=True)
+        parent, leads_to = open_parent(target.parent), target_of(leads_to)
+        try:
+            if not (target.is_symlink() and read_link(target.name, folder=parent) == leads_to):
+                make_link(target.name, leads_to, folder=parent)
+        finally:
+            os.close(parent)
+
+    # --- copying and moving
+
+    def cp_file(self, path1: str, path2: str, **options: Any) -> None:
+        self.copy([path1], [path2], **options)
+
+    def copy(
+        self,
+        path1: Any,
+        path2: Any,
+        recursive: bool = False,
+        maxdepth: int | None = None,
+        on_error: str | None = None,
+        mode: str = "overwrite",
+        **options: Any,
+    ) -> None:
+        """Copy files and folders as `Client.copy` does; with options of `Client.put`, their bytes are stored anew."""
+        self._check_change(path2, options, *_PUT_OPTIONS)
+        if on_error not in {None, "raise", "ignore"}:
+            raise ValueError(f"on_error is 'raise' or 'ignore', not {on_error!r}.")
+        exclusive, options = _is_exclusive(mode), _without_hints(options)
+        pairs = paths.pair_up(self, path1, self, path2, recursive=recursive, maxdepth=maxdepth)
+        for one in self._steps(pairs, whole=recursive and maxdepth is None and not options, exclusive=exclusive):
+            try:
+                if options:
+                    self._store_anew(one, self._protected_as(one.source, options), exclusive=exclusive)
+                else:
+                    self._change(partial(self._carry, Client.copy, one, exclusive=exclusive))
+            except FileNotFoundError:
+                if on_error != "ignore":
+                    raise
+
+    def mv(
+        self,
+        path1: Any,
+        path2: Any,
+        recursive: bool = False,
+        maxdepth: int | None = None,
+        mode: str = "overwrite",
+        **options: Any,
+    ) -> None:
+        """Rename files and folders as `Client.move` does; what has its name already, in any spelling, stays."""
+        self._check_change(path1, options)
+        exclusive, named = _is_exclusive(mode), self._check_removal(path1, recursive=recursive)
+        if isinstance(path1, str) and isinstance(path2, str) and self._is_same(named[0], self._strip_protocol(path2)):
+            return
+        if not all(map(os.fspath, paths.listed(path2))):
+            raise UsageError("The new name is empty.", "Write / for the top folder.")
+        pairs = paths.pair_up(self, path1, self, path2, recursive=recursive, maxdepth=maxdepth)
+        for one in pairs:
+            if one.is_folder and paths.normal(one.target).startswith(paths.normal(one.source) + SEPARATOR):
+                raise OSError(errno.EINVAL, f"{one.source} cannot be moved into itself.")
+        for one in self._steps(pairs, whole=recursive and maxdepth is None, exclusive=exclusive):
+            self._change(partial(self._carry, Client.move, one, exclusive=exclusive))
+
+    def _steps(self, pairs: Sequence[Pair], *, whole: bool, exclusive: bool) -> list[Pair]:
+        """Return the calls that copy or move all pairs: if folders go `whole`, one for each, with all that is in it."""
+        sources = {paths.normal(one.source) for one in pairs if not one.is_folder}
+        folders: dict[str, str] = {}
+        steps = []
+        for one in sorted(pairs):
+            source, target = paths.normal(one.source), paths.normal(one.target)
+            if not one.is_folder and source != target and target in sources:
+                raise UsageError(f"{one.source} would replace {one.target}, which is a source, too.", "Use two calls.")
+            if exclusive and not one.is_folder and self.exists(one.target):
+                raise FileExistsError(f"{one.target} is stored already.")
+            above = [folder for folder in folders_of(one.source) if folder in folders]
+            if any(one.target == folders[folder] + one.source[len(folder) :] for folder in above):
+                continue
+            if one.is_folder:
+                if not (whole and source and target) or target.startswith(source + SEPARATOR):
+                    continue
+                folders[one.source] = one.target
+            if source != target or not self._is_same(one.source, one.target):
+                steps.append(one)
+        return steps[::-1]  # a file that goes elsewhere than its folder, first
+
+    def _is_same(self, one: str, other: str) -> bool:
+        """Whether two names are spellings of one that exists."""
+        if paths.normal(one) != paths.normal(other) or not (self.exists(one) and self.exists(other)):
+            return False
+        return bool(self.info(one)["name"] == self.info(other)["name"])
+
+    def _carry(self, method: Callable[..., object], pair: Pair, *, exclusive: bool) -> None:
+        expected = (lambda version: version is None) if exclusive and not pair.is_folder else None
+        with _errors_of_python(FileExistsError if exclusive else PermissionError):
+            method(self._home, pair.source, pair.target, new_version=not exclusive, merge=True, expected=expected)
+
+    def _store_anew(self, pair: Pair, options: dict[str, Any], *, exclusive: bool) -> None:
+        # Not from one to the other: a client's workers, which read what is put, would wait for the client.
+        with self.open(pair.source) as source, self.open(pair.target, "xb" if exclusive else "wb", **options) as target:
+            shutil.copyfileobj(source, target, self.blocksize)
+
+    # --- removing
+
+    def rm(self, path: Any, recursive: bool = False, maxdepth: int | None = None) -> None:
+        """Remove files, or all that lies in folders; `Client.restore` can bring them back from the bin."""
+        self._check_change(path, {})
+        self._check_removal(path, recursive=recursive)
+        found = paths.expand(self, path, recursive=recursive and maxdepth is not None, maxdepth=maxdepth)
+        if maxdepth is not None:
+            found = {name: False for name, is_folder in found.items() if not is_folder}
+        for name, is_folder in found.items():
+            if is_folder and not recursive:
+                self._check_no_folder(name)
+        for name in found:
+            if not any(found.get(folder) for folder in folders_of(name)):
+                self._change(partial(self._remove, name, recursive=recursive and maxdepth is None))
+
+    def _rm(self, path: str) -> None:
+        self._check_change(path, {})
+        self._change(partial(self._remove, self._strip_protocol(path), recursive=False))
+
+    def _remove(self, key: str, *, recursive: bool) -> None:
+        with _errors_of_python():
+            self._home.remove(key, recursive=recursive)
+
+    def _check_removal(self, given: Any, *, recursive: bool) -> list[str]:
+        """Return the names and patterns that are to go; raise before any goes if one cannot be meant."""
+        named = [self._strip_protocol(one) for one in paths.listed(given)]
+        for path in named:
+            if not path:  # as of a program whose variable is empty
+                raise UsageError("The path is empty, or the top folder.", "Write * for everything in it.")
+            if not paths.is_pattern(self, path):
+                if self.info(path)["type"] == "directory" and not recursive:
+                    self._check_no_folder(path)
+            elif "[" in path and any(f"{one.key}/".startswith(f"{path}/") for one in self._home.trash(path)):
+                raise FileNotFoundError(f"{path} was removed already.")  # a repeat must not take it for a pattern
+        return named
+
+    def _check_no_folder(self, path: str) -> None:
+        if self._file(path) is None:  # an empty folder is stored, and goes, like a file
+            raise FileNotFoundError(f"{path} is a folder, not a file. Give recursive=True.")
+
+
+def _as_far_as_known(question: Callable[[str], bool], path: str) -> bool:
+    try:
+        return question(path)
+    except IncompleteError as error:
+        warn(error)
+        return False
+
+
+def _is_exclusive(mode: str) -> bool:
+    """Whether fsspec's `mode` of a transfer forbids to replace a file."""
+    if mode not in {"overwrite", "create"}:
+        raise ValueError(f"The mode is 'overwrite' or 'create', not {mode!r}.")
+    return mode == "create"
+
+
+def _check_on_windows(one: Pair, top: Path) -> None:
+    """Refuse a target behind a junction or link in `top`, which Windows has in every profile; warn of escaped names."""
+    target = Path(one.target)
+    for path in (target, *target.parents):
+        with suppress(FileNotFoundError):
+            is_entered = top in path.parents and (one.is_folder or path != target)
+            if is_entered and stat.S_ISLNK(read_status(path, follow=False).st_mode):
+                raise PermissionError(f"{path} is a junction or a link, which may lead out of {top}.")
+    if is_renamed(target.name):
+        warnings.warn(f"Windows does not allow the name of {one.source!r}. It becomes {one.target!r}.", stacklevel=3)
+
+
+def _without_hints(options: dict[str, Any]) -> dict[str, Any]:
+    return {name: value for name, value in options.items() if name not in _HINTS}
+
+
+def _info(file: File) -> Info:
+    kind = "directory" if file.kind == "folder" else file.kind
+    return {"name": file.key, "size": file.size, "type": kind, "mtime": file.mtime}
+
+
+def _folder(path: str) -> Info:
+    return {"name": path, "size": 0, "type": "directory"}
+
+
+@contextmanager
+def _errors_of_python(refused: type[OSError] = PermissionError) -> Iterator[None]:
+    """Raise what programs expect of files; the cause has the hint."""
+    try:
+        yield
+    except NotFoundError as error:
+        raise FileNotFoundError(error.message) from error
+    except RefusedError as error:
+        raise refused(error.message) from error

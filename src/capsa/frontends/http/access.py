@@ -1,0 +1,145 @@
+"""Let through only what the owner asked for: from a program with the token or a key, or from the node's own page."""
+
+from __future__ import annotations
+
+import hmac
+import ipaddress
+import socket
+from base64 import b64decode
+from collections.abc import Collection
+from email.utils import formatdate
+from typing import Final
+from urllib.parse import urlsplit
+
+from starlette.applications import Starlette
+from starlette.datastructures import Headers
+from starlette.requests import HTTPConnection
+from starlette.responses import Response
+from starlette.types import Message, Receive, Scope, Send
+
+from capsa.api.view.door import Door
+from capsa.core.access import AccessKey
+from capsa.errors import CapsaError
+from capsa.frontends.http.logins import Logins
+from capsa.frontends.http.operations import LOCAL, PROGRAM
+from capsa.frontends.http.problems import problem, refuse
+from capsa.frontends.http.strictness import SAFE_METHODS
+from capsa.runtime import Clock
+
+_PROTECTED: Final = ("/api/", "/metrics")
+_OPEN: Final = ("/api/v1/openapi.json",)
+_OF_PROXIES: Final = ("forwarded", "via", "x-forwarded-for", "x-forwarded-host", "x-real-ip")
+_HEADERS: Final = {
+    "x-content-type-options": "nosniff",
+    "referrer-policy": "no-referrer",
+    "cross-origin-resource-policy": "same-origin",
+    "cross-origin-opener-policy": "same-origin",
+}
+
+
+class Access:
+    """Refuses what comes by another name, from another site, or from a stranger."""
+
+    def __init__(self, app: Starlette, logins: Logins, cookie: str, clock: Clock, hosts: Collection[str] = ()) -> None:
+        """Stand before `app`; browsers show the cookie of this name.
+
+        `hosts` are names of web servers that pass requests on.
+        """
+        self.app = app
+        self._logins = logins
+        self._cookie = cookie
+        self._clock = clock
+        self._hosts = frozenset(hosts)
+        self.door: Door | None = None
+        """Knows the keys of programs; without it, none has any."""
+
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        if scope["type"] != "http":
+            return
+        try:
+            refusal = self._refusal(scope, Headers(scope=scope))
+        except CapsaError as error:  # the token cannot be read
+            refusal = refuse(error)
+
+        async def send_guarded(message: Message) -> None:
+            if message["type"] == "http.response.start":
+                there = {name for name, _ in message["headers"]}
+                headers = {**_HEADERS, "date": formatdate(self._clock.now(), usegmt=True)}
+                extra = [(name.encode(), value.encode()) for name, value in headers.items()]
+                message["headers"] = [*message["headers"], *(one for one in extra if one[0] not in there)]
+            await send(message)
+
+        await (refusal or self.app)(scope, receive, send_guarded)
+
+    def _refusal(self, scope: Scope, headers: Headers) -> Response | None:
+        """Return the answer to a request that is refused; None for one that is allowed."""
+        if not _is_own_name(headers.get("host", ""), self._hosts):
+            hint = "Use its IP address, or localhost; http_hosts in capsa.toml allows other names."
+            return problem(421, "This node is not known by that name.", hint)
+        if scope["method"] not in SAFE_METHODS and not _is_own_page(headers):
+            return problem(403, "Another web site sent this request.", "Use the node's own web UI.")
+        if scope["path"].startswith(_PROTECTED) and scope["path"] not in _OPEN and not self._knows(scope, headers):
+            refusal = problem(401, "Only the owner may do this.", "Run 'capsa web', or send the token.", "locked")
+            refusal.headers["www-authenticate"] = "Bearer"
+            return refusal
+        return None
+
+    def _knows(self, scope: Scope, headers: Headers) -> bool:
+        scheme, _, token = headers.get("authorization", "").partition(" ")
+        if scheme.lower() == "bearer" and self._logins.is_token(token.strip()):
+            return True
+        if scheme.lower() in ("bearer", "basic"):
+            # A web server in front may ask browsers for a password of its own, and pass that on.
+            if self.door is not None and (key := find_key(self.door, scheme.lower(), token.strip())) is not None:
+                scope[PROGRAM] = self.door, self.door.files(key)
+                return True
+            if scheme.lower() == "bearer":
+                return False
+        cookie = HTTPConnection(scope).cookies.get(self._cookie, "")
+        scope[LOCAL] = lambda: _is_direct(scope, headers, self._hosts) and self._logins.is_local(cookie)
+        return self._logins.is_cookie(cookie)
+
+
+def find_key(door: Door, scheme: str, token: str) -> AccessKey | None:
+    """Return the key of a program that sends its id and secret as a login, or its secret as a token."""
+    identifier, secret = None, token.encode("latin-1")
+    if scheme == "basic":
+        try:
+            login, _, secret = b64decode(secret, validate=True).partition(b":")
+        except ValueError:
+            return None
+        identifier = login.decode("latin-1")
+    keys = (key for key in door.access_keys.all() if identifier in (None, key.id))
+    return next((key for key in keys if hmac.compare_digest(key.secret.encode(), secret)), None)
+
+
+def _is_own_name(host: str, others: Collection[str]) -> bool:
+    """Whether a `Host` is an address or a name of this computer: a name of a site that leads here by DNS is none."""
+    try:
+        name = urlsplit(f"//{host}").hostname or ""
+    except ValueError:
+        return False
+    own = socket.gethostname().lower().removesuffix(".local")
+    if name in ("localhost", own, f"{own}.local", *others) or name.endswith(".localhost"):
+        return True
+    try:
+        ipaddress.ip_address(name)
+    except ValueError:
+        return False
+    return True
+
+
+def _is_direct(scope: Scope, headers: Headers, hosts: Collection[str]) -> bool:
+    """Whether a request comes from this computer, and through no web server."""
+    if urlsplit(f"//{headers['host']}").hostname in hosts or any(name in headers for name in _OF_PROXIES):
+        return False
+    client, server = scope.get("client"), scope.get("server")
+    return bool(client and server and (client[0] == server[0] or ipaddress.ip_address(client[0]).is_loopback))
+
+
+def _is_own_page(headers: Headers) -> bool:
+    """Whether a request comes from the page of this node, or from no page."""
+    origin = headers.get("origin")
+    if origin is not None and origin.partition("://")[2] != headers.get("host"):
+        return False
+    return headers.get("sec-fetch-site", "same-origin") in ("same-origin", "none")

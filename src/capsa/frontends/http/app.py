@@ -1,0 +1,151 @@
+"""The HTTP application of a home: access control in front of the API and the page."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+from contextlib import suppress
+from functools import partial
+from pathlib import Path
+from typing import Final
+
+from starlette.applications import Starlette
+from starlette.exceptions import HTTPException
+from starlette.requests import Request
+from starlette.responses import Response
+from starlette.routing import Route
+
+from capsa.api import AsyncClient
+from capsa.api.desktop.disks import DiskMeter
+from capsa.api.home.folder import Home
+from capsa.api.home.settings import read_settings
+from capsa.api.runtime import SystemClock, SystemEntropy
+from capsa.api.view.guard import BackedUpFolders
+from capsa.api.web.endpoint import read_local_secret, read_token
+from capsa.core.ids import format_id
+from capsa.errors import CapsaError
+from capsa.frontends.http.access import Access
+from capsa.frontends.http.assets import send_asset, send_file
+from capsa.frontends.http.logins import Logins
+from capsa.frontends.http.openapi import describe_api
+from capsa.frontends.http.operations import Call, Operation, as_json, make_routes
+from capsa.frontends.http.problems import of_capsa, of_defect, of_route
+from capsa.frontends.http.routes import (
+    albums,
+    backups,
+    catalog,
+    files,
+    folders,
+    health,
+    home,
+    keystore,
+    login_links,
+    members,
+    monitoring,
+    recovery,
+    remedies,
+    router,
+    search,
+    settings,
+    shared,
+    snapshots,
+    targets,
+    thumbnails,
+    uploads,
+)
+from capsa.frontends.http.routes.shared import SharedFiles
+from capsa.frontends.http.upload_sessions import Uploads
+
+
+async def get_description(call: Call) -> Response:
+    """Answer with the OpenAPI document."""
+    return as_json(describe_api(OPERATIONS))
+
+
+_SUBJECTS: Final = (
+    files,
+    search,
+    uploads,
+    catalog,
+    folders,
+    shared,
+    albums,
+    thumbnails,
+    snapshots,
+    health,
+    members,
+    router,
+    backups,
+    targets,
+    recovery,
+    remedies,
+    keystore,
+    settings,
+    login_links,
+    monitoring,
+    home,
+)
+OPERATIONS: Final[tuple[Operation, ...]] = (
+    *(operation for subject in _SUBJECTS for operation in subject.routes),
+    Operation("GET", "/api/v1/openapi.json", "Describe this API as OpenAPI 3.1.", get_description, open=True),
+)
+
+
+def make_app(root: Path, client: AsyncClient, running: Uploads, codes: Sequence[str] = ()) -> Access:
+    """Return the application of the home in `root`, which the open `client` uses, and its `running` uploads.
+
+    Each of the `codes` lets one browser in.
+    """
+    logins = logins_of(root)
+    for code in codes:
+        logins.admit(code)
+    access = make_site(OPERATIONS, client, logins, cookie_of(root), "index.html", _hosts_of(root))
+    access.app.state.uploads, access.app.state.root = running, root
+    access.app.state.shared = SharedFiles(SystemEntropy())
+    access.app.state.backed_up = BackedUpFolders(root)
+    access.app.state.downloads = folders.Downloads(SystemEntropy())
+    return access
+
+
+def make_site(
+    operations: Sequence[Operation],
+    client: AsyncClient,
+    logins: Logins,
+    cookie: str,
+    first_page: str,
+    hosts: Collection[str] = (),
+) -> Access:
+    """Return an application that does these operations and sends the page's files, for those whom `logins` knows.
+
+    `hosts` as `Access` takes them.
+    """
+
+    async def send_first(request: Request) -> Response:
+        return send_file(first_page)
+
+    app = Starlette(
+        routes=[*make_routes(operations, client), Route("/", send_first), Route("/{name}", send_asset)],
+        exception_handlers={CapsaError: of_capsa, HTTPException: of_route, Exception: of_defect},
+    )
+    app.router.redirect_slashes = False
+    app.state.logins, app.state.cookie, app.state.hosts = logins, cookie, hosts
+    app.state.clock = SystemClock()
+    app.state.disk_meter = DiskMeter()
+    app.state.backed_up = None  # the first steps have no data directory yet
+    return Access(app, logins, cookie, app.state.clock, hosts)
+
+
+def _hosts_of(root: Path) -> Collection[str]:
+    """Return the names of web servers in front; none if the settings were broken since the node began."""
+    with suppress(CapsaError):
+        return read_settings(root).http_hosts or ()
+    return ()
+
+
+def logins_of(root: Path) -> Logins:
+    """Return who may use a home."""
+    return Logins(partial(read_token, root), SystemClock(), SystemEntropy(), partial(read_local_secret, root))
+
+
+def cookie_of(root: Path) -> str:
+    """Return the name of a home's cookie: browsers keep one jar for all ports of a computer."""
+    return f"capsa-{format_id(Home.open(root).node)[:12]}"

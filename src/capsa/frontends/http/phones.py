@@ -1,0 +1,101 @@
+"""Let the phones in a house use the page: over TLS, for a while, each by a link that works once."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import socket
+import ssl
+from collections.abc import Awaitable, Callable
+from datetime import datetime
+from pathlib import Path
+from typing import Final
+
+from msgspec import Struct
+
+from capsa.api.home.addresses import HttpAddress
+from capsa.api.runtime import SystemClock
+from capsa.api.web.certificates import own_certificate
+from capsa.api.web.endpoint import listen_near
+from capsa.core.text.quantities import parse_duration
+from capsa.core.text.times import moment
+from capsa.errors import RefusedError, UsageError
+from capsa.frontends.http.tls import make_context
+from capsa.platform.sockets import own_hosts
+
+_log = logging.getLogger(__name__)
+PORT: Final = 4749
+SECONDS_MAX: Final = 24 * 3600
+_LOOPBACK: Final = ("127.0.0.1", "::1")
+
+
+class Door(Struct, frozen=True):
+    """A socket in the local network that listens, its URL, and how its certificate is known."""
+
+    listener: socket.socket
+    url: str
+    tls: ssl.SSLContext
+    fingerprint: str
+
+
+def open_door(root: Path) -> Door:
+    """Listen in the local network; `RefusedError` if this computer is in none."""
+    host = own_hosts()[0]
+    if host in _LOOPBACK:
+        raise RefusedError(
+            "This computer is not connected to a local network that a phone could use.", "Connect it, then try again."
+        )
+    certificate = own_certificate(root, SystemClock())
+    listener, url = listen_near(HttpAddress(host, PORT, tls=True))
+    return Door(listener, url, make_context(str(certificate.path), None), certificate.fingerprint)
+
+
+def check_time(text: str) -> int:
+    """Return for how many seconds phones are let in; `UsageError` if that is too long."""
+    seconds = parse_duration(text)
+    if not 0 < seconds <= SECONDS_MAX:
+        raise UsageError(f"Phones cannot be given access for {text}.", f"Give at most {SECONDS_MAX // 3600}h.")
+    return seconds
+
+
+class Phones:
+    """The door of a running node: opened by its page, and closed by it or when the time is up."""
+
+    def __init__(self, root: Path, tasks: asyncio.TaskGroup, answer: Callable[[Door], Awaitable[None]]) -> None:
+        """`answer` answers at a door until cancelled; `tasks` owns that."""
+        self._root = root
+        self._tasks = tasks
+        self._answer = answer
+        self._opening = asyncio.Lock()
+        self._door: Door | None = None
+        self._serving: asyncio.Task[None] | None = None
+        self._end: asyncio.TimerHandle | None = None
+
+    async def open(self, seconds: int) -> tuple[Door, datetime]:
+        """Open the door for so long from now, whatever was said before."""
+        async with self._opening:
+            if self._door is None:
+                if self._serving is not None:
+                    await asyncio.wait([self._serving])  # what the last phone did may take a moment to end
+                self._door = await asyncio.to_thread(open_door, self._root)
+                self._serving = self._tasks.create_task(self._serve(self._door))
+                await asyncio.sleep(0)  # it has begun, and closes the socket at its end
+            if self._end is not None:
+                self._end.cancel()
+            self._end = asyncio.get_running_loop().call_later(seconds, self.close)
+            return self._door, moment(SystemClock().now() + seconds)
+
+    def close(self) -> None:
+        """Let no phone in any more, and end what they do; a repeat does nothing."""
+        if self._end is not None:
+            self._end.cancel()
+        if self._door is not None and self._serving is not None:
+            self._door = None
+            self._serving.cancel()
+
+    async def _serve(self, door: Door) -> None:
+        try:
+            await self._answer(door)
+        except Exception:  # noqa: BLE001 - the page on this computer goes on
+            _log.exception("phones no longer have access")
+            self._door = None

@@ -1,0 +1,135 @@
+"""HTTP on one connection, with bounds that uvicorn lacks: on the size of a request's head, and on its time.
+
+Offers to change to another protocol are declined, and the request is served as it is (RFC 9110, 7.8).
+"""
+
+from __future__ import annotations
+
+import asyncio
+import socket
+from email.utils import formatdate
+from typing import Any, Final
+
+import httptools
+import msgspec
+from uvicorn.protocols.http.httptools_impl import STATUS_LINE, HttpToolsProtocol, RequestResponseCycle
+
+from capsa.api.runtime import SystemClock
+from capsa.frontends.http.problems import Problem
+from capsa.platform.sockets import set_tcp_options
+
+HEAD_MAX: Final = 64 * 1024
+"""Bytes of a request line and its headers. What one read brings, at most 256 KiB, is taken whole."""
+HEAD_SECONDS: Final = 20.0
+"""How long a connection may be open without a request: until a head is complete, or while a refused body comes."""
+UNSENT_MAX: Final = 256 * 1024
+"""Bytes that the system keeps for a reader that is slow; by default some megabytes."""
+_PROBES: Final = (("TCP_KEEPIDLE", 60), ("TCP_KEEPALIVE", 60), ("TCP_KEEPINTVL", 15), ("TCP_KEEPCNT", 4))
+"""How a client is noticed that left without a word, such as a phone out of reach: its upload would wait for ever.
+
+`TCP_KEEPALIVE` is what macOS calls `TCP_KEEPIDLE`.
+"""
+_RETRY: Final = b"retry-after: 10\r\n"
+
+
+class BoundedProtocol(HttpToolsProtocol):
+    """Ends connections whose requests never begin, or never end their headers."""
+
+    def __init__(self, *args: Any, **options: Any) -> None:
+        super().__init__(*args, **options)
+        self._connections_max, self.limit_concurrency = self.limit_concurrency, None  # uvicorn says it in plain text
+        self._late: asyncio.TimerHandle | None = None
+        self._in_head = False
+        self._head_size = 0
+
+    def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]
+        """Expect a request soon."""
+        super().connection_made(transport)
+        if (line := transport.get_extra_info("socket")) is not None:
+            line.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, UNSENT_MAX)
+            # asyncio does so only where a socket names its protocol. Else each answer's body waits 40 ms for an ACK.
+            line.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            line.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+            set_tcp_options(line, _PROBES)
+        if self._connections_max and len(self.connections) > self._connections_max:  # the node needs descriptors, too
+            self._refuse(503, "Too many connections are open.", "Try again in a moment.")
+        else:
+            self._expect_head()
+
+    def connection_lost(self, exc: Exception | None) -> None:
+        """Expect no more."""
+        self._expect_nothing()
+        super().connection_lost(exc)
+
+    def data_received(self, data: bytes) -> None:
+        """Parse what came, and see whether it led anywhere."""
+        was_in_head = self._in_head
+        self._unset_keepalive_if_required()
+        try:
+            self._parse(memoryview(data))
+        except (httptools.HttpParserError, httptools.HttpParserUpgrade):  # the latter of CONNECT
+            self._refuse(400, "This is not a valid HTTP request.", "See the HTTP API reference in the manual.")
+        if self.transport.is_closing():
+            return
+        if self._is_idle():
+            self._expect_head()
+        if self._in_head:
+            self._head_size = self._head_size + len(data) if was_in_head else 0
+            if self._head_size > HEAD_MAX:
+                self._refuse(431, "This request's address and headers are too long.", "Leave some out.")
+
+    def on_message_begin(self) -> None:
+        """Begin to count."""
+        super().on_message_begin()
+        self._in_head = True
+
+    def on_headers_complete(self) -> None:
+        """Leave the rest to the request's answer."""
+        if b"#" in self.url:  # the parser would drop it with all behind it, and `DELETE /a#b` would mean `/a`
+            raise httptools.HttpParserError
+        if not self.parser.should_upgrade():
+            self._in_head = False
+            self._expect_nothing()
+            super().on_headers_complete()
+
+    def on_message_complete(self) -> None:
+        """End the body, unless the parser has only stopped at an offer."""
+        if not self.parser.should_upgrade():
+            super().on_message_complete()
+
+    def _parse(self, data: memoryview) -> None:
+        """Feed the parser. It skips the body behind an `Upgrade`: a new one gets that request without the offer."""
+        while data:
+            try:
+                self.parser.feed_data(data)
+            except httptools.HttpParserUpgrade as offer:
+                data = data[offer.args[0] :]
+            else:
+                return
+            first = b"%b %b HTTP/%b" % (self.parser.get_method(), self.url, self.parser.get_http_version().encode())
+            lines = [b"%b: %b" % (name, value) for name, value in self.headers if name != b"upgrade"]
+            self.parser = httptools.HttpRequestParser(self)
+            self.parser.set_dangerous_leniencies(lenient_data_after_close=True)  # as uvicorn's own
+            self.parser.feed_data(b"\r\n".join([first, *lines, b"", b""]))
+
+    def _is_idle(self) -> bool:
+        cycle: RequestResponseCycle | None = self.cycle  # None until there is a request
+        return cycle is None or cycle.response_complete
+
+    def _expect_head(self) -> None:
+        if self._late is None:
+            self._late = self.loop.call_later(HEAD_SECONDS, self._refuse, 408, "This request did not come in time.")
+
+    def _expect_nothing(self) -> None:
+        if self._late is not None:
+            self._late.cancel()
+            self._late = None
+
+    def _refuse(self, status: int, title: str, hint: str = "") -> None:
+        """End the connection; say why, unless another answer is under way, or none is awaited."""
+        if not self.transport.is_closing() and self._is_idle() and (self._in_head or status != 408):
+            body = msgspec.json.encode(Problem(title, status, hint, "usage"))
+            head = b"content-type: application/problem+json\r\nconnection: close\r\ncontent-length: %d\r\n" % len(body)
+            head += b"date: %b\r\n" % formatdate(SystemClock().now(), usegmt=True).encode()
+            self.transport.write(STATUS_LINE[status] + head + (_RETRY if status == 503 else b"") + b"\r\n" + body)
+        self.transport.close()

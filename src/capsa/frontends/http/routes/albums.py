@@ -1,0 +1,70 @@
+"""Routes for albums, the folders that members publish. Those for files read them, by paths such as `@Ann/Holiday`."""
+
+from __future__ import annotations
+
+from msgspec import Struct
+from starlette.responses import Response
+
+from capsa.api import Album
+from capsa.api.results import Listing
+from capsa.frontends.http.operations import Call, Routes
+from capsa.frontends.http.routes.search import Search
+
+routes = Routes()
+
+
+class Albums(Struct, frozen=True):
+    """The albums of all members, by member and name."""
+
+    albums: tuple[Album, ...]
+
+
+class NewAlbum(Struct, frozen=True):
+    """The folder to publish, and the `name` that members see; by default its own."""
+
+    key: str
+    name: str = ""
+
+
+class SaveAlbum(Struct, frozen=True):
+    """The path of an album, or of a file or folder in it, and the key of its copy."""
+
+    source: str
+    to: str
+
+
+class SavedAlbum(Struct, frozen=True):
+    """How many `files` the copy has, with those that were saved before."""
+
+    files: int
+
+
+@routes.add("GET", "/api/v1/albums")
+async def list_albums(call: Call) -> Albums:
+    """List the folders that members publish."""
+    return Albums(tuple(await call.client.albums()))
+
+
+@routes.add("POST", "/api/v1/albums")
+async def publish_album(call: Call, body: NewAlbum) -> Album:
+    """Let all members read a folder."""
+    return await call.client.publish(body.key, body.name)
+
+
+@routes.add("DELETE", "/api/v1/albums/{name}", status=204)
+async def unpublish_album(call: Call) -> Response:
+    """Stop publishing a folder."""
+    await call.client.unpublish(call.request.path_params["name"])
+    return Response(status_code=204)
+
+
+@routes.add("GET", "/api/v1/albums/search")
+async def search_albums(call: Call, query: Search) -> Listing:
+    """Find files and folders that other members publish."""
+    return await call.client.search_albums(query.text, after=query.after, limit=query.limit)
+
+
+@routes.add("POST", "/api/v1/albums/save")
+async def save_album(call: Call, body: SaveAlbum) -> SavedAlbum:
+    """Store published files among your own."""
+    return SavedAlbum(await call.client.save_album(body.source, body.to))

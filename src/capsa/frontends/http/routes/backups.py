@@ -1,0 +1,166 @@
+"""Routes that back up and restore folders of this computer. They name its paths, so they are `local`."""
+
+from __future__ import annotations
+
+import asyncio
+from typing import Final
+
+from msgspec import Struct
+
+from capsa.api.backup.overlaps import find_overlaps
+from capsa.api.desktop.backups import (
+    BackupOrigin,
+    LocalBackups,
+    add_backup,
+    back_up_soon,
+    list_local_backups,
+    list_origins,
+    preview_backup,
+)
+from capsa.api.desktop.local_folders import LocalFolder, look_into, typed_folder
+from capsa.api.desktop.space import LocalCopy, measure_local_copy, switch_local_copy
+from capsa.api.health.acknowledgement import acknowledge
+from capsa.api.health.warnings import Topic
+from capsa.api.schedule.retention import RetentionPreview
+from capsa.frontends.http.operations import Call, Routes
+from capsa.frontends.http.restorations import RestoreJob
+from capsa.frontends.http.routes.recovery import Folder, restorations_of
+
+_BACKUPS: Final = "/api/v1/local/backups"
+
+routes = Routes()
+
+
+class LocalPath(Struct, frozen=True):
+    """A folder of this computer, from the root or from `~`."""
+
+    path: str
+
+
+class NewBackup(LocalPath, frozen=True):
+    """A folder that is to be backed up every hour."""
+
+    keep_all: bool = False
+    """Whether to keep all snapshots, instead of those that the default keep rules choose."""
+
+
+class BegunBackup(Folder, frozen=True):
+    """A folder that is backed up from now on; the `warnings` name the access keys that can only read it."""
+
+    warnings: tuple[str, ...]
+
+
+class Restoring(Struct, frozen=True):
+    """A file or folder, as it was `at` a time or in its last backup; `into` a folder, or else to where it came from.
+
+    There, files that differ are stored first, and then replaced; elsewhere they stay. Nothing is deleted. With `wait`,
+    the job waits for holders that are offline.
+    """
+
+    key: str
+    at: str | None = None
+    into: str | None = None
+    wait: bool = False
+
+
+class Relocating(Struct, frozen=True):
+    """A paused backup, and the folder `into` which it is restored, and from then on backed up."""
+
+    key: str
+    into: str
+    wait: bool = False
+
+
+class BackupOrigins(Struct, frozen=True):
+    """The stored folders that are backups."""
+
+    origins: tuple[BackupOrigin, ...]
+
+
+class LocalCopyChoice(Folder, frozen=True):
+    """A scheduled backup, and whether it is to `keep` a local copy."""
+
+    keep: bool
+
+
+@routes.add("GET", "/api/v1/local/folders", local=True)
+async def get_local_folder(call: Call, query: LocalPath) -> LocalFolder:
+    """List a folder of this computer."""
+    return await asyncio.to_thread(look_into, query.path)
+
+
+@routes.add("GET", _BACKUPS, local=True)
+async def get_local_backups(call: Call) -> LocalBackups:
+    """List this computer's backups."""
+    return await list_local_backups(await call.connection(keys=False))
+
+
+@routes.add("POST", f"{_BACKUPS}/preview", local=True)
+async def preview_new_backup(call: Call, body: LocalPath) -> RetentionPreview:
+    """Tell which existing snapshots a new schedule for a folder would forget."""
+    return await preview_backup(await call.connection(), body.path)
+
+
+@routes.add("POST", _BACKUPS, status=201, local=True)
+async def begin_backup(call: Call, body: NewBackup) -> BegunBackup:
+    """Back up a folder from now on."""
+    connection = await call.connection()
+    key = await add_backup(connection, body.path, keep_all=body.keep_all)
+    return BegunBackup(key, tuple(one.message for one in find_overlaps(connection, [key])))
+
+
+@routes.add("POST", f"{_BACKUPS}/run", status=202, local=True)
+async def run_backup(call: Call, body: Folder) -> None:
+    """Back it up within seconds."""
+    back_up_soon(call.root, body.key)
+
+
+@routes.add("POST", f"{_BACKUPS}/stop", local=True)
+async def stop_backup(call: Call, body: LocalPath) -> None:
+    """Stop backing it up; what is stored stays."""
+    await call.client.stop_backup(typed_folder(body.path))
+
+
+@routes.add("GET", f"{_BACKUPS}/origins", local=True)
+async def get_origins(call: Call) -> BackupOrigins:
+    """List the stored folders that are backups, also those without a schedule."""
+    return BackupOrigins(await list_origins(await call.connection()))
+
+
+@routes.add("GET", f"{_BACKUPS}/local-copy", local=True)
+async def get_local_copy(call: Call) -> LocalCopy:
+    """Tell where the local copy is, and how large."""
+    return await measure_local_copy(await call.connection(keys=False))
+
+
+@routes.add("POST", f"{_BACKUPS}/local-copy", local=True)
+async def choose_local_copy(call: Call, body: LocalCopyChoice) -> None:
+    """Switch the local copy of a scheduled backup off or on."""
+    await switch_local_copy(await call.connection(), body.key, keep=body.keep)
+
+
+@routes.add("POST", f"{_BACKUPS}/meant", local=True)
+async def confirm_changes(call: Call) -> None:
+    """Acknowledge that the deletions and changes so far were intended."""
+    await acknowledge(await call.connection(), topics=(Topic.CHANGES,))  # the page has not asked about conflicts
+
+
+@routes.add("POST", f"{_BACKUPS}/acknowledge-lost-catalogs", local=True)
+async def acknowledge_lost_catalogs(call: Call) -> None:
+    """Accept that the catalogs of revoked computers are lost."""
+    await call.client.acknowledge_lost_catalogs()
+
+
+@routes.add("POST", f"{_BACKUPS}/restore", status=202, local=True)
+async def restore_to_disk(call: Call, body: Restoring) -> RestoreJob:
+    """Restore a file or a folder to this computer."""
+    await call.connection()  # locked keys are to be answered with 423, not with a job that fails
+    return restorations_of(call).restore(
+        body.key, body.at, None if body.into is None else typed_folder(body.into), wait=body.wait
+    )
+
+
+@routes.add("POST", f"{_BACKUPS}/relocate", status=202, local=True)
+async def relocate_backup(call: Call, body: Relocating) -> RestoreJob:
+    """Restore a paused folder to another place, then resume its backup."""
+    return await restorations_of(call).begin(body.key, typed_folder(body.into), wait=body.wait)

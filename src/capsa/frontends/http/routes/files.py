@@ -1,0 +1,319 @@
+"""Routes for files: list, store, fetch in whole or in part, and remove them."""
+
+from __future__ import annotations
+
+import codecs
+import math
+import re
+from collections.abc import AsyncIterator, Awaitable, Callable
+from contextlib import suppress
+from datetime import UTC, datetime
+from email.utils import format_datetime
+from functools import partial
+from typing import Final
+from urllib.parse import quote
+
+from msgspec import Struct
+from starlette.requests import ClientDisconnect, Request
+from starlette.responses import Response, StreamingResponse
+
+from capsa.api import AsyncStoredFile, PutArguments
+from capsa.api.results import File, Listing, RemovedFile, StoredFile
+from capsa.core.files.names import as_key
+from capsa.core.files.pages import INLINE_SIZE_MAX
+from capsa.errors import CapsaError, ChangedError, NotFoundError, SurpriseError, UsageError
+from capsa.frontends.http.conditions import Conditions, Validators, wanted_range
+from capsa.frontends.http.operations import Call, Routes, as_json
+from capsa.frontends.http.problems import problem
+from capsa.frontends.http.strictness import CONDITIONS, conditions_of
+
+_PIECE: Final = 256 * 1024
+LARGE_SIZE: Final = 1024 * 1024
+"""Bytes of a file that is not sent in vain to a disk that is full. Curl waits from here on to be told to send."""
+_LOOK: Final = 4096
+"""Bytes of a text that tell its encoding."""
+_SHOWN: Final = ("image/", "video/", "audio/", "text/plain", "application/pdf")
+"""What a browser may show by itself; everything else is saved. Pages and drawings could run a program."""
+_NO_PLAIN_NAME: Final = re.compile(r"[^A-Za-z0-9 ._()+-]")
+_MEDIA_TYPE: Final = re.compile(r"[\w.+-]+/[\w.+-]+(?:; ?charset=[\w-]+)?", re.ASCII)
+_RUNS: Final = ("image/svg",)
+_PARTS_OF_PAGES: Final = ("script", "style", "worker", "sharedworker", "serviceworker", "xslt")
+"""What browsers would run with the rights of the node's own page: it lies at the same address."""
+_STORED_POLICY: Final = "default-src 'none'; img-src 'self'; media-src 'self'; style-src 'unsafe-inline'"
+_FILE: Final = "/api/v1/files/{key:path}"
+_SAME: Final = (304, "The file is still the one that the sender has.")
+
+
+routes = Routes()
+
+
+class Browse(Struct, frozen=True):
+    """Which files to list: those whose keys begin with `prefix`, behind `after`, folded at the `delimiter`.
+
+    They are listed as they were `at` a time, by a snapshot.
+    """
+
+    prefix: str = ""
+    delimiter: str = ""
+    after: str = ""
+    limit: int = 1000
+    at: str | None = None
+
+
+class Which(Struct, frozen=True):
+    """Which version is meant, by number or id, or by the time `at` which it was there; by default the newest.
+
+    With `download`, the browser saves it.
+    """
+
+    version: str | None = None
+    at: str | None = None
+    download: bool = False
+
+
+class Keep(Struct, frozen=True):
+    """How to store a file: `copies` on other nodes, `retain` as in `--retain`; `wait` for the copies.
+
+    With `wait`, nothing is stored unless another computer takes a copy, or the network has no other computer. The
+    file keeps the time when it was `modified`, by default now. By default, too, a new version is `private` if the one
+    before is, and has at least its copies.
+    """
+
+    copies: int | None = None
+    retain: str | None = None
+    private: bool | None = None
+    wait: bool = True
+    modified: datetime | None = None
+
+    @property
+    def options(self) -> PutArguments:
+        """Return the options of a put, which adds a version where the key holds other bytes."""
+        options: PutArguments = {"new_version": True, "wait": self.wait, "needs_holder": self.wait}
+        if self.private is not None:
+            options["private"] = self.private
+        if self.copies is not None:
+            options["copies"] = self.copies
+        if self.retain is not None:
+            options["retain"] = self.retain
+        return options
+
+
+class Remove(Struct, frozen=True):
+    """Which version to remove, by default all; with `recursive`, all files below the key."""
+
+    version: str | None = None
+    recursive: bool = False
+
+
+class Removed(Struct, frozen=True):
+    """What was removed; while it is in the bin, it can be restored."""
+
+    removed: tuple[RemovedFile, ...]
+
+
+@routes.add("GET", "/api/v1/files", for_programs=True)
+async def list_files(call: Call, query: Browse) -> Listing:
+    """List files and folders, in order."""
+    return await call.files.browse(
+        query.prefix, delimiter=query.delimiter, after=query.after, limit=query.limit, at=query.at
+    )
+
+
+@routes.add(
+    "HEAD",
+    _FILE,
+    does="Tell the size, type and ETag of a file.",
+    gives="*/*",
+    headers=(*CONDITIONS, "If-Modified-Since"),
+    also=(_SAME,),
+    for_programs=True,
+)
+@routes.add(
+    "GET",
+    _FILE,
+    gives="*/*",
+    headers=("Range", "If-Range", *CONDITIONS, "If-Modified-Since"),
+    also=((206, "The part that was asked for."), _SAME),
+    for_programs=True,
+)
+async def get_file(call: Call, query: Which) -> Response:
+    """Fetch a file, or a part of it.
+
+    For `HEAD`, send only what is known of it.
+    """
+    file = await call.files.look_up(call.key, version=query.version, at=query.at)
+    headers = _headers(file, call.request.app.state.clock.now(), download=query.download)
+    conditions, current = conditions_of(call.request), _validators(file)
+    if not conditions.is_expected(current):
+        raise SurpriseError(call.key)
+    if conditions.is_known(current):
+        return Response(status_code=304, headers={name: headers[name] for name in ("etag", "cache-control")})
+    # A newer version may come before it is opened.
+    same = partial(call.files.open, call.key, version=file.version if query.at is None else None, at=query.at)
+    return await send_content(
+        call.request,
+        file.size,
+        current,
+        headers,
+        partial(call.client.open, file.cap) if query.at and file.cap else same,
+    )
+
+
+@routes.add(
+    "PUT",
+    _FILE,
+    returns=StoredFile,
+    status=201,
+    sends_file=True,
+    headers=CONDITIONS,
+    also=((200, "It was stored already, with these bytes."),),
+    for_programs=True,
+)
+async def put_file(call: Call, query: Keep) -> Response:
+    """Store a file, as a new version if there is one."""
+    if "content-range" in call.request.headers:  # RFC 9110, 14.5: else the part would be taken for the whole
+        raise UsageError("A file cannot be stored in parts like this.", "Send all of it, or see /api/v1/uploads.")
+    await call.files.check_write(call.key, query.options)
+    expected = await check_conditions(call, call.key, conditions_of(call.request))  # before the file is sent
+    if (size := int(call.request.headers.get("content-length", 0))) >= LARGE_SIZE:
+        await call.client.check_room(size)
+    cut_off = ChangedError("The upload was cut off, and nothing was stored.", "Send the file again.")
+    pieces = content_of(call.request, cut_off)
+    is_small = "content-length" in call.request.headers and size <= INLINE_SIZE_MAX
+    stored = await call.files.write(
+        call.key,
+        b"".join([piece async for piece in pieces]) if is_small else pieces,  # small ones share their commit
+        modified=query.modified,
+        expected=expected,
+        **query.options,
+    )
+    response = as_json(stored, 200 if stored.unchanged else 201)
+    response.headers.update({"etag": etag(stored.version), "location": f"/api/v1/files/{quote(stored.key)}"})
+    return response
+
+
+@routes.add("DELETE", _FILE, headers=CONDITIONS, for_programs=True)
+async def remove_file(call: Call, query: Remove) -> Removed:
+    """Remove a file or a folder.
+
+    What was removed can be restored from the bin, usually for 30 days.
+    """
+    if not as_key(call.key):  # a script's variable may have been empty
+        raise UsageError("This address names no file or folder, so nothing was removed.", "Give its path.")
+    if query.recursive and query.version is not None:
+        raise UsageError("A folder has no versions, so nothing was removed.", "Give version or recursive, not both.")
+    expected = await check_conditions(call, call.key, conditions_of(call.request))
+    recursive = query.recursive and expected is None
+    if query.recursive and not recursive:
+        file = await _look_up(call, call.key)
+        if file is None or file.kind == "folder":
+            raise UsageError("Conditional headers cannot be applied to a folder.", "Remove its files one by one.")
+    removed = await call.files.remove(call.key, version=query.version, recursive=recursive, expected=expected)
+    return Removed(tuple(removed))
+
+
+async def send_content(
+    request: Request,
+    size: int,
+    current: Validators,
+    headers: dict[str, str],
+    open_file: Callable[[], Awaitable[AsyncStoredFile]],
+) -> Response:
+    """Send a stored file of some `size`, or the part that is asked for; `headers` tell of the whole."""
+    if request.headers.get("sec-fetch-dest") in _PARTS_OF_PAGES:
+        return problem(403, "A stored file cannot be embedded in a web page.", "Open it by itself.")
+    wanted, status = range(size), 200
+    part = wanted_range(request.headers, current, size) if request.method == "GET" else None  # RFC 9110, 14.2
+    if part is not None and not part:
+        response = problem(416, "The file has no such part.", f"It has {size:,} bytes.")
+        response.headers["content-range"] = f"bytes */{size}"
+        return response
+    if part is not None:
+        wanted, status = part, 206
+        headers["content-range"] = f"bytes {part.start}-{part.stop - 1}/{size}"
+    headers["content-length"] = str(len(wanted))
+    if request.method == "HEAD":
+        return Response(status_code=status, headers=headers)
+    stored = await open_file()
+    if headers["content-type"].startswith("text/"):
+        headers["content-type"] += await _charset_of(stored)
+    return StreamingResponse(stored.pieces(wanted, _PIECE), status, headers)
+
+
+async def _charset_of(stored: AsyncStoredFile) -> str:
+    """Return what the type of a text has to say: browsers take one that says nothing for Windows-1252."""
+    try:
+        begins = await stored.read(_LOOK)
+    except BaseException:
+        await stored.close()
+        raise
+    if begins.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
+        return "; charset=utf-16"
+    with suppress(UnicodeDecodeError):
+        codecs.getincrementaldecoder("utf-8")().decode(begins)
+        return "; charset=utf-8"
+    return ""
+
+
+async def check_conditions(call: Call, key: str, conditions: Conditions) -> Callable[[str | None], bool] | None:
+    """Raise `SurpriseError` unless they hold for a key; return what checks them again when a change is recorded."""
+    if not conditions:
+        return None
+    file = await _look_up(call, key)
+    if not conditions.allow_change(None if file is None else _validators(file)):
+        raise SurpriseError(key)
+
+    def still_hold(version: str | None) -> bool:
+        if conditions.unmodified_since is not None:  # the time of another version is not known here
+            return version == (None if file is None else file.version)
+        return conditions.allow_change(None if version is None else Validators(etag(version), 0))
+
+    return still_hold
+
+
+def etag(version: str) -> str:
+    """Return the ETag of a version: its id, in quotes."""
+    return f'"{version}"'
+
+
+def _validators(file: File) -> Validators:
+    return Validators(etag(file.version), math.floor(file.mtime.timestamp()))
+
+
+async def _look_up(call: Call, key: str) -> File | None:
+    with suppress(NotFoundError):
+        return await call.files.current(key)
+    return None
+
+
+async def content_of(request: Request, cut_off: CapsaError) -> AsyncIterator[bytes]:
+    """Yield the bytes of a file that is sent; raise `cut_off` if the client leaves before their end."""
+    try:
+        async for piece in request.stream():
+            yield piece
+    except ClientDisconnect:
+        raise cut_off from None
+
+
+def _headers(file: File, now: float, *, download: bool) -> dict[str, str]:
+    return {
+        **content_headers(file.key.rpartition("/")[2], file.media_type, download=download),
+        "etag": etag(file.version),
+        "last-modified": format_datetime(min(file.mtime, datetime.fromtimestamp(now, UTC)), usegmt=True),
+    }
+
+
+def content_headers(name: str, media_type: str, *, download: bool) -> dict[str, str]:
+    """Return headers by which a browser shows or saves a stored file, and never runs it."""
+    if not _MEDIA_TYPE.fullmatch(media_type):  # another member may have written anything there
+        media_type = "application/octet-stream"
+    shown = media_type.startswith(_SHOWN) and not media_type.startswith(_RUNS) and not download
+    plain = _NO_PLAIN_NAME.sub("_", name)  # for those that do not read the other, such as curl
+    names = f"filename=\"{plain}\"; filename*=UTF-8''{quote(name, safe='')}"
+    return {
+        "accept-ranges": "bytes",
+        "cache-control": "private, no-cache",
+        "content-disposition": f"{'inline' if shown else 'attachment'}; {names}",
+        "content-security-policy": _STORED_POLICY + ("" if media_type == "application/pdf" else "; sandbox"),
+        "content-type": media_type,
+    }

@@ -1,0 +1,162 @@
+"""Routes for whole folders and selections: download them as an archive, and take them back from the bin."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator
+from contextlib import aclosing
+from typing import Annotated, Final, Literal, TypeAlias, cast
+
+from msgspec import Meta, Struct
+from starlette.responses import Response, StreamingResponse
+
+from capsa.api.desktop.archives import Archive, find_archive
+from capsa.api.desktop.bin_rows import BinRows, TakenBack, list_rows, take_back, undo_removal
+from capsa.errors import BusyError, CapsaError, NotFoundError
+from capsa.frontends.http.operations import Call, Confidential, Routes
+from capsa.frontends.http.routes.files import content_headers
+from capsa.runtime import Entropy
+
+_KEPT_MAX: Final = 32
+_RUNNING_MAX: Final = 8
+_PIECE: Final = 1024 * 1024
+_State: TypeAlias = Literal["waiting", "running", "done", "failed", "cancelled"]
+
+routes = Routes()
+
+
+class Chosen(Confidential, frozen=True):
+    """Files and folders by their `keys`, as they are or were `at` a time; `.` is everything.
+
+    With `lenient`, files that cannot be read are left out, and named in the archive; else the download breaks off.
+    """
+
+    keys: tuple[str, ...]
+    at: str | None = None
+    lenient: bool = False
+
+
+class Download(Struct):
+    """An archive, whose bytes are at `/api/v1/archives/ID/zip`; `problem` says why it `failed`."""
+
+    id: str
+    name: str
+    state: _State = "waiting"
+    left_out: int = 0
+    problem: str = ""
+
+
+class Downloads:
+    """The selections that were made last, by ids: an address has no room for thousands of keys."""
+
+    def __init__(self, entropy: Entropy) -> None:
+        self._entropy = entropy
+        self._known: dict[str, tuple[Download, Chosen]] = {}
+        self._running = 0
+
+    def add(self, chosen: Chosen, name: str) -> Download:
+        """Remember a selection."""
+        if len(self._known) >= _KEPT_MAX:
+            del self._known[min(self._known, key=lambda one: self._known[one][0].state == "running")]
+        download = Download(self._entropy.take(16).hex(), name)
+        self._known[download.id] = download, chosen
+        return download
+
+    def find(self, identifier: str) -> tuple[Download, Chosen]:
+        """Return a download and its selection; `NotFoundError`."""
+        if identifier not in self._known:
+            raise NotFoundError("This download is not known.", "Begin it again.")
+        return self._known[identifier]
+
+    def check_room(self) -> None:
+        """Raise `BusyError` if too many run: each takes some megabytes."""
+        if self._running >= _RUNNING_MAX:
+            raise BusyError(f"{_RUNNING_MAX} folders are being downloaded already.", "Wait until one is done.")
+
+    async def send(self, download: Download, archive: Archive) -> AsyncIterator[memoryview]:
+        """Yield the bytes of an archive, and note how that ends."""
+        self._running += 1
+        download.state, download.problem = "running", ""
+        end: _State = "cancelled"
+        try:
+            async with aclosing(archive.stream()) as pieces:
+                async for piece in pieces:
+                    for start in range(0, len(piece), _PIECE):
+                        yield memoryview(piece)[start : start + _PIECE]
+            end, download.left_out = "done", archive.left_out
+        except CapsaError as error:
+            end, download.problem = "failed", error.message
+            raise
+        finally:
+            self._running -= 1
+            download.state = end
+
+
+@routes.add("POST", "/api/v1/archives", status=201)
+async def choose_archive(call: Call, body: Chosen) -> Download:
+    """Choose files and folders to download."""
+    return _downloads(call).add(body, (await _find(call, body)).name)
+
+
+@routes.add("GET", "/api/v1/archives/{id}")
+async def get_download(call: Call) -> Download:
+    """Tell how a download went."""
+    return _downloads(call).find(call.request.path_params["id"])[0]
+
+
+@routes.add("GET", "/api/v1/archives/{id}/zip", gives="application/zip")
+async def get_archive(call: Call) -> Response:
+    """Fetch them as a ZIP archive."""
+    download, chosen = _downloads(call).find(call.request.path_params["id"])
+    headers = content_headers(download.name, "application/zip", download=True)
+    headers |= {"accept-ranges": "none", "cache-control": "no-store", "x-accel-buffering": "no"}
+    return StreamingResponse(_downloads(call).send(download, await _find(call, chosen)), headers=headers)
+
+
+async def _find(call: Call, chosen: Chosen) -> Archive:
+    _downloads(call).check_room()
+    return await find_archive(await call.connection(), chosen.keys, at=chosen.at, lenient=chosen.lenient)
+
+
+def _downloads(call: Call) -> Downloads:
+    return cast(Downloads, call.request.app.state.downloads)
+
+
+class InBin(Struct, frozen=True):
+    """What was removed in a `folder`, by default anywhere; go on at `after`, the `next` of the last answer."""
+
+    folder: str = ""
+    after: str = ""
+    limit: Annotated[int, Meta(ge=1, le=1000)] = 500
+
+
+class Row(Struct, frozen=True):
+    """A removed file by its key, or a folder by its key and a slash."""
+
+    key: str
+
+
+class RemovedKeys(Struct, frozen=True):
+    """Files that a removal has named."""
+
+    keys: tuple[str, ...]
+
+
+@routes.add("GET", "/api/v1/bin")
+async def get_bin(call: Call, query: InBin) -> BinRows:
+    """List removed files, a removed folder as one."""
+    return await list_rows(await call.connection(), query.folder, after=query.after, limit=query.limit)
+
+
+@routes.add("POST", "/api/v1/bin/restore")
+async def restore_row(call: Call, body: Row) -> TakenBack:
+    """Restore a file or a folder, with all versions.
+
+    For a browser at this computer, what belongs to one of its backups is also written to the disk.
+    """
+    return await take_back(await call.connection(), body.key, to_disk=call.is_local)
+
+
+@routes.add("POST", "/api/v1/bin/undo")
+async def undo(call: Call, body: RemovedKeys) -> TakenBack:
+    """Undo a removal."""
+    return await undo_removal(await call.connection(), body.keys)

@@ -1,0 +1,126 @@
+"""Routes for health: of this node, the files and the other nodes; and streams of server-sent events."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncGenerator
+from typing import Final
+
+import msgspec
+from msgspec import Struct
+from msgspec.structs import replace
+from starlette.responses import Response, StreamingResponse
+
+from capsa.api.health.status import Status
+from capsa.api.health.verdict import Health
+from capsa.api.results import Balance, Loss, Peer
+from capsa.frontends.http.operations import Call, Routes, is_from_page
+
+BEAT_SECONDS: Final = 15.0
+"""After so long without an event, a comment is sent: it shows either side that the other lives."""
+_HEADERS: Final = {"cache-control": "no-store", "x-accel-buffering": "no"}
+
+routes = Routes()
+
+
+class Peers(Struct, frozen=True):
+    """The nodes of the network, this computer's first."""
+
+    nodes: tuple[Peer, ...]
+
+
+class WhatIf(Struct, frozen=True):
+    """Nodes, owners or zones that would be lost."""
+
+    names: tuple[str, ...]
+
+
+@routes.add("GET", "/api/v1/status")
+async def get_status(call: Call) -> Status:
+    """Tell how this node is."""
+    status = await call.client.status()
+    if call.is_local:
+        return status
+    return replace(status, targets=tuple(replace(target, location="") for target in status.targets))
+
+
+@routes.add("GET", "/api/v1/health")
+async def judge_files(call: Call) -> Health:
+    """Tell whether the files are safe."""
+    health = await call.client.health()
+    if not is_from_page(call.request):
+        return health
+    return replace(health, advice=next((one.advice.web for one in health.notices if one.advice), ""))
+
+
+@routes.add("GET", "/api/v1/peers")
+async def get_peers(call: Call) -> Peers:
+    """List the nodes of the network."""
+    return Peers(tuple(await call.client.peers()))
+
+
+@routes.add("GET", "/api/v1/balance")
+async def get_balance(call: Call) -> Balance:
+    """Compare what is kept for whom."""
+    return await call.client.balance()
+
+
+@routes.add("GET", "/api/v1/events", gives="text/event-stream")
+async def get_events(call: Call) -> Response:
+    """Follow what changes.
+
+    Sends the health first, as server-sent events.
+    """
+
+    async def lines() -> AsyncGenerator[bytes, None]:
+        async for event in call.client.events(begin=True):
+            yield b"event: " + event.kind.encode() + b"\ndata: " + msgspec.json.encode(event) + b"\n\n"
+
+    return follow(lines())
+
+
+@routes.add("GET", "/api/v1/traffic", gives="text/event-stream")
+async def get_traffic(call: Call) -> Response:
+    """Follow what flows."""
+
+    async def lines() -> AsyncGenerator[bytes, None]:
+        async for flows in call.client.traffic():
+            yield b"event: traffic\ndata: " + msgspec.json.encode(flows) + b"\n\n"
+
+    return follow(lines())
+
+
+@routes.add("POST", "/api/v1/what-if")
+async def predict(call: Call, body: WhatIf) -> Loss:
+    """Tell what losing nodes would do."""
+    return await call.client.what_if(*body.names)
+
+
+def follow(events: AsyncGenerator[bytes, None]) -> Response:
+    """Return the answer that sends these events until the client leaves."""
+    return StreamingResponse(with_beats(events), media_type="text/event-stream", headers=_HEADERS)
+
+
+async def with_beats(events: AsyncGenerator[bytes, None]) -> AsyncGenerator[bytes, None]:
+    """Yield the events, with comments in between while none comes; they end with this."""
+
+    async def take() -> bytes | None:
+        return await anext(events, None)
+
+    coming = asyncio.create_task(take())
+    try:
+        yield b": connected\n\n"
+        while True:
+            await asyncio.wait([coming], timeout=BEAT_SECONDS)
+            if not coming.done():
+                yield b": nothing new\n\n"
+                continue
+            event = coming.result()
+            if event is None:
+                return
+            coming = asyncio.create_task(take())
+            yield event
+    finally:
+        coming.cancel()
+        await asyncio.wait([coming])
+        await events.aclose()

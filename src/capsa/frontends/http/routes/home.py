@@ -1,0 +1,206 @@
+"""Routes that set up a home: recovery words, QR codes, a node that starts with the computer, and access for phones."""
+
+from __future__ import annotations
+
+import asyncio
+import subprocess
+import sys
+from datetime import datetime
+from pathlib import Path
+from typing import Final
+
+from msgspec import Struct, field
+from starlette.responses import HTMLResponse, Response
+
+from capsa.advice import advise
+from capsa.api.home.folder import Home
+from capsa.api.home.settings import read_settings
+from capsa.api.keystore.kit import are_words_of, note_tried, tried_at, were_words_shown
+from capsa.api.open_home import unshown_kit_of
+from capsa.api.runtime import SystemClock
+from capsa.api.web.endpoint import link_of
+from capsa.core.ids import format_id
+from capsa.errors import RefusedError, UsageError, from_os_error
+from capsa.frontends.http.operations import Call, Confidential, Routes
+from capsa.frontends.http.phones import check_time
+from capsa.frontends.kit_page import draw_kit, text_code
+from capsa.frontends.service.homes import can_be_installed, installed_service, service_of
+from capsa.platform.processes import start_detached
+from capsa.platform.services.managers import manager_of
+
+_CODE_TEXT_MAX: Final = 4000
+"""Characters that a QR code can hold: ISO/IEC 18004."""
+_KIT_POLICY: Final = "default-src 'none'; style-src 'unsafe-inline'; frame-ancestors 'self'"
+
+routes = Routes()
+
+
+class ToDo(Struct, frozen=True):
+    """The state of the first steps on this computer."""
+
+    words_tried: datetime | None
+    """When the owner last typed recovery words correctly."""
+    starts_alone: bool
+    """Whether the node starts with the computer."""
+    can_start_alone: bool
+    """Whether the service that starts the node can be installed."""
+    local: bool
+    """Whether this browser may reach the computer's folders."""
+    words_shown: bool
+    """Whether the recovery words count as shown."""
+
+
+class KitOptions(Struct, frozen=True):
+    """How the recovery kit is requested."""
+
+    preview: bool = False
+    """If true, the recovery words do not count as shown until the kit is confirmed."""
+
+
+class TypedWords(Confidential, frozen=True):
+    """Some of the recovery words, by their places from 1 to 24."""
+
+    words: dict[int, str]
+
+
+class Judged(Struct, frozen=True):
+    """Whether these words are right."""
+
+    right: bool
+
+
+class ThisNode(Struct, frozen=True):
+    """The id of the node that is asked, as a sign that this computer is meant to be changed."""
+
+    node: str
+
+
+class CodeText(Confidential, frozen=True):
+    """A card, an invite, a link or another text."""
+
+    text: str
+
+
+class DrawnCode(Struct, frozen=True):
+    """A QR code: `1` is a dark square."""
+
+    rows: tuple[str, ...]
+
+
+@routes.add("GET", "/api/v1/to-do")
+async def get_to_do(call: Call) -> ToDo:
+    """Tell what is left to do in a new home."""
+    root = call.root
+    installed, possible = await asyncio.to_thread(lambda: (installed_service(root) is not None, can_be_installed(root)))
+    return ToDo(tried_at(root), installed, possible, call.is_local, bool(were_words_shown(root)))
+
+
+@routes.add("GET", "/api/v1/kit", gives="text/html")
+async def get_kit(call: Call, query: KitOptions) -> Response:
+    """Return the recovery kit, a page to print."""
+    headers = {"cache-control": "no-store", "content-security-policy": _KIT_POLICY}
+    kit = await (unshown_kit_of(call.client) if query.preview else call.client.kit())
+    return HTMLResponse(await asyncio.to_thread(draw_kit, kit), headers=headers)
+
+
+@routes.add("POST", "/api/v1/kit/confirm")
+async def confirm_kit(call: Call) -> None:
+    """Record that the owner has printed the recovery kit, or has written down its words."""
+    await call.client.kit()  # this also records the contact card that drills try
+
+
+@routes.add("POST", "/api/v1/kit/try")
+async def try_words(call: Call, body: TypedWords) -> Judged:
+    """Check recovery words."""
+    right = are_words_of(await unshown_kit_of(call.client), body.words)
+    if right:
+        note_tried(call.root, SystemClock())
+    return Judged(right)
+
+
+@routes.add("POST", "/api/v1/codes")
+async def draw_code(call: Call, body: CodeText) -> DrawnCode:
+    """Draw a QR code."""
+    text = body.text
+    if not 0 < len(text) <= _CODE_TEXT_MAX:
+        raise UsageError(f"A code cannot hold {len(text):,} characters.", f"Give 1 to {_CODE_TEXT_MAX:,}.")
+    try:
+        code = await asyncio.to_thread(text_code, text)
+    except ValueError:
+        raise UsageError("This text is too long for a code.", "Give a shorter one.") from None
+    return DrawnCode(tuple("".join(str(int(dot > 0)) for dot in row) for row in code.matrix))
+
+
+@routes.add("POST", "/api/v1/service", status=202)
+async def start_alone(call: Call, body: ThisNode) -> ToDo:
+    """Let the system start this node.
+
+    The service ends this node and starts its own, with the settings that the home remembers.
+    """
+    root = call.root
+    _check_node(call, body.node)
+    if not await asyncio.to_thread(can_be_installed, root):
+        raise RefusedError(
+            "This computer starts no services for you.", advise("Start capsa yourself, with `capsa web`.")
+        )
+    try:
+        await asyncio.to_thread(_install, root)
+    except OSError as error:
+        raise from_os_error(error, "The service cannot be installed") from None
+    shown = bool(were_words_shown(root))
+    return ToDo(tried_at(root), starts_alone=True, can_start_alone=True, local=call.is_local, words_shown=shown)
+
+
+class PhoneLink(Struct, frozen=True):
+    """A link that lets one phone in, within ten minutes; the page can be used `until` then.
+
+    The certificate's SHA-256 `fingerprint` begins so: the phone shows it behind its warning.
+    """
+
+    url: str
+    until: datetime
+    fingerprint: str
+
+    def __repr__(self) -> str:
+        return f"PhoneLink(until={self.until!r})"
+
+
+class Opening(Struct, frozen=True):
+    """For how long phones are let in; `node` is the id of the node that is asked, as a sign that it is meant."""
+
+    node: str
+    time: str = field(default="1h", name="for")
+
+
+@routes.add("POST", "/api/v1/phones")
+async def let_in(call: Call, body: Opening) -> PhoneLink:
+    """Let phones in the house in."""
+    _check_node(call, body.node)
+    door, until = await call.request.app.state.phones.open(check_time(body.time))
+    return PhoneLink(link_of(door.url, call.request.app.state.logins.make_code()), until, door.fingerprint)
+
+
+@routes.add("DELETE", "/api/v1/phones")
+async def shut_out(call: Call) -> None:
+    """Let phones in no longer."""
+    call.request.app.state.phones.close()
+
+
+def _check_node(call: Call, node: str) -> None:
+    if node != format_id(Home.open(call.root).node):
+        raise UsageError("This is not the id of this node.", "See 'node' in its status.")
+
+
+def _install(root: Path) -> None:
+    """Install the service here, where a failure can be told; start it by a process that outlasts this node."""
+    installed = installed_service(root)
+    if installed is not None and installed.state().running:  # it would be ended, and with it what is to start it
+        return
+    read_settings(root)  # this node is not ended for one that cannot start
+    manager_of(service_of(root)).install()
+    start_detached(
+        [sys.executable, "-P", "-m", "capsa", "--home", str(root), "service", "install"],
+        stdin=subprocess.DEVNULL,
+        stdout=subprocess.DEVNULL,
+        stderr=subprocess.DEVNULL,
+    )

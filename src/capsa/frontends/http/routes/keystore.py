@@ -1,0 +1,42 @@
+"""Routes for the owner's keys, where they have a passphrase: unlock them for a while, and lock them."""
+
+from __future__ import annotations
+
+from msgspec import Struct, field
+
+from capsa.api.results import KeysState
+from capsa.frontends.http.operations import Call, Routes
+
+routes = Routes()
+
+
+class Unlock(Struct, frozen=True):
+    """The passphrase, and for how long the keys are to stay open."""
+
+    passphrase: str
+    time: str = field(default="8h", name="for")
+
+    def __repr__(self) -> str:
+        return f"Unlock(time={self.time!r})"
+
+
+@routes.add("GET", "/api/v1/keys")
+async def look(call: Call) -> KeysState:
+    """Tell whether the keys are open."""
+    return await call.client.keys()
+
+
+@routes.add("POST", "/api/v1/unlock")
+async def unlock(call: Call, body: Unlock) -> KeysState:
+    """Unlock the keys for a while.
+
+    With a wrong passphrase, the answer is 423.
+    """
+    return await call.client.unlock(body.passphrase, time=body.time)
+
+
+@routes.add("POST", "/api/v1/lock")
+async def lock(call: Call) -> KeysState:
+    """Lock the keys."""
+    await call.client.lock()
+    return await call.client.keys()

@@ -1,0 +1,65 @@
+"""Routes that let a browser in: a program with the token asks for a link, which the browser follows once."""
+
+from __future__ import annotations
+
+from typing import Final, cast
+
+from starlette.responses import HTMLResponse, Response
+
+from capsa.api.web.endpoint import LOCAL_HEADER
+from capsa.frontends.http.assets import PAGE_POLICY
+from capsa.frontends.http.logins import SESSION_SECONDS, Logins
+from capsa.frontends.http.operations import Call, Confidential, Routes
+from capsa.frontends.http.problems import problem
+
+_ENTER: Final = '<!doctype html><meta charset="utf-8"><meta http-equiv="refresh" content="0;url=/"><title>capsa</title>'
+"""From here the browser goes on by itself: a cookie for this site alone is not sent along a redirect from elsewhere."""
+
+_HEADERS: Final = {"cache-control": "no-store", "content-security-policy": PAGE_POLICY}
+
+routes = Routes()
+
+
+class LoginLink(Confidential, frozen=True):
+    """Where a browser is let in, once, within ten minutes."""
+
+    path: str
+
+
+class Code(Confidential, frozen=True):
+    """The code of a link."""
+
+    code: str = ""
+
+
+@routes.add("POST", "/api/v1/logins", status=201)
+async def make_login(call: Call) -> LoginLink:
+    """Make a link that lets a browser in."""
+    code = _logins(call).make_code(call.request.headers.get(LOCAL_HEADER, ""))
+    return LoginLink(f"/login?code={code}")
+
+
+@routes.add("GET", "/login", gives="text/html", open=True)
+async def log_in(call: Call, query: Code) -> Response:
+    """Let a browser in."""
+    if call.request.method == "HEAD":  # programs that look at a link before a person follows it must not use it up
+        return HTMLResponse(_ENTER, 200 if _logins(call).is_code(query.code) else 403, headers=_HEADERS)
+    value = _logins(call).use_code(query.code)
+    if value is None:
+        if "text/html" in call.request.headers.get("accept", ""):  # a person: the page opens, or tells the way in
+            return HTMLResponse(_ENTER, 403, headers=_HEADERS)
+        return problem(403, "This link was used before, or is too old.", "Run 'capsa web' for a new one.")
+    response = HTMLResponse(_ENTER, headers=_HEADERS)
+    keep_logged_in(call, response, call.request.app.state.cookie, value)
+    return response
+
+
+def keep_logged_in(call: Call, response: Response, cookie: str, value: str) -> None:
+    """Have the browser show this cookie from now on."""
+    url = call.request.url
+    secure = url.scheme == "https" or url.hostname in call.request.app.state.hosts
+    response.set_cookie(cookie, value, SESSION_SECONDS, httponly=True, samesite="strict", secure=secure)
+
+
+def _logins(call: Call) -> Logins:
+    return cast(Logins, call.request.app.state.logins)

@@ -1,0 +1,178 @@
+"""Routes for settings: of this computer, its passphrase and its keys for programs, and the owner's copies."""
+
+from __future__ import annotations
+
+import asyncio
+from typing import Final
+
+from msgspec import Struct
+from msgspec.structs import asdict
+
+from capsa.api.desktop.passphrase import (
+    Place,
+    allow_unattended,
+    forbid_unattended,
+    replace_passphrase,
+    reset_passphrase,
+)
+from capsa.api.desktop.preferences import NewPreferences, Preferences, change_preferences, read_preferences
+from capsa.api.health.alerts import send_test
+from capsa.api.members.choices import CopyPolicy
+from capsa.api.view.access_keys import AccessKeys, add_access_key, new_access_key
+from capsa.api.web.endpoint import saved_address
+from capsa.core.access import KeyFacts, Right
+from capsa.core.health.alerts import Service
+from capsa.errors import UsageError
+from capsa.frontends.http.operations import Call, Confidential, Routes
+
+_SETTINGS: Final = "/api/v1/settings"
+
+routes = Routes()
+
+
+class CopyNumber(Struct, frozen=True):
+    """On how many other computers each file is kept."""
+
+    copies: int
+
+
+class AlertTest(Struct, frozen=True):
+    """The service that is to get a test."""
+
+    service: Service
+
+
+class NewPassphrase(Confidential, frozen=True):
+    """The `new` passphrase, null for none, and the `old` one if there is one."""
+
+    new: str | None
+    old: str = ""
+
+
+class PassphraseReset(Confidential, frozen=True):
+    """A request to replace a forgotten passphrase."""
+
+    words: str
+    """A text with the owner's 24 recovery words."""
+    new: str
+    """The new passphrase."""
+
+
+class PassphraseSet(Struct, frozen=True):
+    """The outcome of a change of the passphrase."""
+
+    warning: str
+    """Says that the node was started with the old passphrase, so that its backups will fail; otherwise empty."""
+
+
+class Unattended(Confidential, frozen=True):
+    """The passphrase, and the `place` from which the node may open the keys."""
+
+    passphrase: str
+    place: Place
+
+
+class ProgramKeys(Struct, frozen=True):
+    """The keys for programs, the oldest first."""
+
+    keys: tuple[KeyFacts, ...]
+
+
+class WantedKey(Struct, frozen=True):
+    """A key for one `folder`, or with null for all, and what it `can` do but lock."""
+
+    name: str
+    folder: str | None
+    can: frozenset[Right]
+
+
+class MadeKey(KeyFacts, frozen=True):
+    """A new key with its `secret`, and the addresses of S3 and WebDAV if these are on."""
+
+    secret: str
+    s3: str | None
+    dav: str | None
+    warnings: tuple[str, ...]
+    """Name the backed-up folders that the key can only read."""
+
+    __repr__ = Confidential.__repr__
+
+
+@routes.add("GET", _SETTINGS, local=True)
+async def get_settings(call: Call) -> Preferences:
+    """Tell this computer's settings."""
+    return await read_preferences(await call.connection(keys=False))
+
+
+@routes.add("PATCH", _SETTINGS, local=True)
+async def change_settings(call: Call, body: NewPreferences) -> Preferences:
+    """Change some of them."""
+    await change_preferences(await call.connection(keys=body.name is not None), body)
+    return await get_settings(call)
+
+
+@routes.add("POST", f"{_SETTINGS}/alerts/test", local=True)
+async def send_test_alert(call: Call, body: AlertTest) -> None:
+    """Send a test to the ntfy topic, or a ping to the healthcheck URL."""
+    connection = await call.connection(keys=False)
+    await send_test(connection.home, body.service, connection.workers)
+
+
+@routes.add("GET", f"{_SETTINGS}/copies")
+async def get_copies(call: Call) -> CopyPolicy:
+    """Tell the number of the owner's copies."""
+    return await call.client.copies()
+
+
+@routes.add("PUT", f"{_SETTINGS}/copies")
+async def choose_copies(call: Call, body: CopyNumber) -> CopyPolicy:
+    """Change it, for stored files too."""
+    return await call.client.copies(body.copies)
+
+
+@routes.add("PUT", f"{_SETTINGS}/passphrase", local=True)
+async def set_passphrase(call: Call, body: NewPassphrase) -> PassphraseSet:
+    """Set, change or remove the passphrase."""
+    return PassphraseSet(await replace_passphrase(await call.connection(keys=False), body.old, body.new))
+
+
+@routes.add("POST", f"{_SETTINGS}/passphrase/reset", local=True)
+async def reset_forgotten_passphrase(call: Call, body: PassphraseReset) -> PassphraseSet:
+    """Set a new passphrase with the recovery words, and unlock the keys."""
+    return PassphraseSet(await reset_passphrase(await call.connection(keys=False), body.words, body.new))
+
+
+@routes.add("PUT", f"{_SETTINGS}/unattended", local=True)
+async def let_node_unlock(call: Call, body: Unattended) -> None:
+    """Let the node open the keys by itself."""
+    await allow_unattended(await call.connection(keys=False), body.passphrase, body.place)
+
+
+@routes.add("DELETE", f"{_SETTINGS}/unattended", local=True)
+async def forbid_node_to_unlock(call: Call) -> None:
+    """Take that back."""
+    await forbid_unattended((await call.connection(keys=False)).home)
+
+
+@routes.add("GET", f"{_SETTINGS}/keys", local=True)
+async def list_program_keys(call: Call) -> ProgramKeys:
+    """List the keys for programs."""
+    return ProgramKeys(tuple(map(KeyFacts.of, AccessKeys(call.root).all())))
+
+
+@routes.add("POST", f"{_SETTINGS}/keys", status=201, local=True)
+async def make_program_key(call: Call, body: WantedKey) -> MadeKey:
+    """Make a key for a program."""
+    if not body.can or Right.LOCK in body.can:
+        raise UsageError("An access key needs at least one permission: to read, to add or to remove files.")
+    connection = await call.connection()  # a key may open what the passphrase protects
+    key = new_access_key(body.name, body.folder, body.can, now=connection.clock.now(), entropy=connection.entropy)
+    warnings = await add_access_key(connection, key)
+    s3, dav = (saved_address(call.root, door) or None for door in ("s3", "dav"))
+    return MadeKey(**asdict(KeyFacts.of(key)), secret=key.secret, s3=s3, dav=dav, warnings=tuple(warnings))
+
+
+@routes.add("DELETE", f"{_SETTINGS}/keys/{{name}}", local=True)
+async def remove_program_key(call: Call) -> KeyFacts:
+    """Remove a key, by its name or id."""
+    return KeyFacts.of(await asyncio.to_thread(AccessKeys(call.root).remove, call.request.path_params["name"]))

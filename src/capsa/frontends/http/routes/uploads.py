@@ -1,0 +1,292 @@
+"""Routes that store files: uploads that go on where the connection broke, batches of small files, and empty folders.
+
+How a browser stores a file: `POST /api/v1/uploads` with its key, size and time (`new Date(file.lastModified)`), which
+answers with the upload's id and offset: 0, or where the same file stopped before, also after a reload. Then `PATCH
+/api/v1/uploads/ID` with `Upload-Offset` and `file.slice(offset, offset + 64 MiB)`, again and again; the answer to the
+last one says `stored`. After an error of the network, `GET` says where to go on; a 409 says so, too, in
+`Upload-Offset`. After a 404 begin anew: what is stored already is not stored twice. Send two or three files at once.
+
+Key and size alone do not tell a file from another. Without a time, the answer has a new id and the offset of the
+earlier upload, and the first `PATCH` from there proves by `Upload-SHA256` that the bytes before it are its file's.
+
+Headers and problems are those of draft-ietf-httpbis-resumable-upload-11. The client tells the size at the beginning.
+
+Files of less than 1 MiB go in batches, up to 1,000 and 8 MiB at once, since each put writes and syncs the catalog:
+`POST /api/v1/files` with the list of files as one line of JSON, then their bytes, one after the other. In a browser:
+
+    const list = files.map((file) => ({key: …, size: file.size, modified: new Date(file.lastModified)}));
+    fetch("/api/v1/files", {method: "POST", body: new Blob([JSON.stringify(list), "\\n", ...files])});
+"""
+
+from __future__ import annotations
+
+import asyncio
+from datetime import datetime
+from tempfile import TemporaryDirectory
+from typing import Annotated, Final, cast
+
+from msgspec import Meta, Struct, field
+from msgspec.structs import replace
+from starlette.requests import ClientDisconnect, Request
+from starlette.responses import Response
+
+from capsa.api import NewFile
+from capsa.api.results import FailedFile, StoredFile
+from capsa.core.files.names import check_new_key
+from capsa.errors import CapsaError, ChangedError, RefusedError, UsageError
+from capsa.frontends.http.operations import Call, Routes, TooLongError, as_json, is_from_page
+from capsa.frontends.http.problems import Problem, problem_of
+from capsa.frontends.http.routes.files import Keep, check_conditions, content_of
+from capsa.frontends.http.strictness import CONDITIONS, conditions_of, decode_strictly
+from capsa.frontends.http.upload_sessions import WAITING_SECONDS, OffsetError, Upload, Uploads, Wanted
+
+_DIGITS_MAX: Final = 15
+_PROBLEMS: Final = "https://iana.org/assignments/http-problem-types#"
+
+FILES_MAX: Final = 1000
+SIZE_MAX: Final = 8 * 1024 * 1024
+"""Bytes of all files of a request."""
+_LIST_MAX: Final = 2 * 1024 * 1024
+_SILENCE_SECONDS: Final = 30.0
+"""How long a request may keep its place without sending anything."""
+
+routes = Routes()
+
+
+class NewUpload(Keep, frozen=True, kw_only=True):
+    """A file to upload, of `size` bytes. Without `wait`, it is done when it is safe on this computer."""
+
+    key: str
+    size: Annotated[int, Meta(ge=0, lt=10**_DIGITS_MAX)]
+    wait: bool = False
+
+
+class UploadState(Struct, frozen=True):
+    """An upload: `offset` is where to go on, `stored` is set when all is done."""
+
+    id: str
+    key: str
+    size: int
+    offset: int
+    modified: datetime | None = None
+    stored: StoredFile | None = None
+
+
+class UploadList(Struct, frozen=True):
+    """The uploads that are not complete."""
+
+    uploads: tuple[UploadState, ...]
+
+
+class WrongOffset(Problem, frozen=True):
+    """An upload goes on at another byte."""
+
+    expected: int = field(default=0, name="expected-offset")
+    provided: int = field(default=0, name="provided-offset")
+
+
+class NewFolder(Struct, frozen=True):
+    """A folder without files."""
+
+    key: str
+
+
+@routes.add("POST", "/api/v1/folders", status=201)
+async def make_folder(call: Call, body: NewFolder) -> StoredFile:
+    """Make an empty folder."""
+    await call.files.check_write(key := check_new_key(body.key), {})
+    folder = await asyncio.to_thread(TemporaryDirectory, prefix="capsa-")
+    try:
+        async for outcome in call.client.put_folder(folder.name, key, wait=False):
+            if isinstance(outcome, FailedFile):
+                raise outcome.error
+            if isinstance(outcome, StoredFile):
+                return outcome
+    finally:
+        await asyncio.to_thread(folder.cleanup)
+    raise RefusedError(f"The folder {key} cannot be made.", "Choose another name.")
+
+
+@routes.add("GET", "/api/v1/uploads")
+async def list_uploads(call: Call) -> UploadList:
+    """List unfinished uploads."""
+    return UploadList(tuple(_state(upload) for upload in uploads_of(call)))
+
+
+@routes.add("POST", "/api/v1/uploads", returns=UploadState, status=201, headers=CONDITIONS)
+async def begin_upload(call: Call, body: NewUpload) -> Response:
+    """Begin an upload, or find it again."""
+    wanted = Wanted(check_new_key(body.key), body.size, body.modified, conditions_of(call.request))
+    await call.files.check_write(wanted.key, body.options)
+    expected = await check_conditions(call, wanted.key, wanted.conditions)
+    upload = uploads_of(call).begin(wanted, body.options, expected)
+    return _answer(upload, 201, uploads_of(call).offer(upload))
+
+
+@routes.add("GET", "/api/v1/uploads/{id}", returns=UploadState)
+async def get_upload(call: Call) -> Response:
+    """Tell how far an upload is.
+
+    Answers with its error if it failed.
+    """
+    return _answer(_find(call), 200)
+
+
+@routes.add(
+    "PATCH",
+    "/api/v1/uploads/{id}",
+    returns=UploadState,
+    sends_file=True,
+    headers=("Upload-Offset", "Upload-Complete", "Upload-SHA256"),
+)
+async def append_to_upload(call: Call) -> Response:
+    """Add bytes to an upload.
+
+    With the last ones, the file is stored.
+    """
+    upload = _find(call)
+    offset = call.request.headers.get("upload-offset", "")
+    if not (offset.isascii() and offset.isdecimal() and len(offset) <= _DIGITS_MAX):
+        raise UsageError("The position of this data in the upload is missing.", "Send the header Upload-Offset.")
+    if call.request.headers.get("upload-complete", "?0") not in ("?0", "?1"):
+        raise UsageError("The header Upload-Complete cannot be understood.", "Write ?1 or ?0.")
+    if (sha256 := call.request.headers.get("upload-sha256")) is not None:
+        upload = uploads_of(call).take_over(upload, int(offset), sha256)
+    broken = ChangedError("The connection broke.", "Ask for the upload's offset, and resume from there.")
+    try:
+        await uploads_of(call).append(upload, int(offset), content_of(call.request, broken))
+    except OffsetError as error:
+        problem = WrongOffset(
+            error.message,
+            409,
+            error.hint,
+            error.kind,
+            True,
+            f"{_PROBLEMS}mismatching-upload-offset",
+            expected=error.offset,
+            provided=error.wrong,
+        )
+        response = as_json(problem, 409, "application/problem+json")
+        response.headers.update(_headers(upload))
+        return response
+    if call.request.headers.get("upload-complete") == "?1" and upload.offset < upload.wanted.size:
+        upload.end(UsageError(f"{upload.wanted.key} ended early, and is not stored.", "Begin again with its size."))
+    return _answer(upload, 200)
+
+
+@routes.add("DELETE", "/api/v1/uploads/{id}", status=204)
+async def end_upload(call: Call) -> Response:
+    """End an upload, and store nothing."""
+    uploads_of(call).forget(_find(call).id)
+    return Response(status_code=204)
+
+
+def uploads_of(call: Call) -> Uploads:
+    """Return the uploads of the home that a call is about."""
+    return cast(Uploads, call.request.app.state.uploads)
+
+
+def _find(call: Call) -> Upload:
+    return uploads_of(call).find(str(call.request.path_params["id"]))
+
+
+def _state(upload: Upload) -> UploadState:
+    wanted, stored = upload.wanted, upload.outcome if isinstance(upload.outcome, StoredFile) else None
+    return UploadState(upload.id, wanted.key, wanted.size, upload.offset, wanted.modified, stored)
+
+
+def _headers(upload: Upload) -> dict[str, str]:
+    return {
+        "cache-control": "no-store",
+        "location": f"/api/v1/uploads/{upload.id}",
+        "upload-complete": "?1" if isinstance(upload.outcome, StoredFile) else "?0",
+        "upload-length": str(upload.wanted.size),
+        "upload-limit": f"max-age={WAITING_SECONDS:.0f}",
+        "upload-offset": str(upload.offset),
+    }
+
+
+def _answer(upload: Upload, status: int, offset: int | None = None) -> Response:
+    if isinstance(upload.outcome, CapsaError):
+        raise upload.outcome
+    state = _state(upload) if offset is None else replace(_state(upload), offset=offset)
+    response = as_json(state, status)
+    response.headers.update({**_headers(upload), "upload-offset": str(state.offset)})
+    return response
+
+
+class KeepSeveral(Keep, frozen=True):
+    """How to store files, as for one. Without `wait`, they are done when they are safe on this computer."""
+
+    wait: bool = False
+
+
+class SmallFile(Struct, frozen=True):
+    """A file whose bytes follow the list."""
+
+    key: str
+    size: Annotated[int, Meta(ge=0, le=SIZE_MAX)]
+    modified: datetime | None = None
+
+
+class Failure(Struct, frozen=True):
+    """A file that was not stored, and why."""
+
+    key: str
+    problem: Problem
+
+
+class Together(Struct, frozen=True):
+    """What became of each file."""
+
+    stored: tuple[StoredFile, ...]
+    failed: tuple[Failure, ...]
+
+
+@routes.add("POST", "/api/v1/files", sends_file=True, for_programs=True)
+async def put_several(call: Call, query: KeepSeveral) -> Together:
+    """Store small files."""
+    async with uploads_of(call).batches:
+        files = _split(await _read(call.request))
+        outcomes = await call.files.write_several(files, **query.options)
+    plain = is_from_page(call.request)
+    failed = tuple(
+        Failure(one.key, problem_of(one.error, plain=plain)) for one in outcomes if isinstance(one, FailedFile)
+    )
+    return Together(tuple(one for one in outcomes if isinstance(one, StoredFile)), failed)
+
+
+async def _read(request: Request) -> bytearray:
+    data = bytearray()
+    try:
+        async with asyncio.timeout(_SILENCE_SECONDS) as silence:
+            async for piece in request.stream():
+                data += piece
+                if len(data) > _LIST_MAX + SIZE_MAX:
+                    raise TooLongError(f"These files have more than {SIZE_MAX:,} bytes.", "Send fewer at once.")
+                silence.reschedule(asyncio.get_running_loop().time() + _SILENCE_SECONDS)
+    except (TimeoutError, ClientDisconnect):
+        raise ChangedError("The files did not arrive, and none was stored.", "Send them again.") from None
+    return data
+
+
+def _split(data: bytearray) -> list[NewFile]:
+    """Return the files that were sent."""
+    end = data.find(b"\n")
+    try:
+        listed = decode_strictly(bytes(data[: max(end, 0)]), list[SmallFile])
+    except ValueError as error:
+        raise UsageError(
+            f"The first line does not list the files: {error}.", "See the HTTP API reference in the manual."
+        ) from None
+    if len(listed) > FILES_MAX:
+        raise UsageError(f"These are more than {FILES_MAX:,} files.", "Send fewer at once.")
+    if end + 1 + sum(file.size for file in listed) != len(data):
+        raise UsageError(
+            "The files have other sizes than the list says.", "Send exactly the bytes that the list announces."
+        )
+    files, start = [], end + 1
+    for file in listed:
+        files.append(NewFile(file.key, bytes(data[start : start + file.size]), file.modified))
+        start += file.size
+    return files

@@ -1,0 +1,62 @@
+"""Run the HTTP application of a home, with what works beside it."""
+
+from __future__ import annotations
+
+import asyncio
+import socket
+import ssl
+from collections.abc import Sequence
+from pathlib import Path
+
+from capsa.api import AsyncClient
+from capsa.api.home.running_node import NODE_BESIDE
+from capsa.api.keystore.unlock import only_unlocked
+from capsa.api.open_home import connection_of
+from capsa.api.runtime import SystemEntropy
+from capsa.api.thumbnails.scheduler import keep_thumbnails
+from capsa.api.view.door import Door
+from capsa.errors import IncompleteError
+from capsa.frontends.http.app import make_app
+from capsa.frontends.http.phones import Phones
+from capsa.frontends.http.restorations import Restorations
+from capsa.frontends.http.serving import answer
+from capsa.frontends.http.target_jobs import TargetJobs
+from capsa.frontends.http.upload_sessions import Uploads
+
+
+async def serve(
+    root: Path, listener: socket.socket, tls: ssl.SSLContext | None, end_seconds: int, codes: Sequence[str]
+) -> None:
+    """Answer for a home until cancelled; requests under way may go on for `end_seconds`.
+
+    Each of the secret `codes` lets a browser in, as the link of `capsa web` does.
+    """
+    async with (
+        AsyncClient(root, passphrase=only_unlocked, on_incomplete=_leave_to_header) as client,
+        Door(root) as door_for_programs,
+        asyncio.TaskGroup() as tasks,
+    ):
+        (await connection_of(client, keys=False)).link.shortcut = NODE_BESIDE.get()
+        uploads = Uploads(client, SystemEntropy())
+        storing = tasks.create_task(uploads.run())
+        site = make_app(root, client, uploads, codes)
+        site.door = door_for_programs
+        phones = Phones(root, tasks, lambda door: answer(site, door.listener, door.tls, end_seconds))
+        site.app.state.phones = phones
+        site.app.state.restorations = restorations = Restorations(client)
+        restoring = tasks.create_task(restorations.run())
+        site.app.state.target_jobs = target_jobs = TargetJobs(tasks)
+        door_for_programs.thumbnails_due = client.thumbnails_due
+        thumbnails = tasks.create_task(keep_thumbnails(root, client.thumbnails_due))
+        try:
+            await answer(site, listener, tls, end_seconds)
+        finally:
+            phones.close()
+            target_jobs.close()
+            storing.cancel()
+            restoring.cancel()
+            thumbnails.cancel()
+
+
+def _leave_to_header(error: IncompleteError) -> None:
+    """Let a request go on: its answer names the computers (`capsa.frontends.http.operations`)."""

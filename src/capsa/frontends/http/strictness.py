@@ -1,0 +1,104 @@
+"""Refuse a request that changes something if it has a parameter, field or condition that its operation would ignore.
+
+A mistyped parameter or an unchecked condition would make it do more than its sender meant.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Callable, Collection, Iterable
+from functools import cache
+from typing import Any, Final, TypeVar
+
+import msgspec
+from msgspec import Struct, inspect
+from starlette.requests import Request
+
+from capsa.errors import UsageError
+from capsa.frontends.http.conditions import Conditions, parse_date
+
+_T = TypeVar("_T")
+
+SAFE_METHODS: Final = ("GET", "HEAD", "OPTIONS")
+CONDITIONS: Final = ("If-Match", "If-None-Match", "If-Unmodified-Since")
+"""The headers by which a request that changes something insists on what is stored."""
+_NAME_SHOWN: Final = 40
+_TAG: Final = re.compile(r'\*|"[^"]*"')
+
+_describe: Final[Callable[[Any], inspect.Type]] = cache(inspect.type_info)
+
+
+class PackedError(UsageError):
+    """A request's body is compressed."""
+
+
+def check_head(request: Request, query: type[Struct], headers: Collection[str]) -> None:
+    """Raise `UsageError` for a parameter that `query` lacks, a condition that is not among `headers`, or a coding."""
+    _check_names(request.query_params, _describe(query), "parameter")
+    for name in CONDITIONS:
+        if name in request.headers and name not in headers:
+            raise UsageError(f"This request does not support {name}, so nothing was done.", "Leave the header out.")
+    for name, plain in (("Content-Encoding", "identity"), ("Transfer-Encoding", "chunked")):
+        codings = {coding.strip() for coding in ",".join(request.headers.getlist(name)).lower().split(",")}
+        if codings - {plain, ""}:
+            raise PackedError(f"The node does not decode this {name}.", "Send the data unencoded, without that header.")
+
+
+def joined_headers(request: Request) -> dict[str, str]:
+    """Return the headers of a request, with those of one name joined as a list."""
+    return {name: ",".join(request.headers.getlist(name)) for name in request.headers}
+
+
+def conditions_of(request: Request) -> Conditions:
+    """Return the conditions of a request; `UsageError` for one that is probably not what its sender meant."""
+    headers, changes = joined_headers(request), request.method not in SAFE_METHODS
+    conditions = Conditions.parse(headers, reads=not changes)
+    for name, tags in (("if-match", conditions.match), ("if-none-match", conditions.none_match)):
+        if tags is not None and not tags:  # a script without the ETag that it was to insist on
+            raise UsageError(f"The header {name} names no version.", "Give an ETag, or leave the header out.")
+    if changes and not all(map(_TAG.fullmatch, conditions.none_match or ())):  # it would always hold
+        raise UsageError("The header if-none-match has no ETag.", 'Write "ID" with its quotes, or *.')
+    if changes and "if-unmodified-since" in headers and parse_date(headers["if-unmodified-since"]) is None:
+        raise UsageError("The header if-unmodified-since has no date.", "Write it like Last-Modified.")
+    return conditions
+
+
+def decode_strictly(data: bytes, kind: type[_T]) -> _T:
+    """Return what JSON says; `UsageError` for an unknown field, `ValueError` for all else that does not fit."""
+    try:
+        value = msgspec.json.decode(data, type=kind)
+        _check_fields(json.loads(data, object_pairs_hook=_without_repeats), _describe(kind))
+    except RecursionError:
+        raise ValueError("it is nested too deeply") from None
+    return value
+
+
+def _without_repeats(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
+    fields = dict(pairs)
+    if len(fields) < len(pairs):
+        raise ValueError("a field is given twice")
+    return fields
+
+
+def _check_fields(value: object, kind: inspect.Type) -> None:
+    match kind, value:
+        case inspect.StructType(fields=fields), dict(given):
+            _check_names(given, kind, "field")
+            for field in fields:
+                _check_fields(given.get(field.encode_name), field.type)
+        case inspect.CollectionType(item_type=each), list(items):
+            for item in items:
+                _check_fields(item, each)
+        case inspect.UnionType(types=kinds), _:
+            for one in kinds:
+                _check_fields(value, one)
+
+
+def _check_names(given: Iterable[str], kind: inspect.Type, what: str) -> None:
+    assert isinstance(kind, inspect.StructType)
+    known = [field.encode_name for field in kind.fields]
+    for name in given:
+        if name not in known:
+            hint = f"It knows {', '.join(known)}." if known else f"It takes no {what}s."
+            raise UsageError(f"This request has no {what} {name[:_NAME_SHOWN]!r}, so nothing was done.", hint)

@@ -1,0 +1,236 @@
+"""Answer the kernel, in the threads of libfuse: from what is at hand, else by way of the event loop."""
+
+from __future__ import annotations
+
+import asyncio
+import ctypes
+import errno
+import stat
+import threading
+from collections.abc import Callable, Coroutine, Iterator, Sized
+from concurrent.futures import Future
+from itertools import count
+from typing import Any, Final, TypeVar
+
+from msgspec import Struct, field
+
+from capsa.api.mount.spans import OpenFile
+from capsa.api.mount.stats import Stat
+from capsa.api.mount.volume import NOW, Volume, may_change
+from capsa.core.files.pages import NAME_SIZE_MAX
+from capsa.errors import CapsaError, IncompleteError
+from capsa.frontends.mount.versions import Versions
+
+T = TypeVar("T")
+
+OPEN_MAX: Final = 4096
+_THREADS_KEPT_MAX: Final = 32
+_BLOCK_SIZE: Final = 512
+_READ_SIZE: Final = 128 * 1024
+_NO_ATTRIBUTE: Final[int] = getattr(errno, "ENOATTR", errno.ENODATA)
+_READDIRPLUS: Final = 0b11 << 13
+"""FUSE_CAP_READDIRPLUS and its AUTO. mfusepy gives no status with a name, so they would only make answers longer."""
+
+
+class _File(Struct):
+    path: str
+    file: OpenFile
+
+
+class _Folder(Struct):
+    """A listing under way: its `entries` begin with the number `first`, and it goes on at `rest`."""
+
+    first: int = 0
+    entries: list[tuple[str, Stat]] = field(default_factory=list)
+    rest: str | None = ""
+
+
+class Operations:
+    """The methods that mfusepy calls. They raise `OSError`: `EIO` where reading fails, and `complain` gets why.
+
+    It also gets why files may be out of date.
+    """
+
+    use_ns = True
+
+    def __init__(
+        self,
+        volume: Volume,
+        tasks: asyncio.TaskGroup,
+        complain: Callable[[str, CapsaError], None],
+        end: Callable[[], None],
+    ) -> None:
+        """Do the work in `tasks`. `end` makes libfuse unmount, if one of its threads calls it."""
+        self._volume = volume
+        self._tasks = tasks
+        self._complain = complain
+        self._end = end
+        self._loop = asyncio.get_running_loop()
+        self._working: set[asyncio.Task[None]] = set()
+        self._numbers = count(1)
+        self._files: dict[int, _File] = {}
+        self._folders: dict[int, _Folder] = {}
+        self._versions = Versions(self._loop.time)
+        self._threads: set[int] = set()
+        self._is_closed = False
+        self.ready = asyncio.Event()
+
+    def close(self) -> None:
+        """Fail all that waits, and unmount at the next `statfs`."""
+        self._is_closed = True
+        for task in self._working:
+            task.cancel()
+
+    # --- the mount
+
+    def init_with_config(self, connection: Any, config: object) -> None:
+        if config is not None:  # libfuse 3
+            connection.want &= ~_READDIRPLUS
+        self._loop.call_soon_threadsafe(self.ready.set)
+
+    def statfs(self, path: str) -> dict[str, int]:
+        if self._is_closed:
+            self._end()
+        return {"f_bsize": _READ_SIZE, "f_frsize": _BLOCK_SIZE, "f_namemax": NAME_SIZE_MAX}
+
+    # --- names
+
+    def getattr(self, path: str, handle: Any = None) -> dict[str, int]:
+        self._keep_thread()
+        found = self._status(path)
+        if stat.S_ISREG(found.access.mode) and may_change(path):
+            found = self._versions.tell(path, found)
+        access = found.access
+        return {
+            "st_ino": found.inode,
+            "st_mode": access.mode,
+            "st_nlink": 2 if access.is_linked else 1,  # of a folder, 1 tells programs that nothing was counted
+            "st_uid": access.user,
+            "st_gid": access.group,
+            "st_rdev": access.device,
+            "st_size": found.size,
+            "st_blksize": _READ_SIZE,
+            "st_blocks": -(-found.size // _BLOCK_SIZE),
+            "st_atime": found.mtime_ns,
+            "st_mtime": found.mtime_ns,
+            "st_ctime": found.mtime_ns,
+        }
+
+    def readlink(self, path: str) -> str:
+        return _there(self._ask(path, self._volume.read_link(path)))
+
+    def listxattr(self, path: str) -> list[str]:
+        return [name.decode(errors="surrogateescape") for name in self._extended(path)]
+
+    def getxattr(self, path: str, name: str, position: int = 0) -> bytes:
+        return _there(self._extended(path).get(name.encode(errors="surrogateescape")), _NO_ATTRIBUTE)[position:]
+
+    def _extended(self, path: str) -> dict[bytes, bytes]:
+        return self._ask(path, self._volume.extended(path)) if self._status(path).access.is_extended else {}
+
+    def _status(self, path: str) -> Stat:
+        if (opened := self._versions.opened(path)) is not None:  # fstat(2) asks by the path, too
+            return opened[1]
+        return self._volume.known(path) or _there(self._ask(path, self._volume.stat(path)))
+
+    # --- folders
+
+    def opendir(self, path: str) -> int:
+        _check_room(self._folders)
+        self._folders[number := next(self._numbers)] = _Folder()
+        return number
+
+    def readdir_with_offset(self, path: str, offset: int, handle: int) -> Iterator[tuple[str, dict[str, int], int]]:
+        folder = self._folders[handle]
+        if not offset or offset < folder.first:
+            above = path.rpartition("/")[0] or "/"
+            listing = self._volume.listed(path) or _there(self._ask(path, self._volume.listing(path)))
+            entries = [(".", self._status(path)), ("..", self._status(above)), *listing.entries]
+            folder = self._folders[handle] = _Folder(0, entries, listing.rest)
+        while offset >= (end := folder.first + len(folder.entries)) and folder.rest is not None:
+            listing = _there(self._ask(path, self._volume.listing(path, folder.rest)))
+            folder = self._folders[handle] = _Folder(end, listing.entries, listing.rest)
+        is_whole = not offset and folder.rest is None  # without offsets, libfuse keeps it, and asks no more
+        for place in range(offset - folder.first, len(folder.entries)):
+            name, found = folder.entries[place]
+            yield (
+                name,
+                {"st_mode": found.access.mode, "st_ino": found.inode},
+                0 if is_whole else folder.first + place + 1,
+            )
+
+    def releasedir(self, path: str, handle: int) -> None:
+        del self._folders[handle]
+
+    # --- files
+
+    def open(self, path: str, handle: Any) -> None:
+        found = self._versions.opened(path) or _there(self._ask(path, self._volume.open(path)))
+        _check_room(self._files)
+        # After ESTALE, the kernel asks for the status again, and then opens it.
+        self._files[number := next(self._numbers)] = _File(
+            path, _there(self._versions.hold(path, *found), errno.ESTALE)
+        )
+        handle.fh, handle.keep_cache = number, not may_change(path)
+
+    def read(self, path: str, size: int, offset: int, handle: Any) -> bytes:
+        file, spans = self._files[handle.fh].file, self._volume.spans
+        found = spans.peek(file, offset, size)
+        return self._ask(path, spans.read(file, offset, size)) if found is None else found
+
+    def release(self, path: str, handle: Any) -> None:
+        opened = self._files.pop(handle.fh)
+        self._versions.release(opened.path)
+        if opened.file.window:
+            self._loop.call_soon_threadsafe(self._volume.spans.leave, opened.file)
+
+    # --- the way to the event loop
+
+    def _keep_thread(self) -> None:
+        """Have Python keep what it knows of this thread: it would make that anew for each call, with a `mmap`."""
+        if len(self._threads) < _THREADS_KEPT_MAX and (thread := threading.get_ident()) not in self._threads:
+            self._threads.add(thread)
+            ctypes.pythonapi.PyGILState_Ensure()
+
+    def _ask(self, path: str, work: Coroutine[None, None, T]) -> T:
+        answer: Future[T] = Future()
+        self._loop.call_soon_threadsafe(self._begin, path, work, answer)
+        return answer.result()
+
+    def _begin(self, path: str, work: Coroutine[None, None, T], answer: Future[T]) -> None:
+        def end(task: asyncio.Task[None] | None = None) -> None:
+            self._working.discard(task)
+            work.close()
+            if not answer.done():
+                answer.set_exception(OSError(errno.EIO, ""))
+
+        if self._is_closed:
+            end()
+        else:
+            self._working.add(task := self._tasks.create_task(self._do(path, work, answer)))
+            task.add_done_callback(end)
+
+    async def _do(self, path: str, work: Coroutine[None, None, T], answer: Future[T]) -> None:
+        try:
+            async with self._volume.watchdog.watching():
+                found = await work
+            if (gaps := self._volume.incompleteness()) is not None:  # what was found may be out of date
+                self._complain(f"/{NOW}", gaps)
+            answer.set_result(found)
+        except IncompleteError as error:  # it is the same for all paths, and is printed once
+            self._complain(f"/{NOW}", error)
+        except CapsaError as error:
+            self._complain(path, error)
+        except Exception as error:  # noqa: BLE001 - the other files can still be read
+            self._complain(path, CapsaError(f"Something went wrong inside capsa: {error!r}."))
+
+
+def _check_room(handles: Sized) -> None:
+    if len(handles) >= OPEN_MAX:
+        raise OSError(errno.EMFILE, "")
+
+
+def _there(found: T | None, otherwise: int = errno.ENOENT) -> T:
+    if found is None:
+        raise OSError(otherwise, "")
+    return found

@@ -1,0 +1,60 @@
+"""Mount a volume, and unmount it: libfuse runs in a thread of its own meanwhile."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+from contextlib import suppress
+from pathlib import Path
+from typing import Any, Final
+
+from capsa.api.mount.volume import Volume
+from capsa.errors import CapsaError, RefusedError
+from capsa.frontends.mount.operations import Operations
+from capsa.frontends.mount.versions import CACHED_SECONDS
+from capsa.platform.fuse import SYSTEM_OPTIONS, ignore_broken_pipes, refusal_hint
+from capsa.platform.space import disk_space
+from capsa.runtime import flat_task_group, wait_uncancelled
+
+_END_SECONDS: Final = 0.2
+_THREADS: Final = 10
+
+
+async def serve(
+    fuse: Any, volume: Volume, folder: Path, ready: Callable[[], None], complain: Callable[[str, CapsaError], None]
+) -> None:
+    """Show a volume in a folder until it is unmounted, or this is cancelled; `complain` hears why a path gave `EIO`."""
+    async with flat_task_group() as tasks:
+        operations = Operations(volume, tasks, complain, fuse.fuse_exit)
+        running = asyncio.ensure_future(asyncio.to_thread(_run, fuse, operations, folder))
+        running.add_done_callback(lambda _: operations.ready.set())
+        try:
+            await operations.ready.wait()
+            if not running.done():
+                ready()
+            await asyncio.wait([running])
+        finally:
+            operations.close()
+            await wait_uncancelled(asyncio.ensure_future(_unmount(running, folder)))
+    running.result()
+
+
+def _run(fuse: Any, operations: Operations, folder: Path) -> None:
+    """Without `allow_other`, the kernel lets no other user in, whatever the modes say."""
+    times = dict.fromkeys(("attr_timeout", "entry_timeout"), CACHED_SECONDS)
+    options = {"ro": True, "nosuid": True, "nodev": True, "use_ino": True, "fsname": "capsa", **SYSTEM_OPTIONS, **times}
+    if fuse.fuse_version_major == 3:
+        options["max_idle_threads"] = _THREADS  # libfuse 3.14 complains of its own default
+    try:
+        fuse.FUSE(operations, str(folder), raw_fi=True, foreground=True, **options)
+    except RuntimeError:
+        raise RefusedError(f"The system refused a mount at {folder}.", refusal_hint()) from None
+
+
+async def _unmount(running: asyncio.Future[None], folder: Path) -> None:
+    """Have libfuse end, also while files are open: it can be told so only by one of its own threads."""
+    while not running.done():
+        with suppress(OSError):
+            await asyncio.to_thread(disk_space, folder)
+        await asyncio.wait([running], timeout=_END_SECONDS)
+    ignore_broken_pipes()

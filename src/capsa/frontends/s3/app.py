@@ -1,0 +1,113 @@
+"""The ASGI application: find the sender and the operation of a request, and send its answer or its error."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import socket
+import ssl
+from collections.abc import AsyncGenerator, Collection
+from contextlib import aclosing
+from email.utils import formatdate
+from itertools import count
+from pathlib import Path
+from typing import Final
+
+from starlette.types import Receive, Scope, Send
+
+from capsa.api.home.settings import settings_or_defaults
+from capsa.api.view.door import Door
+from capsa.core.ids import Buffer
+from capsa.errors import CapsaError
+from capsa.frontends.http.serving import answer
+from capsa.frontends.s3 import buckets, listings, locks, multipart, objects
+from capsa.frontends.s3.documents import DECLARATION, error_document
+from capsa.frontends.s3.errors import S3Error, as_s3_error
+from capsa.frontends.s3.messages import Request, Response
+from capsa.frontends.s3.operations import Call, Table
+from capsa.frontends.s3.signatures import Signatures
+
+_log = logging.getLogger(__name__)
+_TABLE: Final = Table(one for subject in (objects, multipart, listings, buckets, locks) for one in subject.operations)
+
+
+async def serve(root: Path, listener: socket.socket, tls: ssl.SSLContext | None, end_seconds: int) -> None:
+    """Answer for a home until cancelled; requests under way may go on for `end_seconds`."""
+    async with Door(root) as door:
+        await answer(S3App(door, settings_or_defaults(root).http_hosts or ()), listener, tls, end_seconds)
+
+
+class S3App:
+    """Answers S3 for a door. A bucket may be named before `localhost`, or one of the `hosts`."""
+
+    def __init__(self, door: Door, hosts: Collection[str] = ()) -> None:
+        self._door = door
+        self._hosts = frozenset(("localhost", *hosts))
+        self._signatures = Signatures(door.access_keys)
+        self._numbers = count(1)
+        self._date = 0, ""
+
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        now, number, request = self._door.clock.now(), f"{next(self._numbers):016X}", None
+        try:
+            response = await self._answer(request := Request(scope, receive, self._hosts), now)
+        except CapsaError as error:
+            response = _refusal(error, number)
+        except Exception:  # noqa: BLE001 - the log has it, and the node goes on
+            _log.exception("a request of S3 failed")
+            response = _refusal(
+                S3Error("InternalError", "Something went wrong in the node. Its log says what."), number
+            )
+        headers = response.headers
+        headers["date"], headers["x-amz-request-id"] = self._date_at(now), number
+        if response.pieces is None and response.status not in (204, 304):
+            headers.setdefault("content-length", str(len(response.body)))
+        if request is None or (not request.is_read and "expect" in request.headers):
+            headers["connection"] = "close"  # its body may never come: the next request would be taken for it
+        encoded = [(name.encode(), value.encode("latin-1")) for name, value in headers.items()]
+        await send({"type": "http.response.start", "status": response.status, "headers": encoded})
+        await send({"type": "http.response.body", "body": response.body, "more_body": response.pieces is not None})
+        if response.pieces is not None:
+            await _send_pieces(response.pieces, receive, send)
+
+    async def _answer(self, request: Request, now: float) -> Response:
+        key, signer = self._signatures.check(request, now)
+        handler = _TABLE.find(request)
+        response = await handler(Call(request, await self._door.objects(key), self._door.uploads, signer))
+        self._signatures.note_done(request, now)
+        return response
+
+    def _date_at(self, now: float) -> str:
+        if self._date[0] != int(now):
+            self._date = int(now), formatdate(now, usegmt=True)
+        return self._date[1]
+
+
+def _refusal(error: CapsaError, number: str) -> Response:
+    refusal = as_s3_error(error)
+    if refusal.code == "InternalError":
+        _log.warning("a request of S3 failed: %s", error.message)
+    headers = {"content-type": "application/xml", **refusal.headers}
+    return Response(refusal.status, headers, DECLARATION + error_document(refusal, number))
+
+
+async def _send_pieces(pieces: AsyncGenerator[Buffer, None], receive: Receive, send: Send) -> None:
+    """Send the rest of a body, unless the client leaves. After an error, only the end of the line can tell of it."""
+
+    async def left() -> None:
+        while (await receive())["type"] != "http.disconnect":
+            pass
+
+    watching = asyncio.create_task(left())
+    try:
+        async with aclosing(pieces):
+            async for piece in pieces:
+                if watching.done():
+                    return
+                await send({"type": "http.response.body", "body": piece, "more_body": True})
+        await send({"type": "http.response.body", "body": b""})
+    except CapsaError as error:
+        _log.warning("an answer was cut off: %s", error.message)
+    finally:
+        watching.cancel()
+        await asyncio.wait([watching])

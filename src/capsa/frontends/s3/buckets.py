@@ -1,0 +1,95 @@
+"""Operations on buckets: list, make and remove them, and set their versioning."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from msgspec.structs import replace
+
+from capsa.api.view.top_folders import change_rules, is_unused, list_top_folders, make_top_folder, remove_top_folder
+from capsa.core.catalog.labels import FolderRules, Versioning
+from capsa.frontends.s3.bodies import Body
+from capsa.frontends.s3.documents import element, fields, malformed, show_time
+from capsa.frontends.s3.errors import S3Error, not_implemented
+from capsa.frontends.s3.messages import Response, xml_response
+from capsa.frontends.s3.operations import Call, Level, Operations
+from capsa.frontends.s3.setup import BUCKET_RULE, REGION, is_bucket_name
+
+OWNER: Final = fields(ID="capsa", DisplayName="capsa")
+_STATUSES: Final = {"Enabled": Versioning.ENABLED, "Suspended": Versioning.SUSPENDED}
+_BUCKETS_MAX: Final = 10_000
+
+operations = Operations()
+
+
+@operations.add("GET", Level.SERVICE, "", "prefix", "max-buckets", "continuation-token", "bucket-region")
+async def list_buckets(call: Call) -> Response:
+    query, limit = call.request.query, max(1, min(call.request.number("max-buckets", _BUCKETS_MAX), _BUCKETS_MAX))
+    prefix, after = query.get("prefix", ""), query.get("continuation-token", "")
+    found = [one for one in await list_top_folders(call.view) if one.name.startswith(prefix) and one.name > after]
+    lines = (fields(Name=one.name, CreationDate=show_time(one.mtime_ns / 1e9)) for one in found[:limit])
+    return xml_response(
+        "ListAllMyBucketsResult",
+        element("Owner", OWNER),
+        element("Buckets", *(element("Bucket", line) for line in lines)),
+        fields(ContinuationToken=found[limit - 1].name if len(found) > limit else None, Prefix=query.get("prefix")),
+    )
+
+
+@operations.add("PUT", Level.BUCKET)
+async def create_bucket(call: Call) -> Response:
+    """Make a bucket. One that exists is no error, as in AWS's first region: programs do this before each upload."""
+    request, view = call.request, call.view
+    if b"<Tag" in await Body(request, call.signer).read():  # else it names a region
+        raise not_implemented("tags")
+    lockable = request.headers.get("x-amz-bucket-object-lock-enabled", "").lower() == "true"
+    if await is_unused(view, request.bucket):
+        if not view.guard.key.folder and not is_bucket_name(request.bucket):
+            raise S3Error("InvalidBucketName", f"A new bucket's name has {BUCKET_RULE}.")
+        rules = FolderRules(Versioning.ENABLED, lockable=True) if lockable else FolderRules()
+        await make_top_folder(view, request.bucket, rules)
+    elif lockable and not (await view.rules(request.bucket)).lockable:
+        raise S3Error("BucketAlreadyOwnedByYou", "This bucket exists, without Object Lock.")
+    return Response(headers={"location": request.raw_path.decode("latin-1")})
+
+
+@operations.add("HEAD", Level.BUCKET)
+async def head_bucket(call: Call) -> Response:
+    await call.view.rules(call.request.bucket)
+    return Response(headers={"x-amz-bucket-region": REGION})
+
+
+@operations.add("DELETE", Level.BUCKET)
+async def delete_bucket(call: Call) -> Response:
+    await remove_top_folder(call.view, call.request.bucket)
+    return Response(204)
+
+
+@operations.add("GET", Level.BUCKET, "location")
+async def get_location(call: Call) -> Response:
+    await call.view.rules(call.request.bucket)
+    return xml_response("LocationConstraint")
+
+
+@operations.add("GET", Level.BUCKET, "versioning")
+async def get_versioning(call: Call) -> Response:
+    versioning = (await call.view.rules(call.request.bucket)).versioning
+    status = next((word for word, meant in _STATUSES.items() if meant is versioning), None)
+    return xml_response("VersioningConfiguration", fields(Status=status))
+
+
+@operations.add("PUT", Level.BUCKET, "versioning")
+async def put_versioning(call: Call) -> Response:
+    document = await call.document("VersioningConfiguration")
+    if document.get("MfaDelete") == "Enabled":
+        raise not_implemented("MFA delete")
+    if (versioning := _STATUSES.get(document.get("Status") or "")) is None:
+        raise malformed("its Status is neither Enabled nor Suspended")
+
+    def change(rules: FolderRules) -> FolderRules:
+        if rules.lockable and versioning is not Versioning.ENABLED:
+            raise S3Error("InvalidBucketState", "A bucket with Object Lock keeps its versioning.")
+        return replace(rules, versioning=versioning)
+
+    await change_rules(call.view, call.request.bucket, change)
+    return Response()

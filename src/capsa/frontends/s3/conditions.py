@@ -1,0 +1,59 @@
+"""Requests that insist on the ETag, the time or the size of an object (RFC 9110, 13)."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from capsa.api.view.objects import Condition
+from capsa.core.catalog.entries import VersionEntry
+from capsa.frontends.http.conditions import Conditions, Validators, parse_tags
+from capsa.frontends.s3.errors import S3Error
+from capsa.frontends.s3.messages import parse_number
+from capsa.frontends.s3.metadata import etag_of, modified_at
+
+
+def validators_of(version: VersionEntry) -> Validators:
+    """Return what conditions are compared with. The time of an object is when it was stored, and so is strong."""
+    return Validators(etag_of(version), modified_at(version), is_date_strong=True)
+
+
+def is_unchanged(headers: Mapping[str, str], version: VersionEntry, prefix: str = "") -> bool:
+    """Whether a reader has this version already; raises if it insists on another. Its headers begin with `prefix`."""
+    if not (conditions := Conditions.parse(headers, reads=True, prefix=prefix).with_quotes()):
+        return False
+    _insist(conditions.is_expected(current := validators_of(version)))
+    return conditions.is_known(current)
+
+
+def check_source(headers: Mapping[str, str], version: VersionEntry) -> None:
+    """Raise unless the source of a copy is as the request insists."""
+    _insist(not is_unchanged(headers, version, "x-amz-copy-source-"))
+
+
+def write_condition(headers: Mapping[str, str]) -> Condition | None:
+    """Return what a request insists on of the object that it overwrites."""
+    conditions = Conditions.parse(headers, reads=False).with_quotes()
+
+    def check(version: VersionEntry | None) -> None:
+        if version is None and conditions.match is not None:
+            raise S3Error("NoSuchKey", "There is no such object.")
+        _insist(conditions.allow_change(None if version is None else validators_of(version)))
+
+    return check if conditions else None
+
+
+def delete_condition(etag: str | None, modified: float | None, size: str | None) -> Condition | None:
+    """Return what a request insists on of the object that it deletes."""
+    wanted_size = None if size is None else parse_number(size, "The size")
+
+    def check(version: VersionEntry | None) -> None:
+        if version is not None:
+            _insist(Conditions(parse_tags(etag)).with_quotes().is_expected(validators_of(version)))
+            _insist(wanted_size in (None, version.size) and (modified is None or int(modified) == modified_at(version)))
+
+    return None if (etag, modified, size) == (None, None, None) else check
+
+
+def _insist(holds: bool) -> None:
+    if not holds:
+        raise S3Error("PreconditionFailed", "The object is not as this request expects.")

@@ -1,0 +1,43 @@
+"""Find the version of an object that a request reads or copies, or say as S3 does why there is none."""
+
+from __future__ import annotations
+
+from urllib.parse import parse_qs, unquote
+
+from capsa.api.view.objects import id_of
+from capsa.core.catalog.entries import VersionEntry
+from capsa.core.catalog.markers import Marker
+from capsa.frontends.s3.conditions import check_source
+from capsa.frontends.s3.documents import read_name
+from capsa.frontends.s3.errors import S3Error
+from capsa.frontends.s3.metadata import version_headers
+from capsa.frontends.s3.operations import Call
+
+
+async def find_version(call: Call, name: str, wanted: str | None) -> VersionEntry:
+    """Return the version with this id; by default the current one."""
+    layers = await call.view.layers(name)
+    found = next((one for one in layers if wanted is None or id_of(one) == wanted), None)
+    if found is not None and not isinstance(found, Marker):
+        return found
+    headers = {"x-amz-delete-marker": "false", **version_headers(found, await call.view.rules(name))}
+    if wanted is None:
+        raise S3Error("NoSuchKey", "There is no such object.", headers, Key=name.partition("/")[2])
+    if found is None:
+        raise S3Error("NoSuchVersion", "This object has no such version.")
+    raise S3Error("MethodNotAllowed", "This version is a delete marker.", {**headers, "allow": "DELETE"})
+
+
+async def find_source(call: Call) -> tuple[VersionEntry, dict[str, str]]:
+    """Return the version that a request copies, if it is as that insists, and the headers that name it."""
+    path, _, query = call.request.headers["x-amz-copy-source"].partition("?")
+    try:
+        name = read_name(unquote(path.encode("latin-1").decode(), errors="strict")).removeprefix("/")
+    except UnicodeDecodeError:
+        name = ""
+    if not all(name.partition("/")):
+        raise S3Error("InvalidArgument", "x-amz-copy-source is not BUCKET/KEY, encoded as in a URL.")
+    version = await find_version(call, name, parse_qs(query).get("versionId", [None])[0])
+    check_source(call.request.headers, version)
+    is_named = version_headers(version, await call.view.rules(name))
+    return version, {"x-amz-copy-source-version-id": id_of(version)} if is_named else {}

@@ -1,0 +1,86 @@
+"""A request as it came over ASGI, and an answer."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncGenerator, Collection, Mapping
+from typing import Final
+from urllib.parse import unquote_to_bytes
+
+from msgspec import Struct, field
+from starlette.types import Receive, Scope
+
+from capsa.core.ids import Buffer
+from capsa.frontends.s3.documents import DECLARATION, document, read_name
+from capsa.frontends.s3.errors import S3Error
+
+_PARAMETERS_MAX: Final = 100
+_DIGITS_MAX: Final = 15
+
+
+class Request:
+    """Its `bucket` and `key` may be empty. `headers` have their bytes as Latin-1; equal names are joined."""
+
+    def __init__(self, scope: Scope, receive: Receive, hosts: Collection[str]) -> None:
+        """Read its head. A bucket may also stand before one of the `hosts`, as a name of its own."""
+        self.method: str = scope["method"]
+        self.raw_path: bytes = scope["raw_path"]
+        self.receive = receive
+        self.is_read = False
+        """Whether its body has come to the end."""
+        self.signature = ""
+        """That in its header, once it was found right."""
+        self.headers: dict[str, str] = {}
+        for raw_name, raw_value in scope["headers"]:
+            name, value = raw_name.decode("latin-1"), raw_value.strip().decode("latin-1")
+            self.headers[name] = f"{self.headers[name]},{value}" if name in self.headers else value
+        self.query = _parameters(scope["query_string"]) if scope["query_string"] else {}
+        self.path = _decoded(self.raw_path)
+        label, _, host = self.headers.get("host", "").partition(":")[0].lower().partition(".")
+        self.is_virtual = host in hosts and f"{label}.{host}" not in hosts
+        name = read_name(f"{label}{self.path}" if self.is_virtual else self.path[1:])
+        self.bucket, _, self.key = name.partition("/")
+
+    @property
+    def name(self) -> str:
+        """Return the name of its object, with the bucket."""
+        return f"{self.bucket}/{self.key}"
+
+    def number(self, parameter: str, default: int) -> int:
+        """Return a parameter that counts something."""
+        return parse_number(self.query[parameter], parameter) if self.query.get(parameter) else default
+
+
+class Response(Struct):
+    """An answer, whose body may come in `pieces`."""
+
+    status: int = 200
+    headers: dict[str, str] = field(default_factory=dict)
+    body: Buffer = b""
+    pieces: AsyncGenerator[Buffer, None] | None = None
+
+
+def xml_response(name: str, *content: str, headers: Mapping[str, str] | None = None) -> Response:
+    """Return an answer with a document."""
+    return Response(200, {"content-type": "application/xml", **(headers or {})}, DECLARATION + document(name, *content))
+
+
+def parse_number(text: str, what: str) -> int:
+    """Return a whole number that is not negative."""
+    if not (text.isascii() and text.isdecimal() and len(text) <= _DIGITS_MAX):
+        raise S3Error("InvalidArgument", f"{what} is not a whole number.")
+    return int(text)
+
+
+def _parameters(query: bytes) -> dict[str, str]:
+    pairs = [pair.replace(b"+", b" ").partition(b"=") for pair in query.split(b"&", _PARAMETERS_MAX) if pair]
+    parameters = {_decoded(name): _decoded(value) for name, _, value in pairs}
+    if not len(parameters) == len(pairs) <= _PARAMETERS_MAX:
+        raise S3Error("InvalidArgument", "A parameter is given twice, or there are too many.")
+    return parameters
+
+
+def _decoded(raw: bytes) -> str:
+    try:
+        return unquote_to_bytes(raw).decode()
+    except UnicodeDecodeError:
+        raise S3Error("InvalidURI", "Couldn't parse the specified URI.") from None

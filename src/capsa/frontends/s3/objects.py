@@ -1,0 +1,199 @@
+"""Operations on objects: store, copy, fetch and delete them."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncGenerator
+from contextlib import aclosing
+from typing import Final
+
+from msgspec.structs import replace
+
+from capsa.api.view.objects import Condition, id_of
+from capsa.api.view.top_folders import keeping_top_folder
+from capsa.core.catalog.entries import VersionEntry
+from capsa.core.catalog.histories import Edit, Layer
+from capsa.core.catalog.labels import Checksum, Labels, labels_of
+from capsa.core.catalog.markers import Marker
+from capsa.core.files.exact_names import stored_form
+from capsa.core.ids import Buffer
+from capsa.core.xml_reader import Element
+from capsa.errors import CapsaError
+from capsa.frontends.http.conditions import parse_date, wanted_range
+from capsa.frontends.s3 import checksums, metadata
+from capsa.frontends.s3.conditions import delete_condition, is_unchanged, validators_of, write_condition
+from capsa.frontends.s3.documents import element, fields, malformed, parse_time, read_name, show_time
+from capsa.frontends.s3.errors import S3Error, as_s3_error, not_implemented
+from capsa.frontends.s3.locks import retention_of
+from capsa.frontends.s3.lookup import find_source, find_version
+from capsa.frontends.s3.messages import Request, Response, xml_response
+from capsa.frontends.s3.operations import Call, Level, Operations
+from capsa.runtime import concurrently
+
+PIECE_SIZE: Final = 256 * 1024
+DELETED_MAX: Final = 1000
+_READING: Final = ("versionId", "partNumber", *(f"response-{name}" for name in metadata.STANDARD))
+
+operations = Operations()
+
+
+@operations.add("HEAD", Level.OBJECT, "", *_READING)
+@operations.add("GET", Level.OBJECT, "", *_READING)
+async def get_object(call: Call) -> Response:
+    request = call.request
+    version = await find_version(call, request.name, request.query.get("versionId"))
+    labels = labels_of(version)
+    headers = metadata.object_headers(version, labels)
+    headers |= metadata.version_headers(version, await call.view.rules(request.bucket))
+    if is_unchanged(request.headers, version):
+        return Response(304, {name: headers[name] for name in ("etag", "last-modified")})
+    for name in metadata.STANDARD if request.query else ():
+        if (value := request.query.get(f"response-{name}")) is not None:
+            headers[name] = metadata.check_header(name, value.encode().decode("latin-1"))
+    wanted = _wanted(request, version, labels, headers)
+    if wanted is not None:
+        headers["content-range"] = f"bytes {wanted.start}-{wanted.stop - 1}/{version.size}"
+    elif request.headers.get("x-amz-checksum-mode", "").upper() == "ENABLED":
+        headers |= metadata.checksum_headers(labels)
+    response, wanted = Response(200 if wanted is None else 206, headers), wanted or range(version.size)
+    headers["content-length"] = str(len(wanted))
+    if request.method == "GET" and wanted:
+        pieces: AsyncGenerator[Buffer, None] = (await call.view.open(version)).pieces(wanted, PIECE_SIZE)
+        response.body = await anext(pieces)  # before the status: a file that cannot be read is an error
+        if len(response.body) < len(wanted):
+            response.pieces = pieces
+        else:
+            await pieces.aclose()
+    return response
+
+
+def _wanted(request: Request, version: VersionEntry, labels: Labels, headers: dict[str, str]) -> range | None:
+    """Return the bytes of the range or the part that is asked for; None for all."""
+    if "partNumber" in request.query:
+        if "range" in request.headers:
+            raise S3Error("InvalidRequest", "A request can ask for a range or for a part, not for both.")
+        if labels.parts and not labels.sizes:
+            raise not_implemented("reading parts of so many different sizes by their numbers")
+        sizes = [size for size, times in labels.sizes for _ in range(times)] or [version.size]
+        if not 1 <= (number := request.number("partNumber", 0)) <= len(sizes):
+            raise S3Error("InvalidPart", f"This object has {len(sizes)} parts.")
+        headers |= {"x-amz-mp-parts-count": str(labels.parts)} if labels.parts else {}
+        return range(sum(sizes[: number - 1]), sum(sizes[:number])) or None
+    if "range" not in request.headers:
+        return None
+    if (wanted := wanted_range(request.headers, validators_of(version), version.size)) is not None and not wanted:
+        raise S3Error(
+            "InvalidRange", f"This object has {version.size} bytes.", {"content-range": f"bytes */{version.size}"}
+        )
+    return wanted
+
+
+@operations.add("PUT", Level.OBJECT)
+async def put_object(call: Call) -> Response:
+    request, view = call.request, call.view
+    if "x-amz-copy-source" in request.headers:
+        return await _copy_object(call)
+    if "content-range" in request.headers:  # else the part would be taken for the whole
+        raise not_implemented("Content-Range in a PUT")
+    body, kept = call.body(), metadata.headers_to_keep(request)
+    version = await view.write(
+        request.name,
+        body.pieces(),
+        body.observe,
+        lambda: replace(body.finish(), headers=kept),
+        retain_until=await retention_of(call),
+        condition=write_condition(request.headers),
+    )
+    labels = labels_of(version)
+    headers = {"etag": metadata.etag_of(version, labels), **metadata.checksum_headers(labels)}
+    return Response(200, headers | metadata.stored_headers(version, await view.rules(request.bucket)))
+
+
+async def _copy_object(call: Call) -> Response:
+    request, view = call.request, call.view
+    source, headers = await find_source(call)
+    labels, directive = labels_of(source), request.headers.get("x-amz-metadata-directive", "COPY").upper()
+    if directive not in ("COPY", "REPLACE"):
+        raise S3Error("InvalidArgument", "x-amz-metadata-directive is neither COPY nor REPLACE.")
+    is_itself = source.key == stored_form(request.name.removesuffix("/"))
+    algorithm = request.headers.get(f"{checksums.HEADER}algorithm", "").lower()
+    changes_nothing = directive == "COPY" and not algorithm
+    if changes_nothing and is_itself and "?versionId=" not in request.headers["x-amz-copy-source"]:
+        raise S3Error("InvalidRequest", "An object can be copied onto itself only to replace its metadata.")
+    if directive == "REPLACE":
+        labels = replace(labels, headers=metadata.headers_to_keep(request))
+    if algorithm:
+        labels = replace(labels, checksum=await _checksum_of(call, source, algorithm))
+    version = await view.copy(
+        source,
+        request.name,
+        replace(labels, upload=b""),
+        retain_until=await retention_of(call),
+        condition=write_condition(request.headers),
+    )
+    result = fields(LastModified=show_time(metadata.modified_at(version)), ETag=metadata.etag_of(version))
+    headers |= metadata.stored_headers(version, await view.rules(request.bucket))
+    return xml_response("CopyObjectResult", result, metadata.checksum_fields(labels), headers=headers)
+
+
+async def _checksum_of(call: Call, version: VersionEntry, algorithm: str) -> Checksum:
+    """Return the checksum of a whole object; its content is read unless that checksum is stored with it."""
+    known, hasher = labels_of(version).checksum, checksums.new_hasher(algorithm)
+    if known is not None and known.algorithm == algorithm and not known.composite:
+        return known
+    if version.size:
+        async with aclosing((await call.view.open(version)).pieces(range(version.size), PIECE_SIZE)) as pieces:
+            async for piece in pieces:
+                hasher.update(piece)
+    return Checksum(algorithm, hasher.digest())
+
+
+@operations.add("DELETE", Level.OBJECT, "", "versionId")
+async def delete_object(call: Call) -> Response:
+    request, headers = call.request, call.request.headers
+    modified = headers.get("x-amz-if-match-last-modified-time")
+    condition = delete_condition(headers.get("if-match"), _time_in(modified), headers.get("x-amz-if-match-size"))
+    async with keeping_top_folder(call.view, request.bucket):
+        edit = await call.view.delete(request.name, wanted := request.query.get("versionId"), condition)
+        return Response(204, metadata.version_headers(_told(edit, wanted), await call.view.rules(request.bucket)))
+
+
+@operations.add("POST", Level.BUCKET, "delete")
+async def delete_objects(call: Call) -> Response:
+    """Delete many objects with one commit; one that fails does not stop the rest."""
+    await call.view.rules(call.request.bucket)
+    document = await call.document("Delete")
+    wanted = list(document.each("Object"))
+    if not 0 < len(wanted) <= DELETED_MAX or not all(one.get("Key") for one in wanted):
+        raise malformed(f"it must name 1 to {DELETED_MAX:,} objects")
+    conditions = [
+        delete_condition(one.get("ETag"), _time_in(one.get("LastModifiedTime")), one.get("Size")) for one in wanted
+    ]
+    async with keeping_top_folder(call.view, call.request.bucket):
+        lines = await concurrently(_delete_one(call, *pair) for pair in zip(wanted, conditions, strict=True))
+    is_quiet = (document.get("Quiet") or "").lower() == "true"
+    return xml_response("DeleteResult", *(element(*line) for line in lines if line[0] == "Error" or not is_quiet))
+
+
+async def _delete_one(call: Call, wanted: Element, condition: Condition | None) -> tuple[str, str]:
+    key, version = wanted.get("Key"), wanted.get("VersionId") or None
+    named = fields(Key=key, VersionId=version)
+    try:
+        told = _told(await call.view.delete(read_name(f"{call.request.bucket}/{key}"), version, condition), version)
+    except CapsaError as error:
+        refusal = as_s3_error(error)
+        return "Error", named + fields(Code=refusal.code, Message=refusal.message)
+    return "Deleted", named + (
+        fields(DeleteMarker=True, DeleteMarkerVersionId=id_of(told)) if isinstance(told, Marker) else ""
+    )
+
+
+def _told(edit: Edit, version: str | None) -> Layer | None:
+    """Return what the answer to a deletion names: the layer that was asked for, or else the new marker."""
+    return next(iter(edit.ended), None) if version is not None else edit.marker
+
+
+def _time_in(text: str | None) -> float | None:
+    try:
+        return None if text is None else parse_date(text) or parse_time(text)
+    except ValueError:
+        raise S3Error("InvalidArgument", "The time of a condition cannot be read.") from None

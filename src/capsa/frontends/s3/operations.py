@@ -1,0 +1,115 @@
+"""Declare the operations of S3, and find the one that a request means. Whatever none declares is refused with 501."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Iterable
+from enum import Enum, auto
+from typing import Final, TypeAlias
+
+from msgspec import Struct
+
+from capsa.api.view.objects import ObjectView
+from capsa.api.view.uploads import Uploads
+from capsa.core.files.names import KEY_SIZE_MAX
+from capsa.core.xml_reader import Element
+from capsa.frontends.s3 import documents
+from capsa.frontends.s3.bodies import Body
+from capsa.frontends.s3.errors import S3Error, not_implemented
+from capsa.frontends.s3.messages import Request, Response
+from capsa.frontends.s3.signatures import ChunkSigner
+
+_TELLS_NOTHING: Final = "x-id"
+"""A parameter by which SDKs name the operation."""
+_UNKNOWN_HEADERS: Final = (
+    "x-amz-copy-source-server-side-encryption",
+    "x-amz-grant-",
+    "x-amz-mfa",
+    "x-amz-object-lock-event-hold",
+    "x-amz-server-side-encryption",
+    "x-amz-website-redirect-location",
+    "x-amz-write-offset-bytes",
+)
+_USUAL_VALUES: Final = {
+    "x-amz-acl": ("", "private", "bucket-owner-full-control"),
+    "x-amz-object-lock-legal-hold": ("OFF",),
+    "x-amz-object-ownership": ("BucketOwnerEnforced",),
+    "x-amz-storage-class": ("", "STANDARD"),
+    "x-amz-tagging": ("",),
+}
+"""Headers that are taken only where they ask for what capsa does anyway."""
+
+
+class Level(Enum):
+    """What a request is about."""
+
+    SERVICE = auto()
+    BUCKET = auto()
+    OBJECT = auto()
+
+
+class Call(Struct, frozen=True):
+    """A request whose sender is known, and what that may see."""
+
+    request: Request
+    view: ObjectView
+    uploads: Uploads
+    signer: ChunkSigner | None
+
+    def body(self, algorithm: str = "") -> Body:
+        """Return the bytes of an object or a part, with a checksum by `algorithm` unless the request has another."""
+        if "content-length" not in self.request.headers and "transfer-encoding" not in self.request.headers:
+            raise S3Error("MissingContentLength", "The header Content-Length is missing.")
+        return Body(self.request, self.signer, algorithm)
+
+    async def document(self, root: str, *, sums: bool = True) -> Element:
+        """Return the XML of the request; `sums` as for `Body`."""
+        return documents.parse(await Body(self.request, self.signer, sums=sums).read(), root)
+
+
+Handler: TypeAlias = Callable[[Call], Awaitable[Response]]
+
+
+class Operation(Struct, frozen=True):
+    """A request means it if it has the parameter that `selects` it, and no others than `parameters`."""
+
+    method: str
+    level: Level
+    selects: str
+    parameters: frozenset[str]
+    handler: Handler
+
+
+class Operations(list[Operation]):
+    """The operations of one subject."""
+
+    def add(self, method: str, level: Level, selects: str = "", *parameters: str) -> Callable[[Handler], Handler]:
+        """Return a decorator that makes an `Operation` of a handler."""
+
+        def register(handler: Handler) -> Handler:
+            self.append(Operation(method, level, selects, frozenset((selects, _TELLS_NOTHING, *parameters)), handler))
+            return handler
+
+        return register
+
+
+class Table:
+    """All operations."""
+
+    def __init__(self, operations: Iterable[Operation]) -> None:
+        self._operations: dict[tuple[str, Level], list[Operation]] = {}
+        for one in operations:
+            self._operations.setdefault((one.method, one.level), []).append(one)
+
+    def find(self, request: Request) -> Handler:
+        """Return what answers a request, unless it asks for something that would be ignored."""
+        for name, value in request.headers.items():
+            if name.startswith(_UNKNOWN_HEADERS) or value not in _USUAL_VALUES.get(name, (value,)):
+                raise not_implemented(f"this use of the header {name}")
+        if len(request.name.encode()) > KEY_SIZE_MAX + 1:
+            raise S3Error("KeyTooLongError", f"A bucket and a key can have {KEY_SIZE_MAX:,} bytes together.")
+        level = Level.OBJECT if request.key else Level.BUCKET if request.bucket else Level.SERVICE
+        for one in self._operations.get((request.method, level), ()):
+            if one.parameters.issuperset(request.query) and (not one.selects or one.selects in request.query):
+                return one.handler
+        asked = f" with {', '.join(name[:40] for name in list(request.query)[:5])}" if request.query else ""
+        raise not_implemented(f"{request.method} of {'an' if request.key else 'a'} {level.name.lower()}{asked}")
