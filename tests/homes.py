@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from capsa.api.home.folder import Home
+from capsa.api.home.folder import DataDirectory
 from capsa.core.keys import OwnerKeys
 from capsa.core.keystore.key_file import OpenKeystore
 from capsa.errors import LockedError
@@ -12,7 +12,7 @@ from capsa.frontends.cli.demo.processes import NodeProcess
 from capsa.platform.signals import ask_to_stop
 
 
-def owner_keys(home: Home, passphrase: str | None = None) -> OwnerKeys:
+def owner_keys(home: DataDirectory, passphrase: str | None = None) -> OwnerKeys:
     """Return the owner's keys; `LockedError` if they need another passphrase."""
     keystore = home.keystore()
     if isinstance(keystore, OpenKeystore):

@@ -10,7 +10,7 @@ from typing import Any, BinaryIO, Final, TypeVar, cast
 import msgspec
 from blake3 import blake3
 
-from capsa.client.catalog.contents import Contents
+from capsa.client.catalog.contents import CatalogView
 from capsa.client.gaps import GapLog
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import Dot, VersionEntry
@@ -94,10 +94,10 @@ class Shelf:
         assert update.root is not None
         self._keep(update.root)
 
-    def contents(self) -> Contents:
+    def contents(self) -> CatalogView:
         """Return the catalog as a command sees it."""
         assert self._root is not None
-        return Contents(cast(Any, self), {DEVICE: self._root})
+        return CatalogView(cast(Any, self), {DEVICE: self._root})
 
     async def fetch(self, block: BlockId, size: int = 0, /, *, keep: bool = False) -> bytes:
         """Return a page, as the link to a node does."""

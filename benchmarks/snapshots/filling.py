@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.client.claim.signer import Block, OpenClaim, keep_small
 from capsa.client.commit.recorder import CatalogTransaction
 from capsa.client.encode.sealer import SealedFile
@@ -28,20 +28,20 @@ def key_of(number: int) -> str:
     return f"files/{number // 1000:04}/a file of the user {number:07}.txt"
 
 
-async def fill(connection: HomeConnection, files: int) -> None:
+async def fill(connection: CommandContext, files: int) -> None:
     """Add so many files."""
     for some in batched(range(files), _TOGETHER):
         await _add(connection, some, 0)
 
 
-async def change(connection: HomeConnection, files: int, places: int, turn: int) -> None:
+async def change(connection: CommandContext, files: int, places: int, turn: int) -> None:
     """Give new content to `AROUND` files at each of so many places, which lie far from each other."""
     for place in range(places):
         first = (turn * places + place) * _SPREAD % files
         await _add(connection, range(first, min(first + AROUND, files)), turn + 1)
 
 
-async def _add(connection: HomeConnection, numbers: Sequence[int], content: int) -> None:
+async def _add(connection: CommandContext, numbers: Sequence[int], content: int) -> None:
     files, owner = connection.files(), connection.owner()
     recorder = files.recorder
     items: list[ClaimItem] = []

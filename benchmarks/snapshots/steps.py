@@ -11,48 +11,48 @@ from typing import Any, Final
 
 from benchmarks.snapshots.filling import change, fill
 from benchmarks.telling import mb
-from capsa.api.home.connection import HomeConnection, connect_home
+from capsa.api.home.connection import CommandContext, connect_home
 from capsa.api.keystore.unlock import unlock_with
 from capsa.api.snapshots.create import make_snapshot
 from capsa.api.snapshots.forget import SnapshotChoice, forget_snapshots
 from capsa.api.snapshots.listing import list_snapshots
-from capsa.api.snapshots.point_in_time import look_back
+from capsa.api.snapshots.point_in_time import catalog_at
 
 _PLACES: Final = 10
 
 
-async def _scan(connection: HomeConnection, files: int) -> int:
+async def _scan(connection: CommandContext, files: int) -> int:
     return len([0 async for _ in (await connection.contents()).scan()])
 
 
-async def _make(connection: HomeConnection, files: int) -> int:
+async def _make(connection: CommandContext, files: int) -> int:
     return (await make_snapshot(connection)).files
 
 
-async def _look_back(connection: HomeConnection, files: int) -> int:
-    contents = await (await look_back(connection, "latest", "")).shown()
+async def _look_back(connection: CommandContext, files: int) -> int:
+    contents = await (await catalog_at(connection, "latest", "")).shown()
     async for _ in contents.scan():
         return 1
     return 0
 
 
-async def _forget(connection: HomeConnection, files: int) -> int:
+async def _forget(connection: CommandContext, files: int) -> int:
     *_, newest = await list_snapshots(connection)
     await forget_snapshots(connection, SnapshotChoice(ids=[newest.id]))
     return len(await list_snapshots(connection))
 
 
-async def _change(connection: HomeConnection, files: int) -> int:
+async def _change(connection: CommandContext, files: int) -> int:
     await change(connection, files, _PLACES, 0)
     return _PLACES
 
 
-async def _fill(connection: HomeConnection, files: int) -> int:
+async def _fill(connection: CommandContext, files: int) -> int:
     await fill(connection, files)
     return files
 
 
-STEPS: Final[dict[str, Callable[[HomeConnection, int], Awaitable[int]]]] = {
+STEPS: Final[dict[str, Callable[[CommandContext, int], Awaitable[int]]]] = {
     "fill": _fill,
     "scan": _scan,
     "first snapshot": _make,

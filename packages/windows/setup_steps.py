@@ -21,7 +21,7 @@ from typing import Final
 
 import psutil
 
-from capsa.api.home.folder import Home
+from capsa.api.home.folder import DataDirectory
 from capsa.api.home.running_node import stop_node, wait_for_node
 from capsa.errors import CapsaError
 from capsa.frontends.cli.homes import home_root
@@ -47,11 +47,13 @@ def stop(program: Path, stopped: Path) -> None:
     Windows cannot replace a program that is running. An interrupted command continues when it is run again.
     """
     processes = _processes(program)
-    for root in filter(Home.exists, {_usual_home(), *filter(None, map(_home_of, processes))}):
+    for root in filter(DataDirectory.exists, {_usual_home(), *filter(None, map(_home_of, processes))}):
         service = installed_service(root)
         if service is not None and service.state().running:
             asyncio.run(stop_service(root, service, lambda _: None))
-        elif Home.open(root).holder not in {process.pid for process in processes} or not asyncio.run(stop_node(root)):
+        elif DataDirectory.open(root).holder not in {process.pid for process in processes} or not asyncio.run(
+            stop_node(root)
+        ):
             continue
         with stopped.open("ab") as file:
             file.write(os.fsencode(root) + b"\n")
@@ -81,7 +83,7 @@ def start(program: Path, stopped: Path) -> None:
 def adopt(program: Path, stopped: Path) -> None:
     """Install the service of an existing data directory. For a new user, the first steps of the web UI do that."""
     root = _usual_home()
-    if Home.exists(root) and installed_service(root) is None:
+    if DataDirectory.exists(root) and installed_service(root) is None:
         _run(program, root, "service", "install")
 
 

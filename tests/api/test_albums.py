@@ -5,7 +5,7 @@ import random
 import pytest
 
 from capsa.api import AsyncClient, NewFile
-from capsa.api.view.door import Door
+from capsa.api.view.gateway_client import GatewayClient
 from capsa.errors import NotFoundError, RefusedError
 from tests.api.household import household
 
@@ -56,7 +56,7 @@ async def test_an_album_is_not_replaced_by_another_folder_of_its_name(ann):
 
 
 async def test_programs_do_not_reach_albums(house, ann):
-    async with Door(house.network.root / "bob") as door:
+    async with GatewayClient(house.network.root / "bob") as door:
         assert not (await door.browse("@ann/Rome/")).files
         with pytest.raises(NotFoundError):
             await door.read("@ann/Rome/sea.txt")

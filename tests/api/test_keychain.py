@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 import capsa
-from capsa.api.home.folder import Home
+from capsa.api.home.folder import DataDirectory
 from capsa.api.keystore.keychain import Keychain, forget_keys, recall_keys, remember_keys, system_keychain
 from capsa.core.keystore.key_file import SealedKeystore
 from capsa.errors import RefusedError
@@ -42,7 +42,7 @@ class Pocket:
 @pytest.mark.gate
 def test_keys_come_back_until_they_are_forgotten_and_only_if_they_fit(tmp_path: Path) -> None:
     capsa.create_home(tmp_path / "ann", passphrase=SECRET)
-    home, pocket = Home.open(tmp_path / "ann"), Pocket()
+    home, pocket = DataDirectory.open(tmp_path / "ann"), Pocket()
     keystore = home.keystore()
     assert isinstance(keystore, SealedKeystore)
     entropy = keystore.reveal(home.owner, SECRET)

@@ -14,7 +14,7 @@ from msgspec.structs import replace
 from playwright.sync_api import Browser, Page, expect
 
 import capsa
-from capsa.api.home.folder import Home
+from capsa.api.home.folder import DataDirectory
 from capsa.core.keystore.kit import Kit
 from capsa.core.members.cards import format_card, make_card
 from capsa.frontends.cli.demo.processes import NodeProcess
@@ -99,7 +99,7 @@ def test_a_member_who_joins_again_is_asked_and_led_back(tmp_path: Path, ann: Sit
     page.get_by_role("button", name="Join").click()
     expect(page.get_by_text("A member is called ben already. Is that you?")).to_be_visible()
     check_accessible(page)
-    assert not Home.exists(tmp_path / "new")
+    assert not DataDirectory.exists(tmp_path / "new")
     page.get_by_role("button", name="Another computer of mine").click()
     expect(page.get_by_label(CARD)).to_have_value(invite)
     page.get_by_label(WORDS).fill(" ".join(kit.words))

@@ -9,7 +9,7 @@ import pytest
 from playwright.sync_api import Browser, Page, expect
 
 import capsa
-from capsa.api.home.folder import Home
+from capsa.api.home.folder import DataDirectory
 from tests.browser.conftest import check_accessible
 from tests.frontends.http.websites import website
 
@@ -35,7 +35,7 @@ def test_the_steps_go_on_after_a_reload_a_second_tab_and_a_killed_process(tmp_pa
         site.process.kill()
         page.get_by_role("button", name="Set up capsa").click()
         expect(page.get_by_text("does not answer")).to_be_visible()
-        assert not Home.exists(home)
+        assert not DataDirectory.exists(home)
     with website(home) as site:
         page, other = context.new_page(), context.new_page()
         page.goto(site.link)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from playwright.sync_api import expect
 
-from capsa.api.schedule.folders import kept_rules
+from capsa.api.schedule.folders import read_schedules
 from capsa.core.snapshots.rules import KEEP_EVERYTHING
 from capsa.frontends.cli.demo.processes import run_well
 from tests.api.household import fill
@@ -21,8 +21,8 @@ def test_the_owner_is_asked_before_snapshots_are_forgotten(site, open_page, tmp_
     press(page, "Back up Documents")
     expect(page.get_by_text("of the 3 snapshots that Documents has now")).to_be_visible()
     check_accessible(page)
-    assert not kept_rules(site.home)
+    assert not read_schedules(site.home)
     page.get_by_label("Keep all snapshots instead").check()
     press(page, "Back it up")
     expect(page.get_by_text("Deleted files stay in the backup permanently.")).to_be_visible()
-    assert [rule.forget for rule in kept_rules(site.home)] == [KEEP_EVERYTHING]
+    assert [rule.forget for rule in read_schedules(site.home)] == [KEEP_EVERYTHING]

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from playwright.sync_api import expect
 
-from capsa.api.home.folder import Home
+from capsa.api.home.folder import DataDirectory
 from capsa.api.home.recovery_phrase import phrase_of
 from tests.browser.conftest import check_accessible, press
 
@@ -13,7 +13,7 @@ pytestmark = pytest.mark.big
 
 
 def test_the_words_set_a_new_passphrase_in_the_unlock_dialog_of_this_computer_only(site, open_page, browser):
-    words = phrase_of(Home.open(site.home).keystore().entropy)
+    words = phrase_of(DataDirectory.open(site.home).keystore().entropy)
     site.file("PUT", "letter.txt", b"Salve")
     site.local("PUT", "/settings/passphrase", {"new": "the old one"})
     site.call("POST", "/lock")

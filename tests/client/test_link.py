@@ -7,7 +7,7 @@ from typing import cast
 
 import pytest
 
-from capsa.client.link import HomeLink
+from capsa.client.link import ControlClient
 from capsa.core.control.commands import Done, Greet
 from capsa.core.messages import Message
 from capsa.errors import LostConnectionError, UnknownKindError, UnreachableError
@@ -33,11 +33,11 @@ class Line:
         return Reply(Done(), memoryview(b""))
 
 
-def over(line: Line, patience: float) -> HomeLink:
+def over(line: Line, patience: float) -> ControlClient:
     async def connect() -> Session:
         return cast(Session, line)
 
-    return HomeLink(connect, patience=patience)
+    return ControlClient(connect, patience=patience)
 
 
 async def test_patience_begins_when_the_line_breaks() -> None:
@@ -80,7 +80,7 @@ async def test_of_many_that_wait_for_the_node_one_dials() -> None:
         await asyncio.sleep(0)
         raise UnreachableError("Nobody is there.")
 
-    link = HomeLink(connect, patience=0.0)
+    link = ControlClient(connect, patience=0.0)
     outcomes = await asyncio.gather(*(link.ask(Greet(), Done) for _ in range(50)), return_exceptions=True)
     assert [type(outcome) for outcome in outcomes] == [LostConnectionError] * 50
     assert dials == 1

@@ -12,8 +12,8 @@ from capsa.core.schedule import (
     DAY,
     PAST_RUNS_MAX,
     QUIET_S,
+    BackupSettings,
     FolderHistory,
-    FolderRule,
     Pace,
     PastRun,
     Run,
@@ -28,8 +28,8 @@ from capsa.core.schedule import (
 
 BERLIN = ZoneInfo("Europe/Berlin")
 HOUR = 3600
-DAILY = FolderRule("/photos", "photos")
-AT_NIGHT = FolderRule("/photos", "photos", at=3 * 60)
+DAILY = BackupSettings("/photos", "photos")
+AT_NIGHT = BackupSettings("/photos", "photos", at=3 * 60)
 
 
 def berlin(*moment: int) -> float:
@@ -157,13 +157,13 @@ def test_files_that_cannot_be_stored_are_told_until_a_run_stores_them() -> None:
 def test_a_folder_that_takes_over_a_key_was_not_stored_yet() -> None:
     stored = Run(8).after(history_of(DAILY, {}, 1.0), 60.0)
     assert history_of(DAILY, {"photos": stored}, 70.0) == stored
-    moved = FolderRule("/mnt/photos", "photos")
+    moved = BackupSettings("/mnt/photos", "photos")
     assert history_of(moved, {"photos": stored}, 70.0) == FolderHistory(70.0, folder="/mnt/photos")
 
 
 @pytest.mark.gate
 def test_folders_that_always_change_make_one_snapshot_an_hour_together_and_one_each_at_night() -> None:
-    rules = [FolderRule(f"/{number}", str(number), at=3 * 60, watch=True) for number in range(10)]
+    rules = [BackupSettings(f"/{number}", str(number), at=3 * 60, watch=True) for number in range(10)]
     now = midnight = berlin(2026, 12, 21)
     histories = [FolderHistory(snapshot=midnight - HOUR * number) for number in range(10)]
     made: list[tuple[float, int]] = []
@@ -178,13 +178,13 @@ def test_folders_that_always_change_make_one_snapshot_an_hour_together_and_one_e
         assert {place for when, place in made if when == night + 3 * HOUR} == set(range(10))
 
 
-@pytest.mark.parametrize("rule", [FolderRule("/photos", "photos", every=60), DAILY])
-def test_every_run_of_a_folder_that_is_not_watched_may_make_a_snapshot(rule: FolderRule) -> None:
+@pytest.mark.parametrize("rule", [BackupSettings("/photos", "photos", every=60), DAILY])
+def test_every_run_of_a_folder_that_is_not_watched_may_make_a_snapshot(rule: BackupSettings) -> None:
     assert may_snapshot(rule, FolderHistory(snapshot=1000.0), 1060.0, watched=3)
 
 
 def test_a_watched_folder_gets_one_snapshot_an_hour_and_a_clock_that_was_ahead_holds_up_none() -> None:
-    often = FolderRule("/photos", "photos", every=60, watch=True)
+    often = BackupSettings("/photos", "photos", every=60, watch=True)
     made = FolderHistory(snapshot=1000.0)
     assert [may_snapshot(often, made, now, watched=1) for now in (10.0, 1060.0, 1000.0 + HOUR)] == [True, False, True]
     changed = Run(1, changed=True).after(made, 2000.0)

@@ -22,9 +22,9 @@ from capsa.net.session import Session
 from capsa.net.transports.tcp import TcpTransport
 from capsa.testing.sessions import MESSAGES
 from capsa.testing.transports import Recorder, pattern
+from tests.net.all_transports import ROADS, Road
 from tests.net.cast import Meddler, make_pool, running
 from tests.net.memory_network import MemoryNetwork
-from tests.net.roads import ROADS, Road
 
 CODEC = Codec(MESSAGES)
 

@@ -10,9 +10,9 @@ import pytest
 from capsa.core.messages import Ping, Pong
 from capsa.core.wire.records import RECORD_OVERHEAD, RECORD_SIZE_MAX
 from capsa.errors import LostConnectionError, ProtocolError
+from tests.net.all_transports import ROADS, Road
 from tests.net.cast import Meddler, make_pool, running
 from tests.net.line import Side, join, settle
-from tests.net.roads import ROADS, Road
 from tests.variants import few
 
 MESSAGE = b"the sea"

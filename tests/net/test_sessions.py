@@ -19,9 +19,9 @@ from capsa.net.session import Session
 from capsa.net.transports.unix import UnixTransport
 from capsa.testing.sessions import MESSAGES, SESSION_CHECKS, Joiner, SessionCheck, echo
 from capsa.testing.transports import pattern
+from tests.net.all_transports import ROADS, Road
 from tests.net.cast import Trickle, joined_by_control, joined_by_pools
 from tests.net.memory_network import MemoryNetwork
-from tests.net.roads import ROADS, Road
 from tests.variants import few
 
 

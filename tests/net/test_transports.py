@@ -19,8 +19,8 @@ from capsa.net.throttle import limit_transports
 from capsa.net.transports.tcp import TcpTransport, format_address, has_host, parse_address
 from capsa.net.transports.unix import UnixTransport
 from capsa.testing.transports import TRANSPORT_CHECKS, Recorder, TransportCheck, opened, paired
+from tests.net.all_transports import ROADS, Road
 from tests.net.memory_network import MemoryNetwork
-from tests.net.roads import ROADS, Road
 
 
 def limited(transport: Transport, rate: int) -> Transport:

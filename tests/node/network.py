@@ -15,12 +15,12 @@ from pathlib import Path
 
 from blake3 import blake3
 
-from capsa.api.home.folder import Credentials, Home, HomeContents
+from capsa.api.home.folder import Credentials, DataDirectory, HomeContents
 from capsa.api.runtime import SystemClock, SystemEntropy, ThreadWorkers
 from capsa.client.catalog.current import Owner
 from capsa.client.gets.reader import FileReader
-from capsa.client.link import HomeLink
-from capsa.client.puts.file_writer import Files
+from capsa.client.link import ControlClient
+from capsa.client.puts.file_writer import FileWriter
 from capsa.client.scan.jobs import Job, PutOptions, Stored
 from capsa.client.scan.sources import FileSource
 from capsa.core.control import commands as c
@@ -108,8 +108,8 @@ async def until(condition: Callable[[], Awaitable[bool]]) -> None:
 class Client:
     """What a command of a home works with."""
 
-    link: HomeLink
-    files: Files
+    link: ControlClient
+    files: FileWriter
     reader: FileReader
 
     async def put(self, path: Path, key: str, *, copies: int | None = None) -> Stored:
@@ -165,10 +165,10 @@ class Network:
     def node(self, name: str) -> NodeId:
         return self.device(name).node
 
-    def home(self, name: str) -> Home:
+    def home(self, name: str) -> DataDirectory:
         """The home of a member, made when first asked for."""
         if (self.root / name / "home.json").exists():
-            return Home.open(self.root / name)
+            return DataDirectory.open(self.root / name)
         owner, device, now = self.owner(name), self.device(name), int(time.time())
         if not self._founder:
             self._founder = name
@@ -202,7 +202,7 @@ class Network:
 
     def newcomer(
         self, name: str, *, expires: int = 0, invited_as: str = "", secret: str = "network", invited: bool = True
-    ) -> Home:
+    ) -> DataDirectory:
         """A home that has to be admitted yet."""
         brought = self.invitation(name, expires=expires, invited_as=invited_as)
         statements = [self._statements[0], *(brought if invited else brought[2:])]
@@ -216,7 +216,7 @@ class Network:
         network = st.network_id(self._statements[0])
         return st.certify(self.owner(name).signing, self.device(name), network, created=now)
 
-    def _create(self, name: str, statements: list[Signed], device: DeviceKey, secret: str = "network") -> Home:
+    def _create(self, name: str, statements: list[Signed], device: DeviceKey, secret: str = "network") -> DataDirectory:
         credentials = Credentials(tuple(encode_signed(statement) for statement in statements), ())
         new = HomeContents(
             st.network_id(self._statements[0]),
@@ -226,7 +226,7 @@ class Network:
             name,
             credentials,
         )
-        return Home.create(self.root / name, new)
+        return DataDirectory.create(self.root / name, new)
 
     # --- nodes
 
@@ -331,10 +331,10 @@ class Network:
         async def reach() -> Session:
             return await connect(unix, home.socket, c.COMMAND_MESSAGES)
 
-        link = HomeLink(reach)
+        link = ControlClient(reach)
         owner = Owner(owner_keys(home), home.network, home.node, self._copies if copies is None else copies)
         clock, entropy = clock or SystemClock(), SystemEntropy()
-        files = Files(link, owner, workers=workers, clock=clock, entropy=entropy, shape=shape)
+        files = FileWriter(link, owner, workers=workers, clock=clock, entropy=entropy, shape=shape)
         try:
             yield Client(link, files, FileReader(link, workers=workers, shape=shape))
         finally:

@@ -29,6 +29,6 @@ async def commit(client: Client, part: ClaimPart, *packs: bytes, wait: bool = Tr
     """Store packs under the part's first claim, and then the part; return the copies that its claims have."""
     first = part.items[0]
     for pack in packs:
-        keep = c.Keep(first.claim, first.copies, (block_id(pack),), (len(pack),), spread=wait)
+        keep = c.StoreBlocks(first.claim, first.copies, (block_id(pack),), (len(pack),), spread=wait)
         await client.link.ask(keep, c.Kept, (pack,))
     return set((await client.link.ask(c.Commit(part.signed, wait=wait), c.Committed)).durable)

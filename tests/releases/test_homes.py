@@ -12,7 +12,7 @@ from typing import Any, Final
 import pytest
 
 from capsa import Client
-from capsa.api.home.folder import Home
+from capsa.api.home.folder import DataDirectory
 from capsa.api.home.recovery_phrase import phrase_of, read_phrase
 from capsa.core.members.cards import format_card, make_card, parse_card
 from capsa.frontends.cli import main
@@ -113,7 +113,7 @@ def test_the_kits_that_a_release_printed_are_read(release: str, tmp_path: Path) 
     for form in ("txt", "html"):
         kit = (tmp_path / f"kit.{form}").read_text(encoding="utf-8")
         assert phrase_of(read_phrase(kit)) == manifest(release)["phrase"]
-        assert parse_card(kit).network == Home.open(tmp_path / LAPTOP).network
+        assert parse_card(kit).network == DataDirectory.open(tmp_path / LAPTOP).network
         assert parse_card(kit).members
 
 

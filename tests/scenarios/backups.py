@@ -9,8 +9,8 @@ from dataclasses import replace
 import msgspec
 import pytest
 
-from capsa.api.backup.order import MANUAL, SCHEDULED, BackupOrder, SnapshotRule
-from capsa.api.backup.run import back_up
+from capsa.api.backup.request import MANUAL, SCHEDULED, BackupRequest, SnapshotRule
+from capsa.api.backup.run import run_with_hooks
 from capsa.api.health.verdict import ask_health
 from capsa.api.home.node_status import ask_status
 from capsa.api.restore.run import restore_folder
@@ -20,7 +20,7 @@ from capsa.core.catalog.pages import NewPage
 from capsa.core.control.commands import BinEmptied, EmptyBin
 from capsa.core.files.mirror import ALL_MAY_GO
 from capsa.core.ids import block_id
-from capsa.core.schedule import FolderRule
+from capsa.core.schedule import BackupSettings
 from capsa.core.snapshots.rules import KeepRules
 from capsa.testing.world.world import simulate
 from tests.scenarios.friends import Friends
@@ -39,12 +39,12 @@ class Backups(Friends):
             (self.docs / name).write_text(self.world.chance.randbytes(size // 2).hex())
 
     async def back_up(self, *, by_hand=True, **rule):
-        order = BackupOrder(
-            FolderRule(str(self.docs), "docs", mirror=ALL_MAY_GO, movable=True, **rule),
+        order = BackupRequest(
+            BackupSettings(str(self.docs), "docs", mirror=ALL_MAY_GO, movable=True, **rule),
             MANUAL if by_hand else SCHEDULED,
             meant=True,
         )
-        done = await self.at("ann", back_up, order)
+        done = await self.at("ann", run_with_hooks, order)
         if done.snapshot:
             self.shown[done.snapshot.id] = read_tree(self.docs)
         return done

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from capsa.core.control.packs import Forms
+from capsa.core.control.packs import AllowedFormats
 
 
 @pytest.fixture
@@ -12,6 +12,6 @@ def unpacked(monkeypatch):
     """Have each file stored in blocks of its own, as a large film is."""
 
     async def none(link):
-        return Forms()
+        return AllowedFormats()
 
     monkeypatch.setattr("capsa.client.commit.recorder.ask_forms", none)

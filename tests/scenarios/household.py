@@ -19,7 +19,7 @@ from capsa.api.files.remove import remove
 from capsa.api.snapshots.create import make_snapshot
 from capsa.api.snapshots.forget import SnapshotChoice, forget_snapshots
 from capsa.api.snapshots.listing import list_snapshots
-from capsa.api.snapshots.point_in_time import look_back
+from capsa.api.snapshots.point_in_time import catalog_at
 from capsa.api.targets.listing import ask_targets
 from capsa.client.scan.jobs import Job, PutOptions
 from capsa.core.control.status import Status, StatusReply
@@ -62,7 +62,7 @@ async def take_inventory(home):
         return files
 
     snapshots = {
-        one.id: await read(await (await look_back(home, one, "")).shown()) for one in await list_snapshots(home)
+        one.id: await read(await (await catalog_at(home, one, "")).shown()) for one in await list_snapshots(home)
     }
     return Inventory(await read(await home.contents()), snapshots)
 

@@ -49,7 +49,7 @@ class Keepers:
         part = make_part(member.keys.signing, self.circle.network, member.device.node, 0, [item])
 
         async def work(client: SimulatedClient) -> None:
-            await client.link.ask(c.Keep(claim, self._copies, ids, sizes), c.Kept, blocks)
+            await client.link.ask(c.StoreBlocks(claim, self._copies, ids, sizes), c.Kept, blocks)
             await client.link.ask(c.Commit(part.signed), c.Committed)
 
         await self.circle.run(self.home, work)
@@ -87,6 +87,6 @@ class Keepers:
         """How many blocks lie in a member's bin."""
 
         async def work(client: SimulatedClient) -> int:
-            return (await client.link.ask(q.Care(), q.CareReply)).binned
+            return (await client.link.ask(q.MaintenanceStatus(), q.CareReply)).binned
 
         return await self.circle.run(name, work)

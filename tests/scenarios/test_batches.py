@@ -15,7 +15,7 @@ from capsa.client.gets.order import Order, selected
 from capsa.client.gets.restore import Restorer
 from capsa.client.scan import jobs
 from capsa.client.scan.jobs import PutOptions
-from capsa.core.control.commands import Commit, Keep
+from capsa.core.control.commands import Commit, StoreBlocks
 from capsa.core.encryption import is_pack
 from capsa.core.files.restore_paths import Selection
 from capsa.node.blocks.sender import BlockSender
@@ -127,7 +127,7 @@ def test_a_put_goes_on_while_a_few_packs_travel_and_their_claims_wait(monkeypatc
 
     monkeypatch.setattr(BlockSender, "spread", slowly)
     among(["ann", "bob"], work)
-    assert 4 <= max(count for kind, count in counts if kind is Keep) <= 6
+    assert 4 <= max(count for kind, count in counts if kind is StoreBlocks) <= 6
     assert {count for kind, count in counts if kind is Commit} == {0}
 
 

@@ -12,8 +12,8 @@ import pytest
 from capsa.api.drill.record import read_drills
 from capsa.api.drill.run import drill, try_and_record
 from capsa.api.drill.unattended import UnattendedDrill
-from capsa.api.home.connection import HomeConnection
-from capsa.api.home.folder import Home
+from capsa.api.home.connection import CommandContext
+from capsa.api.home.folder import DataDirectory
 from capsa.api.keystore import keychain, kit
 from capsa.api.keystore.unlock import stop_keeping
 from capsa.api.members.revoke import revoke
@@ -47,7 +47,7 @@ FILES = {"empty": b"", "note": b"a note", "film": noise(9000), "song": noise(300
 HOUR, DAY = 3600, 86400
 
 
-class Connection(HomeConnection):
+class Connection(CommandContext):
     def reader(self):
         return FileReader(self.link, workers=self.workers, shape=SHAPE)
 
@@ -86,7 +86,7 @@ class Family:
 
     async def connected(self, work, name="ann"):
         member = self.circle.members[name]
-        home = Home(self.root, self.circle.network, member.keys.owner, member.device.node, name)
+        home = DataDirectory(self.root, self.circle.network, member.keys.owner, member.device.node, name)
 
         async def command(client):
             facts, workers = await client.link.ask(Greet(), Greeted), client.files.workers
@@ -317,7 +317,7 @@ def test_a_recovered_computer_drills_the_files_of_the_revoked_one(family, monkey
         await circle.cut_power("ann")
         await settle_again(circle, "laptop", of="ann", via="ben", capacity=0)
         await circle.met("laptop", "ben")
-        monkeypatch.setattr(Home, "device", lambda home: circle.members[home.name].device)
+        monkeypatch.setattr(DataDirectory, "device", lambda home: circle.members[home.name].device)
         await family.connected(lambda connection: revoke(connection, format_id(ann.device.node)), "laptop")
         done = await family.drill("laptop")
         assert (done.outcome, done.files, done.snapshots, done.silent) == (PASSED, 4, 1, ())
@@ -389,7 +389,7 @@ def test_a_lost_record_of_a_revoked_computer_fails_the_drill_until_it_is_forgott
         await circle.cut_power("ann")
         await settle_again(circle, "laptop", of="ann", via="ben", capacity=0)
         await circle.met("laptop", "ben")
-        monkeypatch.setattr(Home, "device", lambda home: circle.members[home.name].device)
+        monkeypatch.setattr(DataDirectory, "device", lambda home: circle.members[home.name].device)
         await family.connected(lambda connection: revoke(connection, format_id(ann.device.node)), "laptop")
         assert (await family.drill("laptop")).outcome is Outcome.LOST
         [lost] = await family.connected(list_snapshots, "laptop")
@@ -546,7 +546,7 @@ def test_the_node_ends_its_try_when_the_keys_are_locked(family, monkeypatch):
         entropy = entropies[0]
         light = Hardness(memory_kib=8, passes=1, lanes=1)
         sealed = SealedKeystore.seal(entropy, "secret", owner=connection.home.owner, salt=bytes(16), hardness=light)
-        monkeypatch.setattr(Home, "keystore", lambda home: sealed)
+        monkeypatch.setattr(DataDirectory, "keystore", lambda home: sealed)
         await connection.link.ask(KeepKeys(entropy, HOUR), KeysKept)
         unattended = UnattendedDrill(replace(connection, opened=None), 10**6, 1.0, lambda: True)
         trying = asyncio.create_task(unattended.try_once())

@@ -16,7 +16,7 @@ from capsa.api.mount.volume import open_volume
 from capsa.api.mount.watchdog import STALL_SECONDS
 from capsa.api.view.drive import DriveView
 from capsa.api.view.objects import ObjectView
-from capsa.client.link import HomeLink
+from capsa.client.link import ControlClient
 from capsa.core.catalog.labels import Filing
 from capsa.core.files.safe_saves import FRESH_SECONDS, SafeSaves
 from capsa.errors import CapsaError, DeadlineError, IntegrityError, RefusedError
@@ -52,7 +52,7 @@ async def watch_film(street, work):
 
 def test_only_what_is_read_is_fetched_once_and_a_stream_is_fetched_ahead(tmp_path):
     async def work(read, volume):
-        with mock.patch.object(HomeLink, "fetch", autospec=True, side_effect=HomeLink.fetch) as fetched:
+        with mock.patch.object(ControlClient, "fetch", autospec=True, side_effect=ControlClient.fetch) as fetched:
             await asyncio.gather(*(read(9 * SPAN_SIZE + 4096 * number, 4096) for number in range(50)))
             await read(0)
             await asyncio.sleep(5)

@@ -7,8 +7,8 @@ import asyncio
 import pytest
 from msgspec.structs import replace
 
-from capsa.api.backup.order import BackupOrder
-from capsa.api.backup.run import back_up
+from capsa.api.backup.request import BackupRequest
+from capsa.api.backup.run import run_with_hooks
 from capsa.api.copies.compaction import compact
 from capsa.api.copies.verification import verify_copies
 from capsa.api.copies.wait import wait_for_copies
@@ -16,7 +16,7 @@ from capsa.api.home.node_status import ask_status
 from capsa.api.members.choices import set_copies
 from capsa.client.copies.counts import ask_copies
 from capsa.client.copies.replication import ask_replication
-from capsa.core.schedule import FolderRule
+from capsa.core.schedule import BackupSettings
 from tests.scenarios.backups import INTERIM, LAST, among  # noqa: F401 - a fixture
 
 pytestmark = pytest.mark.gate
@@ -90,7 +90,7 @@ def test_a_lower_number_does_not_cost_a_renamed_file_its_copy_at_a_full_holder(a
         await net.switch_on("cat")
         net.docs.mkdir()
         (net.docs / "thesis").write_bytes(net.world.chance.randbytes(10_000_000))
-        await net.at("ann", back_up, BackupOrder(FolderRule(str(net.docs), "docs", movable=True), INTERIM))
+        await net.at("ann", run_with_hooks, BackupRequest(BackupSettings(str(net.docs), "docs", movable=True), INTERIM))
         (net.docs / "film").write_bytes(net.world.chance.randbytes(12_000_000))
         await net.back_up(forget=LAST)
         old = (await net.version("thesis")).claim

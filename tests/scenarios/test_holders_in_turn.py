@@ -8,8 +8,8 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from capsa.api.backup.order import BackupOrder
-from capsa.api.backup.run import back_up
+from capsa.api.backup.request import BackupRequest
+from capsa.api.backup.run import run_with_hooks
 from capsa.api.health.acknowledgement import acknowledge
 from capsa.api.health.verdict import ask_health
 from capsa.api.members.replacement import replace_computer
@@ -17,7 +17,7 @@ from capsa.api.members.revoke import revoke
 from capsa.api.restore.run import restore_folder
 from capsa.api.snapshots.listing import find_snapshots
 from capsa.client.gets.spool import Spool
-from capsa.core.schedule import DAY, FolderRule
+from capsa.core.schedule import DAY, BackupSettings
 from capsa.core.snapshots.rules import KeepRules
 from capsa.errors import IncompleteError, UnreachableError
 from capsa.testing.world.inspection import lose_store
@@ -49,7 +49,7 @@ class Turns(Family):
         for name, size in sizes.items():
             (self.docs / name).parent.mkdir(parents=True, exist_ok=True)
             (self.docs / name).write_bytes(self.world.chance.randbytes(size))
-        await self.at("ann", back_up, BackupOrder(FolderRule(str(self.docs), "docs", local_copy="no")))
+        await self.at("ann", run_with_hooks, BackupRequest(BackupSettings(str(self.docs), "docs", local_copy="no")))
 
     async def visit(self, name):
         """Switch all other friends off, and then this one on."""
@@ -360,8 +360,8 @@ def test_a_restore_that_failed_does_not_acknowledge_the_late_backup(among):
         net.circle.start("cat")
         await asyncio.sleep(90)
         assert (await net.restore("new")).failed == 1  # the thesis differs, and is not overwritten
-        rule = FolderRule(str(net.back / "docs"), "docs", forget=KeepRules(last=1), local_copy="no")
-        assert (await net.at("new", back_up, BackupOrder(rule))).late.id == last
+        rule = BackupSettings(str(net.back / "docs"), "docs", forget=KeepRules(last=1), local_copy="no")
+        assert (await net.at("new", run_with_hooks, BackupRequest(rule))).late.id == last
 
 
 @pytest.mark.full
@@ -370,8 +370,8 @@ def test_a_last_backup_that_turns_up_after_the_restore_is_kept_and_named(among, 
     @among()
     async def story(net):
         async def back_up_restored():
-            rule = FolderRule(str(net.back / "docs"), "docs", forget=KeepRules(last=1), local_copy="no")
-            return await net.at("new", back_up, BackupOrder(rule))
+            rule = BackupSettings(str(net.back / "docs"), "docs", forget=KeepRules(last=1), local_copy="no")
+            return await net.at("new", run_with_hooks, BackupRequest(rule))
 
         async def status():
             await net.at("new", ask_health)

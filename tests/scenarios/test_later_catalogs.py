@@ -5,7 +5,7 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from capsa.client.catalog.contents import Contents
+from capsa.client.catalog.contents import CatalogView
 from capsa.client.commit import recorder
 from capsa.client.commit.folds import TakenOver
 from capsa.core.catalog.entries import NewerEntry, StoredEntry, read_entry
@@ -21,7 +21,7 @@ from tests.scenarios.devices import listed, only, recovered, settle_again
 NAMES = ["ann", "ben", "cat"]
 
 
-async def writes_later_values(before: Contents, taken: HeadLockTaken, own: NodeId, now: float) -> list[TakenOver]:
+async def writes_later_values(before: CatalogView, taken: HeadLockTaken, own: NodeId, now: float) -> list[TakenOver]:
     """In place of what a head takes over: entries of another kind, beside and at the keys of files."""
     entries = [
         read_entry(msgspec.msgpack.encode([tag, key, [own, taken.sequence, 2**31 + tag], 1, {"later": [key]}]))

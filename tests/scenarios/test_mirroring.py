@@ -12,7 +12,7 @@ from capsa.api.files.sources import PutSources
 from capsa.client.commit.removal import Removed
 from capsa.client.scan.exclusions import Exclusions
 from capsa.client.scan.jobs import PutOptions, ignore_progress
-from capsa.client.scan.mounts import Borders
+from capsa.client.scan.mounts import ScanLimits
 from capsa.core.files.mirror import MirrorLimit
 from capsa.testing.world.members import Circle, SimulatedClient
 from capsa.testing.world.world import World, simulate
@@ -23,7 +23,7 @@ async def mirror(circle: Circle, name: str, folder: Path) -> list[str]:
     """Store a folder of a device under `shared`, and take out what is no longer there; the keys that went."""
 
     async def work(client: SimulatedClient) -> list[str]:
-        sources = PutSources([str(folder)], "shared", Exclusions((), [str(folder)]), Borders())
+        sources = PutSources([str(folder)], "shared", Exclusions((), [str(folder)]), ScanLimits())
         run = PutRun(sources, PutOptions(new_version=True))
         async for _ in run.put(client.files, ignore_progress):
             pass

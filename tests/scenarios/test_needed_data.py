@@ -11,8 +11,8 @@ from unittest import mock
 
 import pytest
 
-from capsa.api.backup.order import BackupOrder
-from capsa.api.backup.run import back_up
+from capsa.api.backup.request import BackupRequest
+from capsa.api.backup.run import run_with_hooks
 from capsa.api.copies.compaction import compact
 from capsa.api.copies.reconciliation import reconcile_if_due, repair_copies, verify_and_count
 from capsa.api.copies.verification import verify_copies
@@ -32,7 +32,7 @@ from capsa.api.search.usage import measure
 from capsa.api.snapshots.create import make_snapshot, snapshot_service
 from capsa.api.snapshots.forget import SnapshotChoice, forget_snapshots, take_out
 from capsa.api.snapshots.listing import find_snapshots
-from capsa.api.snapshots.notes import HomeNotes
+from capsa.api.snapshots.notes import StateFiles
 from capsa.client.changes.detector import ChangeDetector
 from capsa.client.claim.signer import Block, keep_small
 from capsa.client.copies.replication import ask_replication, ask_summary
@@ -55,7 +55,7 @@ from capsa.core.control.commands import BinEmptied, EmptyBin
 from capsa.core.files.caps import parse_cap
 from capsa.core.files.restore_paths import Selection
 from capsa.core.ids import block_id, format_id
-from capsa.core.schedule import FolderRule
+from capsa.core.schedule import BackupSettings
 from capsa.core.snapshots.listing import pages_of
 from capsa.core.snapshots.record import SnapshotState
 from capsa.core.snapshots.rules import COMPLETE, KeepRules
@@ -198,7 +198,7 @@ def test_the_last_copied_version_of_a_file_stays_though_no_snapshot_ever_fitted(
             return [one.size for one in (await (await home.contents()).look_up("docs/thesis")).versions]
 
         net.write(thesis=20_000)
-        await net.at("ann", back_up, BackupOrder(FolderRule(str(net.docs), "docs"), INTERIM))
+        await net.at("ann", run_with_hooks, BackupRequest(BackupSettings(str(net.docs), "docs"), INTERIM))
         net.write(film=800_000)
         await net.back_up(forget=LAST)
         net.write(thesis=800_000)
@@ -218,7 +218,7 @@ def test_a_renamed_file_keeps_its_copy_at_a_full_holder(among):
     async def story(net):
         net.docs.mkdir()
         (net.docs / "thesis").write_bytes(net.world.chance.randbytes(10_000_000))
-        await net.at("ann", back_up, BackupOrder(FolderRule(str(net.docs), "docs", movable=True), INTERIM))
+        await net.at("ann", run_with_hooks, BackupRequest(BackupSettings(str(net.docs), "docs", movable=True), INTERIM))
         (net.docs / "film").write_bytes(net.world.chance.randbytes(12_000_000))
         await net.back_up(forget=LAST)
         assert await net.held_by_ben() > 10_000_000
@@ -546,7 +546,7 @@ def test_a_deleted_file_stays_while_its_snapshot_has_fewer_copies(among):
     @among()
     async def story(net):
         net.write(note=3000, photo=50_000)
-        await net.at("ann", back_up, BackupOrder(FolderRule(str(net.docs), "docs"), INTERIM))
+        await net.at("ann", run_with_hooks, BackupRequest(BackupSettings(str(net.docs), "docs"), INTERIM))
         await net.switch_off("ben")
         (net.docs / "photo").unlink()
         assert "1 deleted file stays" in (await net.back_up()).left_undone and await net.version("photo")
@@ -1142,7 +1142,7 @@ def test_releasing_unneeded_data_spares_open_puts_publications_and_thumbnails(am
 
         async def begin(home):
             recorder, data = home.files().recorder, b"under way"
-            await Publisher(recorder, HomeNotes(home.home.root)).publish("docs", "album")
+            await Publisher(recorder, StateFiles(home.home.root)).publish("docs", "album")
             claims = [recorder.new_claim(), new_claim_in(recorder, lasting_batch(recorder, THUMBNAILS, home.home.node))]
             await home.files().journal.note_open(claims[:1])
             await recorder.store_pages([NewPage(block_id(data), data, claim) for claim in claims])

@@ -13,7 +13,7 @@ from capsa.client.scan.jobs import ignore_progress
 from capsa.core.catalog.labels import Labels
 from capsa.core.claims import make_release
 from capsa.core.control.claims import Adopt
-from capsa.core.control.commands import Commit, Done, EndClaims, Keep, PublishHead, Stage
+from capsa.core.control.commands import Commit, Done, EndClaims, PublishHead, Stage, StoreBlocks
 from capsa.core.control.status import Status, StatusReply
 from capsa.errors import CapsaError, NoSpaceError
 from capsa.node.members.membership import Members
@@ -52,7 +52,7 @@ class Steps:
             self._strike()
 
     def asked(self, home, message):
-        if isinstance(message, Keep | Stage | Commit | Adopt | PublishHead):
+        if isinstance(message, StoreBlocks | Stage | Commit | Adopt | PublishHead):
             self._step()
         if isinstance(message, PublishHead) and message.needs_holder:
             self._offered_at, later = loop_time(), asyncio.get_running_loop().call_later

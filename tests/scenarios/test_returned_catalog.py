@@ -14,7 +14,7 @@ from capsa.api.members.replacement import replace_computer
 from capsa.api.members.revoke import revoke
 from capsa.api.snapshots.listing import list_snapshots
 from capsa.api.targets.tasks import remove_target
-from capsa.client.copies.replication import glance_at_summary
+from capsa.client.copies.replication import cached_summary
 from capsa.core.health.files import Safety
 from capsa.core.ids import format_id
 from capsa.testing.world.places import SimDrive
@@ -154,7 +154,7 @@ def test_no_loss_stays_on_record_once_a_replacement_has_updated_the_drive(tmp_pa
     async def main(world):
         ann = await lose_all_but_the_drive(world, tmp_path, replaces=True)
         await ann.update("new")
-        assert not (await ann.at("new", lambda home: glance_at_summary(home.link))).suspects_loss
+        assert not (await ann.at("new", lambda home: cached_summary(home.link))).suspects_loss
         assert await is_current(ann, "usb")
 
     simulate(main, 0)

@@ -7,7 +7,7 @@ from unittest import mock
 import pytest
 from msgspec.structs import replace
 
-from capsa.client.catalog.contents import Contents
+from capsa.client.catalog.contents import CatalogView
 from capsa.client.catalog.versions import pick, version_id
 from capsa.client.commit.recorder import CatalogTransaction
 from capsa.client.needs.walk import NeededData
@@ -98,7 +98,7 @@ def test_cap_that_was_shared_or_put_outlasts_a_retention(is_shared):
 def test_going_back_to_before_a_rewrite_keeps_id_and_shared_cap(is_shared):
     async def work(client):
         version = await store_in_sparse_pack(client)
-        past = Contents(client.link, (await client.files.catalog.contents()).roots)
+        past = CatalogView(client.link, (await client.files.catalog.contents()).roots)
         await compact(client)
         moved = (await view(client)).current
         if is_shared:

@@ -11,8 +11,8 @@ import pytest
 from msgspec.structs import replace
 
 from capsa.api.health.verdict import ask_health
-from capsa.api.home.connection import HomeConnection
-from capsa.api.home.folder import Home
+from capsa.api.home.connection import CommandContext
+from capsa.api.home.folder import DataDirectory
 from capsa.client.copies.replication import ask_summary
 from capsa.client.encode.upload import Upload
 from capsa.client.listings.snapshots import read_snapshots
@@ -54,9 +54,9 @@ class Household:
 
     async def connect(self, client, name, *, locked=False):
         member, host = self.circle.members[name], self.circle.host(name)
-        home = Home(self.folder, self.circle.network, member.keys.owner, member.device.node, name)
+        home = DataDirectory(self.folder, self.circle.network, member.keys.owner, member.device.node, name)
         facts, keys = await client.link.ask(Greet(), Greeted), None if locked else member.keys
-        return HomeConnection(home, client.link, facts, host.workers, keys, host.clock, host.entropy)
+        return CommandContext(home, client.link, facts, host.workers, keys, host.clock, host.entropy)
 
     async def ask(self, name, *, locked=False):
         async def work(client):

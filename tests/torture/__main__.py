@@ -18,7 +18,7 @@ import time
 from contextlib import ExitStack
 from pathlib import Path
 
-from tests.net.roads import WITHOUT_TLS
+from tests.net.all_transports import WITHOUT_TLS
 from tests.torture.account import Account
 from tests.torture.play import play
 

@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.net.roads import WITHOUT_TLS
+from tests.net.all_transports import WITHOUT_TLS
 from tests.torture.account import Account, WrongError
 from tests.torture.machines import send_signal
 from tests.torture.network import compile_clock

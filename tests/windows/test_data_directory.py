@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from capsa.api.health.doctor.home_checks import look_at_disk, look_at_files
-from capsa.api.home.folder import Credentials, Home, HomeContents, home_folder
+from capsa.api.home.folder import Credentials, DataDirectory, HomeContents, home_folder
 from capsa.core.health.diagnosis.home import check_permissions
 from capsa.core.keys import ENTROPY_SIZE
 from capsa.errors import HomeError, HomeInUseError
@@ -29,7 +29,7 @@ def test_the_default_is_one_folder_in_the_local_application_data(monkeypatch):
 
 def test_an_existing_empty_folder_becomes_private(tmp_path):
     open_to_everyone(tmp_path)
-    home = Home.create(tmp_path, CONTENTS)
+    home = DataDirectory.create(tmp_path, CONTENTS)
     files = look_at_files(tmp_path)
     assert not (files.missing or files.unreadable or files.foreign or files.open_to_others)
     assert not look_at_disk(tmp_path).read_only
@@ -43,12 +43,12 @@ def test_an_existing_empty_folder_becomes_private(tmp_path):
 def test_the_keys_are_private_in_a_folder_that_has_to_stay_open(tmp_path):
     (tmp_path / "photo.jpg").touch()
     open_to_everyone(tmp_path)
-    Home.create(tmp_path, CONTENTS)
+    DataDirectory.create(tmp_path, CONTENTS)
     assert look_at_files(tmp_path).open_to_others == [str(tmp_path)]
 
 
 def test_the_doctor_finds_a_key_that_everyone_can_read(tmp_path):
-    Home.create(tmp_path, CONTENTS)
+    DataDirectory.create(tmp_path, CONTENTS)
     open_to_everyone(tmp_path / "keys" / "device")
     finding = check_permissions(look_at_files(tmp_path))
     assert look_at_files(tmp_path).open_to_others == ["keys/device"] and "icacls" in finding.remedy
@@ -58,7 +58,7 @@ def test_the_doctor_finds_a_key_that_everyone_can_read(tmp_path):
 
 def test_a_path_that_leaves_no_room_for_the_names_inside_is_refused():
     with pytest.raises(HomeError, match="too long"):
-        Home.create(Path("C:/", "x" * 170), CONTENTS)
+        DataDirectory.create(Path("C:/", "x" * 170), CONTENTS)
 
 
 @pytest.mark.parametrize("is_admitted", [True, False])

@@ -39,7 +39,7 @@ from typing import TYPE_CHECKING, Final
 
 if TYPE_CHECKING:
     from capsa.api.async_client import AsyncClient
-    from capsa.api.backup.order import BackupSummary
+    from capsa.api.backup.request import BackupSummary
     from capsa.api.backup.target_bins import EmptiedTargetBin
     from capsa.api.blocking_client import Client
     from capsa.api.cluster.temporary import LocalCluster, local_cluster

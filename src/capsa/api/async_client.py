@@ -10,7 +10,7 @@ from datetime import datetime
 from pathlib import Path
 from typing import BinaryIO, Self, Unpack
 
-from capsa.api.backup.order import BackupSummary
+from capsa.api.backup.request import BackupSummary
 from capsa.api.backup.target_bins import EmptiedTargetBin, empty_target_bin
 from capsa.api.backup.targets import sync_targets
 from capsa.api.catalog import listing
@@ -31,7 +31,7 @@ from capsa.api.files.put_run import stored_or_raise
 from capsa.api.files.shares import share
 from capsa.api.health.acknowledgement import acknowledge
 from capsa.api.health.warnings import Topic
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.open_home import OpenHome
 from capsa.api.publications.folders import Album, leads_into_album, list_albums, publish, unpublish
 from capsa.api.restore.plan import ArchiveArguments, RestoreArguments, RestoreSummary
@@ -288,15 +288,15 @@ class AsyncClient(OpenHome):
         async with await self.open(key, version=version, at=at) as file:
             return await file.read()
 
-    async def _for(self, what: str, at: When | None, version: str | int | None) -> HomeConnection:
+    async def _for(self, what: str, at: When | None, version: str | int | None) -> CommandContext:
         """Open the keys unless it is a cap, which needs none, and is one version."""
         point_in_time.check_alone(at, what, version)
         return self._open if looks_like_cap(what) else await self._looking_back(at, what)
 
-    async def _looking_back(self, at: When | None, key: str) -> HomeConnection:
-        return await point_in_time.look_back(await self._unlocked(), at, key)
+    async def _looking_back(self, at: When | None, key: str) -> CommandContext:
+        return await point_in_time.catalog_at(await self._unlocked(), at, key)
 
-    async def _showing(self, at: When | None, prefix: str) -> HomeConnection:
+    async def _showing(self, at: When | None, prefix: str) -> CommandContext:
         """Return a connection that shows the files under a prefix, which may lead into an album."""
         connection = await self._looking_back(at, prefix)
         return await view_now(connection, (prefix,)) if await leads_into_album(connection, prefix) else connection
@@ -511,7 +511,7 @@ class AsyncClient(OpenHome):
         """
         return await empty_target_bin(await self._unlocked(), name, preview=preview, progress=progress)
 
-    async def _unlocked_if_possible(self) -> HomeConnection:
+    async def _unlocked_if_possible(self) -> CommandContext:
         with suppress(LockedError):
             return await self._unlocked()
         return self._open
@@ -588,7 +588,7 @@ class AsyncClient(OpenHome):
     ) -> AsyncIterator[Change]:
         """List the files that differ between two times, by their keys, from behind `start_after` on."""
         connection = await self._unlocked()
-        old, new = [await point_in_time.look_back(connection, at, prefix) for at in (before, after)]
+        old, new = [await point_in_time.catalog_at(connection, at, prefix) for at in (before, after)]
         async for change in point_in_time.list_changes(old, new, prefix, start_after):
             yield change
 

@@ -18,7 +18,7 @@ from capsa.api import chores
 from capsa.api.health import notifications
 from capsa.api.health.event_log import logged_life
 from capsa.api.home.addresses import advertised_addresses, listen_addresses, peer_addresses
-from capsa.api.home.folder import Home, home_folder
+from capsa.api.home.folder import DataDirectory, home_folder
 from capsa.api.home.node_factory import make_node
 from capsa.api.home.router import allowed_router, apply_option
 from capsa.api.home.running_node import NODE_BESIDE, attempts, has_node
@@ -99,7 +99,7 @@ async def run_node(
         map_port=map_port,
     )
     if map_port is not None:
-        await asyncio.to_thread(apply_option, Home.open(root).root, map_port)
+        await asyncio.to_thread(apply_option, DataDirectory.open(root).root, map_port)
     save_address(root, "")  # this node has no page
     beside = [_shown(face, root) for face in faces]
     while await run_home(
@@ -159,7 +159,7 @@ async def run_home(
     Waits `LOCK_SECONDS` for a program that holds the home, and tells `waiting` so once; `HomeInUseError` after that.
     With `until_exit`, the home stays locked until the process ends.
     """
-    home = Home.open(root)
+    home = DataDirectory.open(root)
     # A node needs these sooner or later. With a limit on threads, it fails now rather than in its first scrub.
     workers = ThreadWorkers(Lane.DISK, Lane.READ, Lane.CARE)
     try:
@@ -225,7 +225,9 @@ async def _run_until_asked(
     return again
 
 
-async def _lock(home: Home, held: ExitStack, waiting: Callable[[HomeInUseError], None], *, until_exit: bool) -> None:
+async def _lock(
+    home: DataDirectory, held: ExitStack, waiting: Callable[[HomeInUseError], None], *, until_exit: bool
+) -> None:
     """Take the home's lock for as long as `held` is open, waiting a while for a program that runs without a node."""
     reported = False
     async for is_last in attempts(LOCK_SECONDS):

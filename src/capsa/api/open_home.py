@@ -14,7 +14,7 @@ from capsa.api.copies.departure import Departure, leave
 from capsa.api.health.figures import Figures, Flow, ask_figures, check_room, find_failure, watch_traffic
 from capsa.api.health.status import Status, read_status, watch_events
 from capsa.api.health.verdict import Health, ask_health
-from capsa.api.home.connection import SETTLE_SECONDS, HomeConnection, connect_home
+from capsa.api.home.connection import SETTLE_SECONDS, CommandContext, connect_home
 from capsa.api.home.folder import home_folder, note_words_shown
 from capsa.api.home.router import Router, ask_router, set_router
 from capsa.api.keystore.held import HeldKeys, Opening
@@ -69,7 +69,7 @@ class OpenHome:
         self._unlock = unlock_with(passphrase)
         self._held: HeldKeys | None = None
         self._stack = AsyncExitStack()
-        self._connection: HomeConnection | None = None
+        self._connection: CommandContext | None = None
         self.on_incomplete = on_incomplete
 
     async def __aenter__(self) -> Self:
@@ -87,7 +87,7 @@ class OpenHome:
         await self._stack.__aexit__(kind, error, trace)
 
     @property
-    def _open(self) -> HomeConnection:
+    def _open(self) -> CommandContext:
         if self._connection is None:
             raise UsageError("This client is not open.", "Use it in an 'async with' statement.")
         return self._connection
@@ -102,12 +102,12 @@ class OpenHome:
         """Return the names of your other computers that did not answer when the list of files was read last."""
         return tuple(computer.called for computer in self.gaps.silent)
 
-    async def _unlocked(self) -> HomeConnection:
+    async def _unlocked(self) -> CommandContext:
         if self._held is None:
             self._held = HeldKeys(self._open, self._open_keys)
         return await self._held.connection()
 
-    async def _open_keys(self, connection: HomeConnection) -> Opening:
+    async def _open_keys(self, connection: CommandContext) -> Opening:
         return Opening(
             await self._unlock(connection.home, connection.link), are_lent(connection.home, self._passphrase)
         )
@@ -251,6 +251,6 @@ async def unshown_kit_of(home: OpenHome) -> Kit:
     return await make_kit(home._open, home._unlock, to_print=False)
 
 
-async def connection_of(home: OpenHome, *, keys: bool) -> HomeConnection:
+async def connection_of(home: OpenHome, *, keys: bool) -> CommandContext:
     """Return what the functions of `capsa.api` take, for capsa's own faces; `LockedError` if the `keys` are locked."""
     return await home._unlocked() if keys else home._open

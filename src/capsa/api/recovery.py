@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from capsa.advice import Advice
 from capsa.api.home.create import RecoverySource, is_home_of, recovering, run_in_thread
-from capsa.api.home.folder import Home, home_folder
+from capsa.api.home.folder import DataDirectory, home_folder
 from capsa.api.home.recovery_phrase import read_phrase
 from capsa.api.keystore.new_passphrase import does_unlock, set_passphrase
 from capsa.api.members.replacement import replace_computer
@@ -65,7 +65,7 @@ async def _recover_keystore(root: Path, entropy: bytes, card: ContactCard, passp
     """Make the keys of the owner's existing data directory usable with a passphrase; return warnings."""
     if not is_home_of(root, OwnerKeys.from_entropy(entropy), card):
         return []
-    home = Home.open(root)
+    home = DataDirectory.open(root)
     before = home.intact_keystore()
     if before is not None and (passphrase is None or await does_unlock(home, passphrase)):
         return []

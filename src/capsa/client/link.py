@@ -33,7 +33,7 @@ _QUESTIONS: Final = frozenset((Fetch, Heads, TellChain, TellForms))
 M = TypeVar("M", bound=Message)
 
 
-class HomeLink:
+class ControlClient:
     """Asks the home's node. `connect` opens a session over `control.sock` and is called again after a loss.
 
     Every question here may be repeated without harm, so one that was lost with the connection is asked again.

@@ -19,7 +19,7 @@ from capsa.core.encoding import decode, encode, without_added
 from capsa.core.files.names import is_sound
 from capsa.core.files.pages import INLINE_SIZE_MAX
 from capsa.core.ids import Buffer
-from capsa.core.schedule import DAY, EVERY_SECONDS, FOLDERS_MAX, FolderHistory, FolderRule
+from capsa.core.schedule import DAY, EVERY_SECONDS, FOLDERS_MAX, BackupSettings, FolderHistory
 from capsa.core.text.quantities import count_of
 from capsa.errors import FormatError
 
@@ -44,7 +44,7 @@ Mark: TypeAlias = Annotated[bytes, Meta(min_length=_MARK_SIZE, max_length=_MARK_
 
 
 class FolderRecord(msgspec.Struct, frozen=True, array_like=True):
-    """A `[[keep]]` table, as `FolderRule`; `~` stands for the home directory, `mirror_max` is empty without a mirror.
+    """A `[[keep]]` table, as `BackupSettings`; `~` stands for the home directory, `mirror_max` is empty without a mirror.
 
     A path of Windows is written as `/D:/Photos` or `//nas/share/Photos`, which capsa 0.3.0 accepts.
     Its last run began at `kept` (Unix seconds; 0: never), and may have `failed`. `forget` is as in `SettingsRecord`.
@@ -75,7 +75,7 @@ class FolderRecord(msgspec.Struct, frozen=True, array_like=True):
     download_cloud_files: bool = False
 
     @classmethod
-    def of(cls, rule: FolderRule, path: str = "", history: FolderHistory | None = None) -> FolderRecord:
+    def of(cls, rule: BackupSettings, path: str = "", history: FolderHistory | None = None) -> FolderRecord:
         """Return the record of a folder at a `path` as other computers can use it, with its last run."""
         limit = rule.mirror
         return cls(

@@ -45,7 +45,7 @@ _SNAPSHOT_S: Final = 3600.0
 """Between snapshots because of changes, there is this time for each folder that is watched: all make one an hour."""
 
 
-class FolderRule(Struct, frozen=True):
+class BackupSettings(Struct, frozen=True):
     """A folder to keep under a key: `every` so many seconds, or `at` so many minutes after local midnight.
 
     With `watch`, changes are stored soon, and those that were not noticed within the hour. `named` is whether the owner
@@ -95,7 +95,7 @@ def parse_every(text: str) -> int:
     return every
 
 
-def next_time(rule: FolderRule, kept: float, zone: tzinfo | None = None) -> float:
+def next_time(rule: BackupSettings, kept: float, zone: tzinfo | None = None) -> float:
     """Return when a folder that was `kept` at some time is due again (Unix seconds); `zone` is the system's if None."""
     if rule.at is None:
         return kept + rule.every
@@ -106,7 +106,7 @@ def next_time(rule: FolderRule, kept: float, zone: tzinfo | None = None) -> floa
     return (then if then.timestamp() > kept else then + timedelta(days=1)).timestamp()
 
 
-def is_due(rule: FolderRule, kept: float, now: float, zone: tzinfo | None = None) -> bool:
+def is_due(rule: BackupSettings, kept: float, now: float, zone: tzinfo | None = None) -> bool:
     """Whether a folder is to be kept now. `kept` is 0 if it never was; a time to come is that of a wrong clock."""
     return not 0 < kept <= now or now >= next_time(rule, kept, zone)
 
@@ -161,7 +161,7 @@ class FolderHistory(Struct, frozen=True):
 
 
 def may_snapshot(
-    rule: FolderRule, history: FolderHistory, now: float, *, watched: int, zone: tzinfo | None = None
+    rule: BackupSettings, history: FolderHistory, now: float, *, watched: int, zone: tzinfo | None = None
 ) -> bool:
     """Whether a run that begins now may make a snapshot: always, unless its folder is watched.
 
@@ -175,24 +175,24 @@ def may_snapshot(
     return now >= last + _SNAPSHOT_S * watched
 
 
-def history_of(rule: FolderRule, histories: Mapping[str, FolderHistory], now: float) -> FolderHistory:
+def history_of(rule: BackupSettings, histories: Mapping[str, FolderHistory], now: float) -> FolderHistory:
     """Return what became of a folder; nothing yet if its key was that of another folder before."""
     known = histories.get(rule.key)
     return known if known and known.folder == rule.folder else FolderHistory(now, folder=rule.folder)
 
 
-def next_run_by(rule: FolderRule, history: FolderHistory, zone: tzinfo | None = None) -> float:
+def next_run_by(rule: BackupSettings, history: FolderHistory, zone: tzinfo | None = None) -> float:
     """Return by when a folder is to be stored again (Unix seconds)."""
     due = next_time(rule, history.kept, zone) if history.kept else history.since
     return min(due, history.kept + _WATCHED_S) if rule.watch and history.kept else due
 
 
-def is_overdue(rule: FolderRule, history: FolderHistory, now: float, zone: tzinfo | None = None) -> bool:
+def is_overdue(rule: BackupSettings, history: FolderHistory, now: float, zone: tzinfo | None = None) -> bool:
     """Whether a folder should have been stored again, and was not; without a known reason, a day is granted."""
     return now >= next_run_by(rule, history, zone) + (0 if history.problem else DAY)
 
 
-def describe_gap(rule: FolderRule, history: FolderHistory, now: float, zone: tzinfo | None = None) -> str:
+def describe_gap(rule: BackupSettings, history: FolderHistory, now: float, zone: tzinfo | None = None) -> str:
     """Say since when an overdue folder has not been stored, and why: `Photos not backed up since Tuesday: …`."""
     if not history.last_backup:
         unread = "the backup is still running, or the node has not run since the folder was added"
@@ -208,7 +208,7 @@ def describe_slower(reason: str) -> str:
     return f"changes are stored within an hour, not at once: {reason}"
 
 
-def describe_failures(rule: FolderRule, history: FolderHistory) -> str:
+def describe_failures(rule: BackupSettings, history: FolderHistory) -> str:
     """Say how many files of a folder the last run could not store, and why the first; or what else it left undone."""
     if not history.failed:
         return f"{rule.key}: {history.kept_back}" if history.kept_back else ""
@@ -278,7 +278,7 @@ class RunOrder(Struct, frozen=True):
     """
 
     home: str
-    rule: FolderRule
+    rule: BackupSettings
     history: FolderHistory
     quiet_s: float
     snapshot: bool = False

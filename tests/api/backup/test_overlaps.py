@@ -9,7 +9,7 @@ from capsa.api.desktop.backups import add_backup
 from capsa.api.health.status import read_status
 from capsa.api.members.replacement import replace_computer
 from capsa.api.runtime import SystemEntropy
-from capsa.api.schedule.folders import backup, kept_rules
+from capsa.api.schedule.folders import backup, read_schedules
 from capsa.api.schedule.resume import resume_backup
 from capsa.api.view.access_keys import AccessKeys, new_access_key
 from capsa.core.access import Right
@@ -58,7 +58,7 @@ def test_a_new_backup_that_would_shut_out_a_program_is_refused(home, photos):
         assert refused.code == 7 and "the access key phone" in refused.stderr
     with capsa.Client(home) as client, pytest.raises(RefusedError, match="the access key phone"):
         client.backup(photos)
-    assert not kept_rules(home) and not run_well(home, "ls").documents
+    assert not read_schedules(home) and not run_well(home, "ls").documents
     run_well(home, "backup", photos, "--as", "photo")
 
 

@@ -9,7 +9,7 @@ import pytest
 
 from capsa.api.backup import progress
 from capsa.api.backup.progress import running_backups
-from capsa.api.snapshots.notes import lock_of, snapshots_turn
+from capsa.api.snapshots.notes import lock_of, named_lock
 from tests.api.backup.staged import MB, staged_backup
 from tests.frontends.cli.commands.backing import ann, write
 
@@ -68,7 +68,7 @@ def test_an_old_estimate_is_withdrawn(tmp_path, now):
 
 def test_a_killed_backup_is_not_shown_even_while_a_restore_has_its_lock(tmp_path):
     async def look_during_restore():
-        async with snapshots_turn(tmp_path, lock_of("docs")):
+        async with named_lock(tmp_path, lock_of("docs")):
             return running_backups(tmp_path, 0)
 
     with staged_backup(tmp_path):

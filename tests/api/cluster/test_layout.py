@@ -13,7 +13,7 @@ import pytest
 import capsa
 from capsa.api.cluster.control import Cluster, _configure
 from capsa.api.cluster.layout import MANIFEST_FILE
-from capsa.api.home.folder import Home
+from capsa.api.home.folder import DataDirectory
 from capsa.api.home.settings import read_settings
 from capsa.errors import HomeError, HomeInUseError, RefusedError, UsageError
 from capsa.platform.locks import folder_locked
@@ -30,12 +30,12 @@ async def states(cluster):
 
 async def test_the_nodes_are_computers_of_one_owner_and_are_created_once(cluster):
     assert await cluster.create(2)
-    one, two = (Home.open(cluster.folder / name) for name in "12")
+    one, two = (DataDirectory.open(cluster.folder / name) for name in "12")
     assert (one.owner, one.network) == (two.owner, two.network) and one.node != two.node
     assert not await cluster.create()
     with pytest.raises(RefusedError, match="cannot be resized"):
         await cluster.create(3)
-    assert Home.open(one.root) == one
+    assert DataDirectory.open(one.root) == one
     await cluster.remove()
     assert not cluster.folder.exists()
 
@@ -59,7 +59,7 @@ async def test_the_users_files_survive_the_removal(cluster, tmp_path):
         await cluster.start()
     await cluster.remove()
     assert {path.name for path in cluster.folder.iterdir()} == {"1", "1.log", "2", "2.log", "film.mkv"}
-    assert Home.exists(cluster.folder / "1") and Home.exists(tmp_path / "moved")
+    assert DataDirectory.exists(cluster.folder / "1") and DataDirectory.exists(tmp_path / "moved")
 
 
 @pytest.mark.parametrize("name", ["2", "2.log"])
@@ -91,7 +91,7 @@ def crash(*_, **__):
 @pytest.mark.parametrize("interrupted", ["creation", "removal"])
 async def test_an_interrupted_command_blocks_no_later_one(cluster, monkeypatch, interrupted, starts_again):
     with monkeypatch.context() as patch, pytest.raises(CrashError):
-        patch.setattr(*{"creation": (Home, "create"), "removal": (Path, "rmdir")}[interrupted], crash)
+        patch.setattr(*{"creation": (DataDirectory, "create"), "removal": (Path, "rmdir")}[interrupted], crash)
         await cluster.create(2)
         await cluster.remove()
     if starts_again:

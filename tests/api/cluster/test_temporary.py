@@ -15,7 +15,7 @@ import pytest
 
 import capsa
 from capsa.api.cluster.processes import NodeProcess
-from capsa.api.home.folder import Home
+from capsa.api.home.folder import DataDirectory
 from capsa.api.home.settings import read_settings
 from capsa.errors import RefusedError, UsageError
 from tests.frontends.cli.demo.leftovers import processes_in
@@ -72,7 +72,7 @@ def test_the_users_environment_does_not_reach_the_nodes(tmp_path, monkeypatch):
     with capsa.local_cluster(1) as cluster:
         cluster.client(1).write("key", b"value")
         assert not cluster.client(1).keys().passphrase
-        has_leaked = b"canary" in Path(f"/proc/{Home.open(cluster.home(1)).holder}/environ").read_bytes()
+        has_leaked = b"canary" in Path(f"/proc/{DataDirectory.open(cluster.home(1)).holder}/environ").read_bytes()
         assert not has_leaked
     assert [path.name for path in tmp_path.iterdir()] == ["msgspec.py"]
 

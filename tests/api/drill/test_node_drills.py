@@ -10,14 +10,14 @@ import pytest
 import capsa
 from capsa.api import chores
 from capsa.api.drill.record import read_drills
-from capsa.api.home.folder import Home
+from capsa.api.home.folder import DataDirectory
 from capsa.api.home.settings import HomeSettings
 from capsa.api.keystore import keychain
 from capsa.api.keystore.unlock import change_passphrase
 from capsa.api.runtime import SystemClock, ThreadWorkers
 from capsa.api.schedule.scheduler import Scheduler
 from capsa.api.schedule.supervisor import Supervisor
-from capsa.core.schedule import FolderRule
+from capsa.core.schedule import BackupSettings
 from tests.api.schedule.stubs import AtOnce
 from tests.node.network import live, secret_of, until, write
 
@@ -67,8 +67,8 @@ async def test_a_backup_is_known_to_run_until_it_ends_however_that_is(tmp_path, 
         return not supervisor.is_backing_up()
 
     monkeypatch.setattr(Scheduler, "_keep_in_process", keep)
-    settings = HomeSettings(keep=(FolderRule(str(tmp_path), "photos"),))
-    supervisor = Supervisor(Home(tmp_path, b"", b"", b"", "ann"), settings, AtOnce(), SystemClock())
+    settings = HomeSettings(keep=(BackupSettings(str(tmp_path), "photos"),))
+    supervisor = Supervisor(DataDirectory(tmp_path, b"", b"", b"", "ann"), settings, AtOnce(), SystemClock())
     async with asyncio.TaskGroup() as group:
         running = group.create_task(supervisor.run())
         await begun.wait()

@@ -10,7 +10,7 @@ import pytest
 from capsa.api.copies.wait import wait_for_copies
 from capsa.api.members.replacement import replace_computer
 from capsa.api.snapshots.listing import list_snapshots
-from capsa.api.snapshots.point_in_time import look_back
+from capsa.api.snapshots.point_in_time import catalog_at
 from tests.api.household import fill, household, mirror, put, restore, restored
 from tests.node.network import PATIENCE_SECONDS, noise
 
@@ -88,7 +88,7 @@ async def test_only_a_restore_to_this_very_place_counts_and_one_from_a_snapshot_
         elsewhere = await restored(new, "docs", tmp_path / "elsewhere")
         (elsewhere / "a").unlink()
         assert await mirror(new, elsewhere.rename(tmp_path / "docs")) == ([], {"docs/a": "unrestored"})
-        docs = await restored(await look_back(new, "latest", "docs"), "docs", tmp_path / "new")
+        docs = await restored(await catalog_at(new, "latest", "docs"), "docs", tmp_path / "new")
         (docs / "a").unlink()
         assert await mirror(new, docs) == (["docs/a"], {})
 

@@ -13,13 +13,13 @@ import pytest
 from capsa.api.files.after_put import Before, Mirror
 from capsa.api.files.put_run import PutRun
 from capsa.api.files.sources import PutSources
-from capsa.api.home.connection import HomeConnection, connect_home
+from capsa.api.home.connection import CommandContext, connect_home
 from capsa.api.home.create import create_home
 from capsa.api.keystore.unlock import unlock_with
 from capsa.client.commit.changes import ChangeSet
 from capsa.client.scan.exclusions import Exclusions
 from capsa.client.scan.jobs import Job, PutOptions, ignore_progress
-from capsa.client.scan.mounts import Borders
+from capsa.client.scan.mounts import ScanLimits
 from capsa.client.scan.sources import FileSource
 from capsa.core.files.mirror import parse_mirror_limit
 from capsa.errors import DiskError, NoSpaceError, RefusedError
@@ -28,7 +28,7 @@ NEW = PutOptions(new_version=True)
 
 
 @pytest.fixture
-async def ann(tmp_path: Path) -> AsyncIterator[HomeConnection]:
+async def ann(tmp_path: Path) -> AsyncIterator[CommandContext]:
     """A home of her own, without a running node."""
     create_home(tmp_path / "ann", name="Ann", copies=0, passphrase=None)
     async with connect_home(tmp_path / "ann", unlock=unlock_with(None)) as connection:
@@ -63,12 +63,12 @@ async def no_snapshot() -> None:
 
 
 async def put(
-    ann: HomeConnection,
+    ann: CommandContext,
     folder: Path,
     *,
     key: str | None = None,
     exclude: Sequence[str] = (),
-    borders: Borders = Borders(),  # noqa: B008 - immutable
+    borders: ScanLimits = ScanLimits(),  # noqa: B008 - immutable
     limit: str = "10%",
     options: PutOptions = NEW,
     before: Before = no_snapshot,
@@ -83,12 +83,12 @@ async def put(
     return [f"{'!' if one.error else ''}{one.key}" async for one in mirror.carry_out(before)]
 
 
-async def listed(ann: HomeConnection) -> list[str]:
+async def listed(ann: CommandContext) -> list[str]:
     return [view.key async for view in (await ann.contents()).scan()]
 
 
 @pytest.mark.gate
-async def test_what_was_deleted_or_renamed_goes_and_comes_back_from_the_bin(ann: HomeConnection, photos: Path) -> None:
+async def test_what_was_deleted_or_renamed_goes_and_comes_back_from_the_bin(ann: CommandContext, photos: Path) -> None:
     assert await put(ann, photos) == []
     (photos / "1").unlink()
     (photos / "in" / "2").rename(photos / "two")
@@ -101,7 +101,7 @@ async def test_what_was_deleted_or_renamed_goes_and_comes_back_from_the_bin(ann:
 
 
 @pytest.mark.gate
-async def test_what_came_from_elsewhere_stays(ann: HomeConnection, photos: Path, tmp_path: Path) -> None:
+async def test_what_came_from_elsewhere_stays(ann: CommandContext, photos: Path, tmp_path: Path) -> None:
     fill(other := tmp_path / "other", "more", "1")
     await put(ann, photos)
     assert await put(ann, other, key="photos") == []  # `1` has other bytes here, and is from this folder now
@@ -116,7 +116,7 @@ async def test_what_came_from_elsewhere_stays(ann: HomeConnection, photos: Path,
 
 @pytest.mark.gate
 async def test_a_whole_folder_goes_only_if_that_is_allowed_and_after_a_snapshot(
-    ann: HomeConnection, photos: Path
+    ann: CommandContext, photos: Path
 ) -> None:
     async def fail() -> None:
         raise NoSpaceError("The disk is full.")
@@ -138,8 +138,8 @@ async def test_a_whole_folder_goes_only_if_that_is_allowed_and_after_a_snapshot(
 
 
 @pytest.mark.gate
-async def test_a_put_that_died_early_leaves_the_rest_to_the_next(ann: HomeConnection, photos: Path) -> None:
-    sources = PutSources([str(photos)], None, Exclusions((), [str(photos)]), Borders())
+async def test_a_put_that_died_early_leaves_the_rest_to_the_next(ann: CommandContext, photos: Path) -> None:
+    sources = PutSources([str(photos)], None, Exclusions((), [str(photos)]), ScanLimits())
     async with aclosing(PutRun(sources, NEW).put(ann.files(), ignore_progress)) as outcomes:  # type: ignore[type-var]
         await anext(outcomes)  # the batch is committed, but not reported
     for name in ("1", "2"):
@@ -157,7 +157,7 @@ async def test_a_put_that_died_early_leaves_the_rest_to_the_next(ann: HomeConnec
 
 
 @pytest.mark.gate
-async def test_what_is_retained_stays_and_is_named(ann: HomeConnection, photos: Path) -> None:
+async def test_what_is_retained_stays_and_is_named(ann: CommandContext, photos: Path) -> None:
     await put(ann, photos, options=PutOptions(retain_until=int(ann.clock.now()) + 10**6))
     fill(photos, "new")
     await put(ann, photos)
@@ -169,7 +169,7 @@ async def test_what_is_retained_stays_and_is_named(ann: HomeConnection, photos: 
 
 @pytest.mark.gate
 async def test_a_renamed_file_that_cannot_be_stored_keeps_its_old_key(
-    ann: HomeConnection, photos: Path, monkeypatch: pytest.MonkeyPatch
+    ann: CommandContext, photos: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     await put(ann, photos)
     (photos / "1").rename(photos / "one")
@@ -180,7 +180,7 @@ async def test_a_renamed_file_that_cannot_be_stored_keeps_its_old_key(
 
 
 @pytest.mark.gate
-async def test_a_folder_that_was_emptied_stays_as_an_empty_one(ann: HomeConnection, photos: Path) -> None:
+async def test_a_folder_that_was_emptied_stays_as_an_empty_one(ann: CommandContext, photos: Path) -> None:
     fill(photos, "few/1", "few/2")
     await put(ann, photos)
     (photos / "few" / "1").unlink()

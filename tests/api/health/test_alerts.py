@@ -13,7 +13,7 @@ import capsa
 from capsa.api.health import alerts, notifications
 from capsa.api.health.alarms import RemoteAlarms
 from capsa.api.health.alerts import Destinations, check_alerts, send_test
-from capsa.api.home.folder import Home
+from capsa.api.home.folder import DataDirectory
 from capsa.api.home.settings import HomeSettings, read_settings, write_settings
 from capsa.api.node_runner import run_home
 from capsa.api.schedule.status import write_troubles
@@ -42,7 +42,7 @@ def server():
 def home(tmp_path, server):
     capsa.create_home(root := tmp_path / "ann", name="Zoë", copies=0)
     write_settings(root, HomeSettings(ntfy_url=server.url(TOPIC), healthcheck_url=server.url(CHECK)))
-    return Home.open(root)
+    return DataDirectory.open(root)
 
 
 async def look(home, problems, safety=Safety.WORKING, passed_s=900.0):

@@ -8,7 +8,7 @@ from threading import Event
 import pytest
 
 from capsa.api.health.backups import check_backups
-from capsa.api.home.folder import Home
+from capsa.api.home.folder import DataDirectory
 from capsa.api.keystore.unattended import note_given
 from capsa.api.results import KeysState
 from capsa.api.schedule.status import KeptRecords, write_records
@@ -36,7 +36,7 @@ def note(folder, **more):
 
 
 def faults(folder, keys=OPEN):
-    findings = check_backups(Home(folder.parent, b"", b"", b"", "Ann"), keys, NOW, serving=True)
+    findings = check_backups(DataDirectory(folder.parent, b"", b"", b"", "Ann"), keys, NOW, serving=True)
     return " ".join(finding.message for finding in findings if finding.level is not Level.OK)
 
 

@@ -8,7 +8,7 @@ import pytest
 
 import capsa
 from capsa.api.keystore.unlock import only_unlocked
-from capsa.client.link import HomeLink
+from capsa.client.link import ControlClient
 from capsa.core.ids import BlockId
 from capsa.frontends.cli.demo.processes import NodeProcess
 
@@ -19,13 +19,13 @@ async def test_pages_of_the_catalog_are_kept_as_long_as_the_keys(
 ) -> None:
     capsa.create_home(tmp_path / "home", passphrase="correct horse", copies=0)
     fetched: list[BlockId] = []
-    fetch = HomeLink.fetch
+    fetch = ControlClient.fetch
 
-    async def count(link: HomeLink, block: BlockId, size: int = 0, /, *, keep: bool = False) -> memoryview:
+    async def count(link: ControlClient, block: BlockId, size: int = 0, /, *, keep: bool = False) -> memoryview:
         fetched.append(block)
         return await fetch(link, block, size, keep=keep)
 
-    monkeypatch.setattr(HomeLink, "fetch", count)
+    monkeypatch.setattr(ControlClient, "fetch", count)
 
     async def list_thrice(home: capsa.AsyncClient) -> int:
         fetched.clear()

@@ -14,7 +14,7 @@ from typing import Any
 
 import pytest
 
-from capsa.api.home.folder import Home
+from capsa.api.home.folder import DataDirectory
 from capsa.core.ids import to_base32
 from capsa.core.keys import DeviceKey, OwnerKeys
 from capsa.core.keystore.key_file import Hardness, SealedKeystore
@@ -26,8 +26,8 @@ from tests.homes import owner_keys
 
 
 def test_a_home_opens_as_it_was_made(tmp_path: Path) -> None:
-    made = Home.create(tmp_path / "home", NEW)
-    opened = Home.open(tmp_path / "home")
+    made = DataDirectory.create(tmp_path / "home", NEW)
+    opened = DataDirectory.open(tmp_path / "home")
     assert opened == made and opened.name == "ann" and opened.network == NEW.network
     assert opened.node == DeviceKey(NEW.device_seed).node == opened.device().node
     assert opened.secret() == NEW.secret and opened.credentials() == NEW.credentials
@@ -35,13 +35,13 @@ def test_a_home_opens_as_it_was_made(tmp_path: Path) -> None:
 
 
 def test_nobody_else_can_look_into_a_home(tmp_path: Path) -> None:
-    Home.create(tmp_path / "home", NEW)
+    DataDirectory.create(tmp_path / "home", NEW)
     for path in [tmp_path / "home", *(tmp_path / "home").rglob("*")]:
         assert path.stat().st_mode & 0o077 == 0, path
 
 
 def test_secrets_stay_out_of_what_is_printed(tmp_path: Path) -> None:
-    shown = repr(NEW) + repr(Home.create(tmp_path / "home", NEW))
+    shown = repr(NEW) + repr(DataDirectory.create(tmp_path / "home", NEW))
     for secret in (NEW.secret, NEW.entropy, NEW.device_seed):
         assert repr(secret) not in shown and secret.hex() not in shown
 
@@ -49,7 +49,7 @@ def test_secrets_stay_out_of_what_is_printed(tmp_path: Path) -> None:
 def test_a_folder_of_other_things_keeps_its_permissions(tmp_path: Path) -> None:
     tmp_path.chmod(0o755)
     (tmp_path / "letters").mkdir()
-    Home.create(tmp_path, NEW)
+    DataDirectory.create(tmp_path, NEW)
     assert tmp_path.stat().st_mode & 0o777 == 0o755
     assert (tmp_path / "keys").stat().st_mode & 0o777 == 0o700
 
@@ -57,24 +57,24 @@ def test_a_folder_of_other_things_keeps_its_permissions(tmp_path: Path) -> None:
 def test_of_two_who_make_one_home_one_is_refused_and_no_keys_are_mixed(tmp_path: Path) -> None:
     together = threading.Barrier(4)
 
-    def make(name: str) -> Home | RefusedError:
+    def make(name: str) -> DataDirectory | RefusedError:
         together.wait()
         try:
-            return Home.create(tmp_path / "home", replace(NEW, name=name, device_seed=name.encode() * 32))
+            return DataDirectory.create(tmp_path / "home", replace(NEW, name=name, device_seed=name.encode() * 32))
         except RefusedError as error:
             return error
 
     with ThreadPoolExecutor(4) as pool:
         made = list(pool.map(make, "abcd"))
-    [home] = [outcome for outcome in made if isinstance(outcome, Home)]
-    assert Home.open(tmp_path / "home") == home and home.device().node == home.node
+    [home] = [outcome for outcome in made if isinstance(outcome, DataDirectory)]
+    assert DataDirectory.open(tmp_path / "home") == home and home.device().node == home.node
 
 
 def test_a_second_home_in_one_folder_is_refused(tmp_path: Path) -> None:
-    Home.create(tmp_path, NEW)
+    DataDirectory.create(tmp_path, NEW)
     with pytest.raises(RefusedError):
-        Home.create(tmp_path, replace(NEW, name="bob"))
-    assert Home.open(tmp_path).name == "ann"
+        DataDirectory.create(tmp_path, replace(NEW, name="bob"))
+    assert DataDirectory.open(tmp_path).name == "ann"
 
 
 @pytest.mark.parametrize(
@@ -82,7 +82,7 @@ def test_a_second_home_in_one_folder_is_refused(tmp_path: Path) -> None:
 )
 def test_no_home_is_made_where_its_databases_could_not_be_opened(tmp_path: Path, name: str, why: str) -> None:
     with pytest.raises(HomeError, match=why):
-        Home.create(tmp_path / name, NEW)
+        DataDirectory.create(tmp_path / name, NEW)
     assert not list(tmp_path.iterdir())
 
 
@@ -90,47 +90,47 @@ def test_a_long_path_has_room_for_the_databases(tmp_path: Path) -> None:
     root = tmp_path
     while (left := 480 - len(os.fsencode(root))) > 1:
         root /= "x" * (left - 1 if left < 200 else 100)
-    Home.create(root, NEW)
+    DataDirectory.create(root, NEW)
     for name in ("state.db", "store/index.db"):
         SystemDisk(root).database(name, durable=True).close()
 
 
 def test_an_absent_home_says_how_to_make_one(tmp_path: Path) -> None:
     with pytest.raises(HomeError, match="There is no data directory") as caught:
-        Home.open(tmp_path)
+        DataDirectory.open(tmp_path)
     assert "capsa init" in caught.value.hint
 
 
 def test_a_home_that_was_not_finished_is_absent(tmp_path: Path) -> None:
     """`home.json` is written last: without it, what lies there can be made again."""
-    Home.create(tmp_path, NEW)
+    DataDirectory.create(tmp_path, NEW)
     (tmp_path / "home.json").unlink()
-    Home.create(tmp_path, replace(NEW, name="bob"))
-    assert Home.open(tmp_path).name == "bob"
+    DataDirectory.create(tmp_path, replace(NEW, name="bob"))
+    assert DataDirectory.open(tmp_path).name == "bob"
 
 
 def test_a_newer_home_is_left_to_a_newer_capsa(tmp_path: Path) -> None:
-    Home.create(tmp_path, NEW)
+    DataDirectory.create(tmp_path, NEW)
     facts = json.loads((tmp_path / "home.json").read_text())
     (tmp_path / "home.json").write_text(json.dumps(facts | {"format": 2}))
     with pytest.raises(HomeError, match="newer"):
-        Home.open(tmp_path)
+        DataDirectory.open(tmp_path)
 
 
 @pytest.mark.parametrize(
     "content", ["", "{", "[]", "null", "{}", '{"format": "x"}', '{"format": 1, "network": 7}', "\xff"]
 )
 def test_a_damaged_home_says_so(tmp_path: Path, content: str) -> None:
-    Home.create(tmp_path, NEW)
+    DataDirectory.create(tmp_path, NEW)
     (tmp_path / "home.json").write_bytes(content.encode("latin-1"))
     with pytest.raises(HomeError, match="damaged"):
-        Home.open(tmp_path)
+        DataDirectory.open(tmp_path)
 
 
 @pytest.mark.parametrize("name", ["keys/device", "keys/network", "keys/owner.json", "papers"])
 @pytest.mark.parametrize("content", [b"", b"\xff\xfe", b"aaaa", b"{}", None])
 def test_a_damaged_file_of_a_home_says_so(tmp_path: Path, name: str, content: bytes | None) -> None:
-    home = Home.create(tmp_path, NEW)
+    home = DataDirectory.create(tmp_path, NEW)
     if content is None:
         (tmp_path / name).unlink()
     else:
@@ -147,7 +147,7 @@ def test_a_damaged_file_of_a_home_says_so(tmp_path: Path, name: str, content: by
 
 
 def test_a_keystore_sealed_otherwise_is_locked(tmp_path: Path) -> None:
-    home = Home.create(tmp_path, NEW)
+    home = DataDirectory.create(tmp_path, NEW)
     (tmp_path / "keys" / "owner.json").write_text('{"version": 1, "kdf": "scrypt"}')
     with pytest.raises(LockedError):
         owner_keys(home)
@@ -162,7 +162,7 @@ def sealed_under(passphrase: str) -> SealedKeystore:
 
 
 def test_a_home_with_a_passphrase_keeps_the_entropy_nowhere(tmp_path: Path) -> None:
-    home = Home.create(tmp_path, replace(NEW, sealed=sealed_under("open sesame")))
+    home = DataDirectory.create(tmp_path, replace(NEW, sealed=sealed_under("open sesame")))
     assert owner_keys(home, "open sesame").owner == home.owner
     for passphrase in (None, "open barley"):
         with pytest.raises(LockedError):
@@ -173,7 +173,7 @@ def test_a_home_with_a_passphrase_keeps_the_entropy_nowhere(tmp_path: Path) -> N
 
 
 def test_a_keystore_is_replaced_whole(tmp_path: Path) -> None:
-    home, after = Home.create(tmp_path, NEW), sealed_under("open sesame")
+    home, after = DataDirectory.create(tmp_path, NEW), sealed_under("open sesame")
     home.replace_keystore(home.keystore(), after)
     assert home.keystore() == after
     assert [path.name for path in (tmp_path / "keys").iterdir() if path.name.startswith("owner")] == ["owner.json"]
@@ -181,7 +181,7 @@ def test_a_keystore_is_replaced_whole(tmp_path: Path) -> None:
 
 
 def test_of_two_who_replace_a_keystore_one_is_refused(tmp_path: Path) -> None:
-    home, first, second = Home.create(tmp_path, NEW), sealed_under("first"), sealed_under("second")
+    home, first, second = DataDirectory.create(tmp_path, NEW), sealed_under("first"), sealed_under("second")
     before = home.keystore()
     home.replace_keystore(before, first)
     with pytest.raises(RefusedError):
@@ -204,7 +204,7 @@ class Killed(BaseException):
 def test_wherever_a_replacement_stops_a_keystore_is_there(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, step: int, is_new: bool, failure: BaseException
 ) -> None:
-    home, after = Home.create(tmp_path, NEW), sealed_under("open sesame")
+    home, after = DataDirectory.create(tmp_path, NEW), sealed_under("open sesame")
     before = home.keystore()
     steps_left = iter(range(step))
 
@@ -230,7 +230,7 @@ def test_wherever_a_replacement_stops_a_keystore_is_there(
 
 @pytest.mark.parametrize("name", ["owner.json.new", "owner.new"])  # as earlier versions named it
 def test_what_a_killed_replacement_left_goes_with_the_next_start(tmp_path: Path, name: str) -> None:
-    home = Home.create(tmp_path, NEW)
+    home = DataDirectory.create(tmp_path, NEW)
     draft = tmp_path / "keys" / name
     draft.write_bytes(home.keystore().encode())
     with home.locked():
@@ -239,15 +239,15 @@ def test_what_a_killed_replacement_left_goes_with_the_next_start(tmp_path: Path,
 
 
 def test_another_owners_keystore_is_not_taken(tmp_path: Path) -> None:
-    home = Home.create(tmp_path / "a", NEW)
-    Home.create(tmp_path / "b", replace(NEW, entropy=b"x" * 32))
+    home = DataDirectory.create(tmp_path / "a", NEW)
+    DataDirectory.create(tmp_path / "b", replace(NEW, entropy=b"x" * 32))
     (tmp_path / "b" / "keys" / "owner.json").replace(tmp_path / "a" / "keys" / "owner.json")
     with pytest.raises(HomeError, match="another owner"):
         owner_keys(home)
 
 
 def test_one_process_holds_a_home(tmp_path: Path) -> None:
-    home = Home.create(tmp_path, NEW)
+    home = DataDirectory.create(tmp_path, NEW)
     with home.locked():
         with pytest.raises(HomeInUseError) as caught, home.locked():
             pass
@@ -262,7 +262,7 @@ def test_a_disk_that_cannot_lock_files_is_named_as_the_reason(tmp_path: Path, mo
     def refuse(*_: int) -> None:
         raise OSError(errno.ENOLCK, os.strerror(errno.ENOLCK))
 
-    home = Home.create(tmp_path, NEW)
+    home = DataDirectory.create(tmp_path, NEW)
     monkeypatch.setattr("fcntl.flock", refuse)
     with pytest.raises(HomeError, match="cannot lock files"), home.locked():
         pytest.fail("it was not locked")

@@ -10,7 +10,7 @@ from capsa.api.home.folder import home_folder
 from capsa.api.home.settings import HomeSettings, add_folder, read_settings, write_settings
 from capsa.core.backups import FolderRecord
 from capsa.core.files.mirror import MirrorLimit
-from capsa.core.schedule import FolderRule
+from capsa.core.schedule import BackupSettings
 from capsa.core.snapshots.rules import KEEP_ALL, KeepRules
 from capsa.errors import UsageError
 from capsa.net.tls import TlsFiles
@@ -158,7 +158,7 @@ def test_options_stay_outside_the_folders_to_keep(tmp_path: Path) -> None:
         f'[[keep]]\nfolder = "/a"\nat = 03:30:00\nmirror = true\nmirror_max = 40\n{template}'
     )
     write_settings(tmp_path, HomeSettings(zone="attic", lan=True))
-    photos = FolderRule("/a", "a", at=210, mirror=MirrorLimit(count=40))
+    photos = BackupSettings("/a", "a", at=210, mirror=MirrorLimit(count=40))
     assert read_settings(tmp_path) == HomeSettings(zone="attic", lan=True, keep=(photos,))
 
 
@@ -283,7 +283,7 @@ def test_a_folder_is_added_once_and_comments_stay(tmp_path: Path, before: str) -
     for _ in range(2):
         new = add_folder(tmp_path, folder, KeepRules(daily=30, within=360))
     assert new == read_settings(tmp_path) and "# mine" in (tmp_path / "capsa.toml").read_text()
-    added = FolderRule(folder.folder, "b", 5400, exclude=folder.exclude, named=True, mirror=MirrorLimit(count=400))
+    added = BackupSettings(folder.folder, "b", 5400, exclude=folder.exclude, named=True, mirror=MirrorLimit(count=400))
     assert new.keep == (*(old.keep or ()), added)
     assert new.forget == (old.forget if old.keep else KeepRules(daily=30, within=360))
     write_settings(tmp_path, HomeSettings(relay=3))

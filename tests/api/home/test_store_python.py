@@ -6,7 +6,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from capsa.api.home.folder import Home, default_home
+from capsa.api.home.folder import DataDirectory, default_home
 from capsa.errors import HomeError
 from capsa.platform.machine import app_data
 from tests.api.home.samples import NEW
@@ -46,9 +46,9 @@ def test_the_default_avoids_the_redirection_and_keeps_what_exists(tmp_path, pyth
 def test_a_new_data_directory_that_is_redirected_is_refused_unless_it_is_temporary(tmp_path, python, monkeypatch):
     monkeypatch.setattr("tempfile.tempdir", str(tmp_path / "local/Temp"))
     with pytest.raises(HomeError, match="reset or uninstalled"):
-        Home.create(tmp_path / "local/mine", NEW)
+        DataDirectory.create(tmp_path / "local/mine", NEW)
     assert not (tmp_path / "local/mine").exists()
-    Home.create(tmp_path / "local/Temp/demo", NEW)
+    DataDirectory.create(tmp_path / "local/Temp/demo", NEW)
 
 
 @pytest.mark.gate

@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import Callable
 from typing import ParamSpec, TypeVar
 
-from capsa.core.schedule import FolderHistory, FolderRule, Run
+from capsa.core.schedule import BackupSettings, FolderHistory, Run
 from capsa.runtime import Lane
 
 HOUR = 3600.0
@@ -39,7 +39,7 @@ class Folders:
         self.end = end
         self.runs: list[float] = []
 
-    async def keep(self, rule: FolderRule, history: FolderHistory, quiet_s: float) -> Run:
+    async def keep(self, rule: BackupSettings, history: FolderHistory, quiet_s: float) -> Run:
         self.runs.append(self.wall.now())
         await asyncio.sleep(1)
         return self.end()

@@ -20,7 +20,7 @@ from capsa.api.schedule.scheduler import Scheduler
 from capsa.api.schedule.status import kept_folders, kept_histories
 from capsa.core.health.backups import check_backup
 from capsa.core.health.diagnosis.findings import Level
-from capsa.core.schedule import DAY, FolderRule, Run
+from capsa.core.schedule import DAY, BackupSettings, Run
 from capsa.testing.world.loop import run
 from tests.api.schedule.stubs import HOUR, AtOnce, Folders, Wall
 
@@ -142,7 +142,7 @@ def test_a_command_looks_within_the_hour_and_says_why(processes, behave, reason)
             return False
 
         async with running(
-            follow([FolderRule("/photos", "")], Path("/ann"), put, pytest.fail, lambda *said: told.append(said))
+            follow([BackupSettings("/photos", "")], Path("/ann"), put, pytest.fail, lambda *said: told.append(said))
         ):
             await asyncio.sleep(3 * HOUR)
         assert longest_gap(runs[0], runs, loop.time()) < HOUR

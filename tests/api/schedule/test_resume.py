@@ -24,9 +24,9 @@ from capsa.api.schedule.status import KeptRecords, known_backups, noted_settings
 from capsa.api.snapshots.create import snapshot_service
 from capsa.api.snapshots.file_warnings import note_file_warnings
 from capsa.api.snapshots.listing import find_snapshots
-from capsa.client.catalog.contents import Contents
+from capsa.client.catalog.contents import CatalogView
 from capsa.client.copies.verification import CopyVerifier
-from capsa.client.link import HomeLink
+from capsa.client.link import ControlClient
 from capsa.client.listings import snapshots as lookup
 from capsa.client.snapshots.checkpoints import write_checkpoint
 from capsa.client.snapshots.recorder import SnapshotFiles
@@ -319,14 +319,14 @@ async def test_a_watched_folder_whose_newest_listing_is_lost_comes_back_from_the
         lost = (await service.make("documents", run=run)).record.listing
     laptop.write(letter=b"Wednesday", note=b"Tuesday")
     assert not (await laptop.next_run()).snapshot
-    new, real = await house.next("new", "laptop"), Contents.drive
+    new, real = await house.next("new", "laptop"), CatalogView.drive
 
     async def drive(contents, steps):
         if lost in contents.roots.values():
             raise NotFoundError("The page is lost.")
         return await real(contents, steps)
 
-    monkeypatch.setattr(Contents, "drive", drive)
+    monkeypatch.setattr(CatalogView, "drive", drive)
     async with new.client() as client:
         assert (await client.restore_backup("documents")).outdated
         await client.resume_backup("documents")
@@ -429,7 +429,7 @@ async def test_no_schedule_is_guessed_while_its_record_is_on_a_computer_that_is_
     async with laptop.connected() as connection:
         view = await (await connection.contents()).look_up(f".capsa-settings/{format_id(connection.home.node)}")
     new, away = await house.next("new", "laptop"), view.snapshots[0].root
-    fetch, fetch_several = HomeLink.fetch, HomeLink.fetch_several
+    fetch, fetch_several = ControlClient.fetch, ControlClient.fetch_several
 
     async def fetch_unless_away(link, block, **options):
         if block == away:
@@ -438,8 +438,8 @@ async def test_no_schedule_is_guessed_while_its_record_is_on_a_computer_that_is_
 
     async with new.client() as client:
         with monkeypatch.context() as patch:
-            patch.setattr(HomeLink, "fetch", fetch_unless_away)
-            patch.setattr(HomeLink, "fetch_several", lambda link, ids: fetch_several(link, [*{*ids} - {away}]))
+            patch.setattr(ControlClient, "fetch", fetch_unless_away)
+            patch.setattr(ControlClient, "fetch_several", lambda link, ids: fetch_several(link, [*{*ids} - {away}]))
             with pytest.warns(IncompleteWarning):
                 await client.restore_backup("documents", new.documents)
             with pytest.raises(IncompleteError, match="not resumed"):
@@ -777,14 +777,14 @@ async def test_a_file_whose_holders_the_new_computer_does_not_know_yet_is_not_re
     await laptop.night()
     async with laptop.client() as client:
         await client.write("documents/letter", b"Tuesday", new_version=True)
-    new, ask = await house.next("new", "laptop"), HomeLink.ask
+    new, ask = await house.next("new", "laptop"), ControlClient.ask
 
     async def just_inherited(link, message, *more, **named):
         if isinstance(message, Verify):  # the node has the claims, and no receipts yet
             return Verified(tuple(Finding(place, 9, missing=9, wanted=2) for place in range(len(message.claims))))
         return await ask(link, message, *more, **named)
 
-    monkeypatch.setattr(HomeLink, "ask", just_inherited)
+    monkeypatch.setattr(ControlClient, "ask", just_inherited)
     async with new.client() as client:
         await client.restore_backup("documents")
         assert "keeps 1 file" in (await client.resume_backup("documents")).notes[0]

@@ -21,7 +21,7 @@ from capsa.api.schedule.run import run_once
 from capsa.api.snapshots.create import make_snapshot
 from capsa.api.snapshots.listing import find_snapshots
 from capsa.core.files.mirror import MirrorLimit
-from capsa.core.schedule import FolderHistory, FolderRule, Run, RunOrder
+from capsa.core.schedule import BackupSettings, FolderHistory, Run, RunOrder
 from capsa.core.snapshots.rules import KeepRules
 from capsa.errors import ChangedError, DiskError, NoSpaceError
 from capsa.frontends.cli.demo.processes import NodeProcess, run
@@ -38,7 +38,7 @@ def home(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
 
 
 def order_for(home: Path, folder: Path, **options: object) -> RunOrder:
-    rule = FolderRule(str(folder), folder.name, exclude=("*.tmp",))
+    rule = BackupSettings(str(folder), folder.name, exclude=("*.tmp",))
     return RunOrder(str(home), replace(rule, **options), FolderHistory(), 0.0)
 
 

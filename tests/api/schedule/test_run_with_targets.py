@@ -8,7 +8,7 @@ import pytest
 
 import capsa
 from capsa.api.schedule.run import run_once
-from capsa.core.schedule import FolderHistory, FolderRule, RunOrder
+from capsa.core.schedule import BackupSettings, FolderHistory, RunOrder
 from capsa.frontends.cli.demo.processes import NodeProcess
 from tests.frontends.cli.inprocess import run_well
 from tests.photos import photo
@@ -23,7 +23,7 @@ def test_a_backup_of_photos_ends_with_its_thumbnails_on_the_disk(tmp_path, monke
         (tmp_path / name).mkdir()
     (tmp_path / "Photos" / "red.jpg").write_bytes(photo("red"))
     run_well(home, "target", "add", str(tmp_path / "disk"))
-    order = RunOrder(str(home), FolderRule(str(tmp_path / "Photos"), "Photos"), FolderHistory(), 0.0, snapshot=True)
+    order = RunOrder(str(home), BackupSettings(str(tmp_path / "Photos"), "Photos"), FolderHistory(), 0.0, snapshot=True)
     with NodeProcess.started(home, "--listen", "none", "--http", "off"):
         assert not asyncio.run(run_once(order)).problem
         assert [line["current"] for line in run_well(home, "target", "list").documents] == [True]

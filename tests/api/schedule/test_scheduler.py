@@ -11,11 +11,11 @@ from msgspec.structs import replace
 
 from capsa.api.schedule.scheduler import Scheduler
 from capsa.api.schedule.status import RECORDS_FILE, KeptRecords, read_records, request_run, write_records
-from capsa.core.schedule import DAY, FolderHistory, FolderRule, Run
+from capsa.core.schedule import DAY, BackupSettings, FolderHistory, Run
 from capsa.testing.world.loop import run
 from tests.api.schedule.stubs import HOUR, AtOnce, Folders, Wall
 
-PHOTOS = FolderRule("/photos", "photos")
+PHOTOS = BackupSettings("/photos", "photos")
 
 
 async def let_run(root: Path, folders: Folders, seconds: float) -> None:
@@ -148,13 +148,13 @@ def test_a_folder_whose_disk_hangs_holds_up_no_other_for_long(tmp_path: Path) ->
     async def life() -> None:
         letters = Folders(Wall())
 
-        async def keep(rule: FolderRule, history: FolderHistory, quiet_s: float) -> Run:
+        async def keep(rule: BackupSettings, history: FolderHistory, quiet_s: float) -> Run:
             if rule is PHOTOS:
                 await asyncio.Event().wait()
             return await letters.keep(rule, history, quiet_s)
 
         keeper = Scheduler(
-            tmp_path, [PHOTOS, FolderRule("/letters", "letters")], AtOnce(), keep=keep, clock=letters.wall
+            tmp_path, [PHOTOS, BackupSettings("/letters", "letters")], AtOnce(), keep=keep, clock=letters.wall
         )
         task = asyncio.create_task(keeper.run())
         await asyncio.sleep(HOUR / 2)

@@ -19,7 +19,7 @@ from capsa.api.schedule import watcher
 from capsa.api.schedule.changes import notice_changes
 from capsa.api.schedule.watcher import ALIVE, BEGAN, CHANGED, inotify_reports, library_reports, watch_folder
 from capsa.client.scan.mounts import CACHE_TAG
-from capsa.core.schedule import FolderRule
+from capsa.core.schedule import BackupSettings
 
 linux = pytest.mark.skipif(sys.platform != "linux", reason="only Linux has inotify")
 ODD = os.fsdecode(b"caf\xe9")
@@ -50,7 +50,7 @@ def test_the_library_is_begun_anew_and_what_the_node_writes_is_no_change_whateve
     disk, link = tmp_path / "disk", tmp_path / "link"
     disk.mkdir()
     link.symlink_to(disk)
-    reports = watch_folder(library_reports, FolderRule(str(link), ""), link / "home", 0)
+    reports = watch_folder(library_reports, BackupSettings(str(link), ""), link / "home", 0)
     once = [(BEGAN, ""), (ALIVE, ""), (CHANGED, ""), (ALIVE, "watching it failed (no more events)")]
     assert list(islice(reports, 8)) == once * 2
 
@@ -66,7 +66,7 @@ def top(tmp_path):
 def rule(top):
     (top.parent / "excludes").write_text("listed\n")
     options = {"exclude_file": (str(top.parent / "excludes"),), "exclude_if_present": (".nobackup",), "caches": False}
-    return FolderRule(str(top), "top", exclude=("given*", "!given-back"), **options)
+    return BackupSettings(str(top), "top", exclude=("given*", "!given-back"), **options)
 
 
 @pytest.fixture
@@ -196,7 +196,7 @@ def test_the_watches_follow_the_files_that_exclude_a_folder(top, has_changed, pa
 @pytest.mark.gate
 @linux
 async def test_the_process_gets_the_rules_of_a_folder_with_any_name(top):
-    rule = FolderRule(str(odd_name(top)), "", exclude_file=(str(top / "missing"),))
+    rule = BackupSettings(str(odd_name(top)), "", exclude_file=(str(top / "missing"),))
     async with aclosing(notice_changes([rule], top / "home")) as notices:
         assert (await anext(notices)).slower.startswith("watching it failed (The exclude file ")
 
@@ -209,7 +209,7 @@ def test_a_network_disk_is_named(top, tmp_path):
         f"31 1 {os.major(device)}:{os.minor(device)} / /my\\040nas rw shared:1 - nfs4 nas:/ rw\n"
     )
     with closing(
-        watch_folder(partial(inotify_reports, mounts=mounts), FolderRule(str(top), ""), top / "home", 0)
+        watch_folder(partial(inotify_reports, mounts=mounts), BackupSettings(str(top), ""), top / "home", 0)
     ) as reports:
         assert next(reports) == (BEGAN, "nfs4 does not report changes that other computers make")
 
@@ -220,7 +220,7 @@ from itertools import islice
 from pathlib import Path
 from capsa.api.schedule import watcher
 watcher._REST_FACTOR = 0
-reports = watcher.watch_folder(watcher.inotify_reports, watcher.FolderRule(".", ""), Path("none"), 0)
+reports = watcher.watch_folder(watcher.inotify_reports, watcher.BackupSettings(".", ""), Path("none"), 0)
 def tell():
     print(json.dumps(sorted({what if what != "alive" else why for what, why in islice(reports, 8)} - {""})))
 """
@@ -282,7 +282,7 @@ Path("a/b/file").touch(); tell()
 @pytest.mark.parametrize(
     "setting",
     [
-        'reports = watcher.watch_folder(watcher.inotify_reports, watcher.FolderRule(".", "", one_file_system=True), '
+        'reports = watcher.watch_folder(watcher.inotify_reports, watcher.BackupSettings(".", "", one_file_system=True), '
         'Path("none"), 0)',
         'import capsa.client.scan.mounts as mounts; mounts.OWN_KIND = "tmpfs"',
     ],

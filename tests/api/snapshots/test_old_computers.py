@@ -16,7 +16,7 @@ from capsa.api.members.revoke import revoke
 from capsa.api.snapshots.create import make_snapshot
 from capsa.api.snapshots.forget import SnapshotChoice, forget_snapshots
 from capsa.api.snapshots.listing import find_snapshots, list_snapshots
-from capsa.api.snapshots.point_in_time import look_back
+from capsa.api.snapshots.point_in_time import catalog_at
 from capsa.client.claim.again import Claimer
 from capsa.client.copies.counts import ask_copies
 from capsa.client.listings.snapshots import open_snapshot, read_snapshots
@@ -82,7 +82,7 @@ async def until_released(connection, claims):
 async def read_gone(house, connection, snapshot, target):
     """What a snapshot has of the large file, once the friend has deleted all that nothing claims."""
     await (await house.connect("bob")).link.ask(EmptyBin(), BinEmptied)
-    then = await look_back(connection, snapshot, "docs")
+    then = await catalog_at(connection, snapshot, "docs")
     await get_file(then, "docs/gone", target, version=None, overwrite=True, progress=ignore_progress)
     return target.read_bytes()
 

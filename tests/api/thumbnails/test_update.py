@@ -17,7 +17,7 @@ from capsa.api.thumbnails import policy
 from capsa.api.thumbnails.renderer import Renderer
 from capsa.api.thumbnails.update import update_thumbnails
 from capsa.client.commit.recorder import Recorder
-from capsa.client.link import HomeLink
+from capsa.client.link import ControlClient
 from capsa.client.listings.patch import claims_in
 from capsa.client.publications import publisher
 from capsa.client.thumbnails.index import open_indexes
@@ -66,14 +66,14 @@ async def count_claims(connection, device=None):
 
 
 def withhold(patch, block, error):
-    real = HomeLink.fetch
+    real = ControlClient.fetch
 
     async def fetch(self, wanted, *more, **options):
         if wanted == block:
             raise error("It is not here.")
         return await real(self, wanted, *more, **options)
 
-    patch.setattr(HomeLink, "fetch", fetch)
+    patch.setattr(ControlClient, "fetch", fetch)
 
 
 async def test_other_computers_and_members_need_no_original(house, ann, originals):

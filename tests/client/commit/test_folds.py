@@ -8,7 +8,7 @@ from typing import TypeVar
 import pytest
 from msgspec.structs import replace
 
-from capsa.client.catalog.contents import Contents
+from capsa.client.catalog.contents import CatalogView
 from capsa.client.commit import recorder
 from capsa.client.commit.folds import TakenOver
 from capsa.core.catalog.entries import StoredEntry
@@ -50,7 +50,9 @@ async def test_a_catalog_that_has_forked_is_kept_apart(
         await ann.put(source, "a")
         [own] = (await (await ann.files.catalog.contents()).look_up("a")).versions
 
-        async def contradicting(before: Contents, taken: c.HeadLockTaken, own_: NodeId, now: float) -> list[TakenOver]:
+        async def contradicting(
+            before: CatalogView, taken: c.HeadLockTaken, own_: NodeId, now: float
+        ) -> list[TakenOver]:
             good = [TakenOver(GOOD, (version("b"),))] * others
             return [*good, TakenOver(BAD, (replace(own, size=7),))]
 

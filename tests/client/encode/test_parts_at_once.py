@@ -8,7 +8,7 @@ from typing import cast
 
 from capsa.client.claim.signer import Block, OpenClaim, Signer
 from capsa.client.encode.upload import Upload
-from capsa.client.link import HomeLink
+from capsa.client.link import ControlClient
 from capsa.core.claims import ClaimItem
 from capsa.core.control.commands import Kept, Wanted
 from capsa.core.ids import CLAIM_ID_SIZE, ClaimId, block_id
@@ -37,7 +37,7 @@ class Home(Signer):
 
 async def test_a_later_part_with_more_copies_does_not_hide_one_with_fewer() -> None:
     home = Home()
-    link, signer = cast(HomeLink, home), cast(Signer, home)
+    link, signer = cast(ControlClient, home), cast(Signer, home)
     async with Upload(link, signer, claim := OpenClaim(ClaimId(bytes(CLAIM_ID_SIZE)), 3), part_blocks=1) as upload:
         for data in (b"one", b"two", b"three"):
             upload.add([Block(block_id(data), memoryview(data))])

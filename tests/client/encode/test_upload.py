@@ -14,7 +14,7 @@ import pytest
 from capsa.client.claim.signer import Block, OpenClaim
 from capsa.client.encode.upload import Upload
 from capsa.client.scan.jobs import Stored
-from capsa.core.control.commands import Keep, Kept
+from capsa.core.control.commands import Kept, StoreBlocks
 from capsa.core.files.pages import Shape
 from capsa.core.ids import Buffer, ClaimId, block_id
 from capsa.core.messages import Message, Put
@@ -121,7 +121,7 @@ async def test_only_what_the_home_lacks_is_sent_to_it(tmp_path: Path, monkeypatc
         call = Session.call
 
         async def counting(session: Session, message: Message, payload: Sequence[Buffer] = (), **rest: Any) -> Reply:
-            if isinstance(message, Keep):
+            if isinstance(message, StoreBlocks):
                 sent.extend(len(part) for part in payload)
             return await call(session, message, payload, **rest)
 
@@ -158,9 +158,9 @@ async def test_holders_get_batches_of_the_size_that_the_home_asks_for(
 
 
 async def test_equal_chunks_of_a_batch_are_sent_and_counted_once() -> None:
-    asked: list[Keep] = []
+    asked: list[StoreBlocks] = []
 
-    async def ask(message: Keep, answer: type, payload: Sequence[Buffer]) -> Kept:
+    async def ask(message: StoreBlocks, answer: type, payload: Sequence[Buffer]) -> Kept:
         asked.append(message)
         return Kept(tuple(range(len(message.ids))), 3)
 

@@ -268,7 +268,7 @@ def test_a_get_to_which_nothing_came_leaves_nothing(target: Path) -> None:
 
 def test_an_empty_file_is_whole_and_another_gets_part_file_stays(target: Path) -> None:
     part = PartFile(target, ROOT)
-    part.dress(Outfit(0, 0o644))
+    part.apply_metadata(Outfit(0, 0o644))
     part.take_name()
     with closing(PartFile(target, ROOT, overwrite=True)) as others:
         part.close()

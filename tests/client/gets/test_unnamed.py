@@ -39,7 +39,7 @@ def begun(target: Path, folder: int, content: bytes) -> UnnamedFile:
     """A file with its content, time and mode, which still has no name."""
     file = UnnamedFile(OpenFolder(target.parent, folder, True), target.name)
     file.write(content)
-    file.dress(Outfit(NOON_NS, 0o640))
+    file.apply_metadata(Outfit(NOON_NS, 0o640))
     return file
 
 

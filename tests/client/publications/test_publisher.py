@@ -8,9 +8,9 @@ from typing import Any, cast
 
 import pytest
 
-from capsa.client.catalog.contents import Contents
+from capsa.client.catalog.contents import CatalogView
 from capsa.client.gaps import GapLog
-from capsa.client.link import HomeLink
+from capsa.client.link import ControlClient
 from capsa.client.listings.publications import read_publications
 from capsa.client.publications.publisher import Publisher
 from capsa.client.publications.reader import OthersContents, PublishingMember, find_folder, path_of
@@ -48,7 +48,7 @@ class Library:
     async def pages(self) -> tuple[set[ClaimId], set[ClaimId]]:
         """Return the claims on the leaves of the one published listing, and those on all its pages."""
         [folder] = (await self.publisher.published()).folders
-        leaves, pages = await Contents(self.client.link, {LISTING: folder.listing}).drive(pages_of(folder.listing))
+        leaves, pages = await CatalogView(self.client.link, {LISTING: folder.listing}).drive(pages_of(folder.listing))
         return {leaf.child.page.claim for leaf in leaves}, {page.claim for page in pages.values()}
 
 
@@ -163,7 +163,9 @@ async def test_a_listing_with_files_from_elsewhere_is_refused(key: str) -> None:
     async def fetch(block: BlockId, size: int = 0, /, *, keep: bool = False) -> memoryview:
         return blocks[block]
 
-    contents = OthersContents(cast(HomeLink, SimpleNamespace(fetch=fetch, gaps=GapLog())), root, "films", "@Eve/films")
+    contents = OthersContents(
+        cast(ControlClient, SimpleNamespace(fetch=fetch, gaps=GapLog())), root, "films", "@Eve/films"
+    )
     with pytest.raises(FormatError):
         _ = [view async for view in contents.scan()]
 

@@ -14,7 +14,7 @@ from capsa.client.encode.upload import BUFFERS
 from capsa.client.scan.jobs import Job, PutOptions, Stored
 from capsa.client.scan.sources import StreamSource
 from capsa.core.claims import ClaimItem, ReleaseNote, make_part, make_release
-from capsa.core.control.commands import Commit, Committed, Done, EndClaims, Keep, Kept, Retire
+from capsa.core.control.commands import Commit, Committed, Done, EndClaims, Kept, ScheduleRelease, StoreBlocks
 from capsa.core.ids import BlockId, Buffer, ClaimId, NetworkId, block_id
 from capsa.core.messages import GetReleases, Message, Releases
 from capsa.core.signatures import decode_signed
@@ -170,7 +170,9 @@ async def test_an_old_claim_stays_until_the_new_one_has_as_many_copies(tmp_path:
         ended = {bytes(claim) for message in asked if isinstance(message, EndClaims) for claim in _released(message)}
         assert old not in ended
         [new] = [view.versions[0].claim async for view in (await ann.files.catalog.contents()).scan()]
-        assert [message for message in asked if isinstance(message, Retire)] == [Retire((old,), (new,))]
+        assert [message for message in asked if isinstance(message, ScheduleRelease)] == [
+            ScheduleRelease((old,), (new,))
+        ]
 
 
 def _released(message: EndClaims) -> Sequence[bytes]:
@@ -185,7 +187,7 @@ async def test_a_released_claim_with_retention_keeps_its_blocks(tmp_path: Path) 
     async with live(tmp_path, "ann bob", copies=1) as network, lying(network, "eye", capacity=0) as eye:
         async with network.client("ann") as ann:
             claim = ClaimId(bytes(16))
-            await ann.link.ask(Keep(claim, 1, (block,), (len(data),)), Kept, [data])
+            await ann.link.ask(StoreBlocks(claim, 1, (block,), (len(data),)), Kept, [data])
             item = ClaimItem(claim, 1, 2**40, (block,), (len(data),))
             key, home = network.owner("ann").signing, network.node("ann")
             part = make_part(key, eye.config.network, home, 0, [item])

@@ -11,7 +11,7 @@ import pytest
 from capsa.client.puts.mirror import LocalState, StoredFolder
 from capsa.client.scan.exclusions import NO_RULES, Rules
 from capsa.client.scan.jobs import Job
-from capsa.client.scan.mounts import Borders
+from capsa.client.scan.mounts import ScanLimits
 from capsa.client.scan.walk import folder_id, walk
 from capsa.core.files.filenames import spell_exactly
 from capsa.platform.machine import mounts as mount_table
@@ -40,10 +40,10 @@ def places(tree: Path, prefix: str = "t") -> dict[str, str]:
 
 
 def missing(
-    tree: Path, known: dict[str, str], rules: Rules = NO_RULES, *, borders: Borders | None = None, prefix: str = "t"
+    tree: Path, known: dict[str, str], rules: Rules = NO_RULES, *, borders: ScanLimits | None = None, prefix: str = "t"
 ) -> list[str]:
     """The keys whose files are missing from where they were found."""
-    states = StoredFolder(str(tree), prefix, rules, borders=borders or Borders()).look_up_all(known)
+    states = StoredFolder(str(tree), prefix, rules, borders=borders or ScanLimits()).look_up_all(known)
     return [key for key, state in states.items() if state == known[key]]
 
 
@@ -78,7 +78,7 @@ def test_nothing_is_missing_below_what_is_no_folder_or_not_entered(tree: Path) -
     (tree / "old" / "y").unlink()
     home = folder_id(tree / "old")
     assert home is not None
-    assert missing(tree, known, borders=Borders({home})) == []
+    assert missing(tree, known, borders=ScanLimits({home})) == []
     assert missing(tree, known) == ["t/old/y"]
 
 

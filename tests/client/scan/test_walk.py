@@ -15,7 +15,7 @@ import pytest
 
 from capsa.client.scan.exclusions import NO_RULES, Rules
 from capsa.client.scan.jobs import Job, Stored
-from capsa.client.scan.mounts import Borders, made_up_devices
+from capsa.client.scan.mounts import ScanLimits, made_up_devices
 from capsa.client.scan.sources import Fingerprint
 from capsa.client.scan.walk import Found, Skipped, folder_id, walk
 from capsa.core.files.filenames import spell_exactly
@@ -286,7 +286,7 @@ def test_homes_are_skipped_whatever_they_are_called(tree: Path) -> None:
     home = folder_id(tree / "home")
     assert home is not None
     (tree / "home").rename(tree / "other" / "renamed")
-    said = {line.key: _said_of(line) for line in walk(str(tree), "t", borders=Borders({home}))}
+    said = {line.key: _said_of(line) for line in walk(str(tree), "t", borders=ScanLimits({home}))}
     assert said == {"t": "folder", "t/other": "folder", "t/other/renamed": "skipped home", "t/other/file": "file"}
     assert folder_id(tree / "home") is None
 
@@ -301,10 +301,10 @@ def test_file_systems_of_the_kernel_are_found_by_their_type() -> None:
 def test_folders_outside_the_borders_are_named_and_not_entered(tree: Path) -> None:
     fill(tree, "sub/file", "file")
     device = tree.stat().st_dev
-    for borders, what in ((Borders(made_up={device}), "kernel"), (Borders(device=device + 1), "mount")):
+    for borders, what in ((ScanLimits(made_up={device}), "kernel"), (ScanLimits(device=device + 1), "mount")):
         said = {line.key: _said_of(line) for line in walk(str(tree), "t", borders=borders)}
         assert said == {"t": "folder", "t/sub": f"skipped {what}", "t/file": "file"}
-    assert "t/sub/file" in {line.key for line in walk(str(tree), "t", borders=Borders(device=device))}
+    assert "t/sub/file" in {line.key for line in walk(str(tree), "t", borders=ScanLimits(device=device))}
 
 
 # --- empty folders

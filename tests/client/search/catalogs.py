@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Any, cast
 
 from capsa.api.runtime import ThreadWorkers
-from capsa.client.catalog.contents import Contents
+from capsa.client.catalog.contents import CatalogView
 from capsa.client.gaps import GapLog
 from capsa.client.search.index import NameIndex
 from capsa.core.catalog.entries import Entry
@@ -38,8 +38,8 @@ class Catalogs:
         self.fetched.append(block)
         return self._shelf.blocks[block]
 
-    def contents(self) -> Contents:
-        return Contents(cast(Any, self), self._roots)
+    def contents(self) -> CatalogView:
+        return CatalogView(cast(Any, self), self._roots)
 
 
 async def find(home: Path, catalogs: Catalogs, query: Query, workers: ThreadWorkers) -> list[Hit]:

@@ -7,11 +7,11 @@ from msgspec.structs import replace
 
 from capsa.core.health.backups import check_backup
 from capsa.core.health.diagnosis.findings import Level
-from capsa.core.schedule import DAY, FolderHistory, FolderRule
+from capsa.core.schedule import DAY, BackupSettings, FolderHistory
 
 OK, NOTE, WARNING, ERROR = Level
 NOW = 1_800_000_000.0
-DAILY = FolderRule("/home/ann/Pictures", "Pictures")
+DAILY = BackupSettings("/home/ann/Pictures", "Pictures")
 FINE = FolderHistory(since=NOW - 9 * DAY, kept=NOW - 600, files=3)
 
 

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 from mnemonic import Mnemonic
 
-from capsa.api.home.folder import Home, home_folder
+from capsa.api.home.folder import DataDirectory, home_folder
 from capsa.core.keys import Ed25519Key, OwnerKeys
 from capsa.core.members.cards import Invite, format_card, format_invite, make_card
 from capsa.core.members.statements import found, invite, network_id
@@ -34,7 +34,7 @@ def a_card() -> str:
 
 def test_init_makes_a_home_and_tells_its_phrase(capsa: Capsa) -> None:
     code, [told] = capsa("init", "--name", "Ann", "--no-passphrase")
-    home = Home.open(capsa.home)
+    home = DataDirectory.open(capsa.home)
     assert code == 0
     assert home.name == "Ann"
     phrase = Mnemonic("english")
@@ -228,10 +228,10 @@ def test_joining_with_nobody_to_ask_is_left_to_up(
 def test_an_error_of_ours_is_a_sentence_without_a_traceback(
     alone: Capsa, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    def broken(root: Path) -> Home:
+    def broken(root: Path) -> DataDirectory:
         raise ZeroDivisionError("unheard of")
 
-    monkeypatch.setattr(Home, "open", broken)
+    monkeypatch.setattr(DataDirectory, "open", broken)
     code, [told] = alone("ls")
     assert code == 1
     assert "unheard of" in told["error"]["message"]

@@ -19,9 +19,9 @@ from capsa.api.schedule.run import keep_folder
 from capsa.api.targets import addresses
 from capsa.client.listings.pages import ListingPages
 from capsa.core.drill import Outcome
-from capsa.core.schedule import FolderHistory, FolderRule, RunOrder
+from capsa.core.schedule import BackupSettings, FolderHistory, RunOrder
 from capsa.errors import DiskError, NotFoundError
-from capsa.node.targets.site import Site
+from capsa.node.targets.connection import TargetConnection
 from tests.frontends.cli.disk_owner import FILM, Computer, delete, rot, truncate
 from tests.frontends.cli.inprocess import run_well
 from tests.frontends.cli.networks import start, until_alive
@@ -151,7 +151,7 @@ def test_a_snapshot_is_damaged_once_the_target_was_searched_for_its_listing(ann,
 
     monkeypatch.setattr(ListingPages, "read", classmethod(read_in_vain))
     if has_read_error:
-        monkeypatch.setattr(Site, "_search", AsyncMock(side_effect=DiskError("The target cannot be read.")))
+        monkeypatch.setattr(TargetConnection, "_search", AsyncMock(side_effect=DiskError("The target cannot be read.")))
     snapshot = ann.last("snapshots")[1]
     assert (snapshot["damaged"], snapshot.get("unchecked", [])) == verdict
 
@@ -383,7 +383,7 @@ def test_a_scheduled_backup_waits_for_no_copies_and_raises_no_alarm(ann, monkeyp
     ann.back_up()
     (ann.docs / "note").write_text("a second one")
     monkeypatch.setattr(pipeline, "wait_for_copies", lambda *_, **__: pytest.fail("it waits"))
-    order = RunOrder(str(ann.home), FolderRule(str(ann.docs), "docs"), FolderHistory(), 0.0, snapshot=True)
+    order = RunOrder(str(ann.home), BackupSettings(str(ann.docs), "docs"), FolderHistory(), 0.0, snapshot=True)
     done = ann.call(lambda connection: keep_folder(connection, order))
     assert (done.snapshot, done.problem, done.failed) == (True, "", 0)
     status = ann.last("status")[1]

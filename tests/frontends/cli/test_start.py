@@ -13,8 +13,8 @@ from pathlib import Path
 import pytest
 
 from capsa.api.home import connection, running_node
-from capsa.api.home.connection import HomeConnection
-from capsa.api.home.folder import Home
+from capsa.api.home.connection import CommandContext
+from capsa.api.home.folder import DataDirectory
 from capsa.api.home.settings import HomeSettings
 from capsa.client.scan.jobs import PutOptions, Stored
 from capsa.core.control.status import Status, StatusReply
@@ -28,7 +28,7 @@ from tests.node.network import job_of, live, noise, write
 UP = HomeSettings(listen=("tcp://127.0.0.1:0",), capacity=10**12)
 
 
-async def lay_out(root: Path, name: str = "ann") -> Home:
+async def lay_out(root: Path, name: str = "ann") -> DataDirectory:
     """The home of a network's founder, with no node running."""
     async with live(root, "", copies=0) as network:
         return network.home(name)
@@ -39,7 +39,7 @@ def options_of(root: Path) -> Namespace:
     return Namespace(home=str(root), passphrase_file=None, no_passphrase=True, quiet=False)
 
 
-async def put(context: HomeConnection, path: Path) -> Stored:
+async def put(context: CommandContext, path: Path) -> Stored:
     [stored] = [stored async for stored in context.files().put([job_of(path, path.name)], PutOptions(copies=0))]
     return stored
 
@@ -206,7 +206,7 @@ def test_a_node_that_does_not_answer_is_named(alone: Capsa, monkeypatch: pytest.
     """As one that is stopped: it has its socket, and says nothing."""
     monkeypatch.setattr(running_node, "SILENCE_SECONDS", 0.01)
     monkeypatch.setattr(running_node, "START_SECONDS", 0.1)
-    with Home.open(alone.home).locked(), socket.socket(socket.AF_UNIX) as node:
+    with DataDirectory.open(alone.home).locked(), socket.socket(socket.AF_UNIX) as node:
         node.bind(str(alone.home / "control.sock"))
         node.listen()
         for command in ("ls", "top"):

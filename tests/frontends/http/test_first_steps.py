@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 import capsa
-from capsa.api.home.folder import Home
+from capsa.api.home.folder import DataDirectory
 from tests.frontends.http.websites import website
 
 STEPS = "/api/v1/first-steps"
@@ -19,7 +19,7 @@ def test_a_browser_makes_a_home_and_stays_logged_in_to_its_node(tmp_path: Path) 
         assert site.ask("POST", f"{STEPS}/home", {"name": "Ann"})[0] == 401
         assert site.log_in() == 200
         assert site.ask("POST", f"{STEPS}/home", {"name": "Ann", "homes": 0})[0] == 400
-        assert not Home.exists(tmp_path / "ann")
+        assert not DataDirectory.exists(tmp_path / "ann")
         assert site.ask("POST", f"{STEPS}/home", {"name": "Ann", "homes": 1}) == (201, {"admitted": True})
         assert site.ask("GET", "/api/v1/status")[1]["running"]
         assert site.ask("PUT", "/api/v1/files/note", "hello")[0] == 201
@@ -63,7 +63,7 @@ def test_the_words_and_a_used_invite_bring_an_owner_back(tmp_path: Path) -> None
         assert new.ask("POST", f"{STEPS}/card", {"text": ann.ask("GET", "/api/v1/card")[1]["card"]})[1]["reached"]
         stranger = capsa.create_home(tmp_path / "eve").phrase
         assert new.ask("POST", f"{STEPS}/recovery", {"words": stranger, "card": invite})[0] == 409
-        assert not Home.exists(tmp_path / "new")
+        assert not DataDirectory.exists(tmp_path / "new")
 
         given = {"words": ben.phrase, "card": invite, "name": "new laptop", "passphrase": "correct horse"}
         assert new.ask("POST", f"{STEPS}/recovery", given) == (201, {"admitted": True})

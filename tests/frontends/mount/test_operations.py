@@ -19,7 +19,7 @@ from capsa.api.mount import volume
 from capsa.client.catalog.current import CurrentContents
 from capsa.client.encode.roots import RootReader
 from capsa.client.listings import snapshots
-from capsa.client.scan.mounts import Borders
+from capsa.client.scan.mounts import ScanLimits
 from capsa.core.catalog.gaps import Gap
 from capsa.core.ids import NodeId
 from capsa.frontends.mount.operations import Operations
@@ -215,7 +215,7 @@ def test_a_block_that_is_lost_is_an_error_not_a_missing_file(home):
         client.write("a", b"a")
 
     def work(kernel):
-        with mock.patch("capsa.client.link.HomeLink.fetch", side_effect=capsa.errors.NotFoundError("Lost.")):
+        with mock.patch("capsa.client.link.ControlClient.fetch", side_effect=capsa.errors.NotFoundError("Lost.")):
             kernel.fails(errno.EIO, kernel.names, "/now")
 
     assert mounted(home, work) == ["/now"]
@@ -279,7 +279,7 @@ def test_a_snapshot_whose_record_cannot_be_read_is_listed_and_gives_an_error(hom
 
 
 def test_a_backup_does_not_enter_a_mount(tmp_path):
-    assert Borders(mounted={tmp_path.stat().st_dev}).reason(tmp_path.stat()) == "stored"
+    assert ScanLimits(mounted={tmp_path.stat().st_dev}).reason(tmp_path.stat()) == "stored"
 
 
 @pytest.mark.parametrize(

@@ -49,7 +49,7 @@ TARGETS: Final[tuple[Mutant, ...]] = (
         "a target still counts for a block that a read has missed",
         {Invariant.NAMED_PLACES_RECOVER},
         Edit(
-            "node/targets/site.py",
+            "node/targets/connection.py",
             """
         if data is None and block not in self._struck:
             await self.report_losses([block], own_prefix)

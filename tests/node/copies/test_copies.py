@@ -237,7 +237,7 @@ async def knows_it_is_full(client: Client) -> None:
 
     async def refused() -> bool:
         data = b"probe %d" % next(probes)
-        keep = c.Keep(ClaimId(bytes(16)), 0, (block_id(data),), (len(data),))
+        keep = c.StoreBlocks(ClaimId(bytes(16)), 0, (block_id(data),), (len(data),))
         try:
             await client.link.ask(keep, c.Kept, [data])
         except NoSpaceError:

@@ -101,7 +101,7 @@ class Scene:
                 is_own=lambda part: part.home == self.stage.config.node,
             ),
             links=SimpleNamespace(session=self.session, within_reach=self.there, reachable=lambda: set(self.there())),
-            gossiper=SimpleNamespace(hear_out=lambda node: asyncio.sleep(0, result=True)),
+            gossiper=SimpleNamespace(sync_with=lambda node: asyncio.sleep(0, result=True)),
         )
         replication: Any = SimpleNamespace(
             placement=SimpleNamespace(should_hold=lambda node, block, copies, home: block in self.picks),

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from capsa.core.control.commands import Keep
+from capsa.core.control.commands import StoreBlocks
 from capsa.core.encryption import sealed_size
 from capsa.core.messages import Message
 from capsa.testing.swarm.life import live
@@ -18,7 +18,11 @@ def test_every_invariant_holds_with_batches_of_every_size(monkeypatch: pytest.Mo
     asked, batches = Promises.asked, set[int]()
 
     def counting(promises: Promises, home: str, message: Message) -> None:
-        if isinstance(message, Keep) and message.spread and set(message.sizes) == {sealed_size(SHAPE.chunk_size)}:
+        if (
+            isinstance(message, StoreBlocks)
+            and message.spread
+            and set(message.sizes) == {sealed_size(SHAPE.chunk_size)}
+        ):
             batches.add(len(message.ids))
         asked(promises, home, message)
 

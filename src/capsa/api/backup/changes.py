@@ -11,7 +11,7 @@ from msgspec import Struct
 from capsa.api.backup.rereads import Rereads
 from capsa.api.backup.scan_cache import CachedScan, ScanCache
 from capsa.api.files.sources import PutSources, is_folder
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.home.node_status import ask_status
 from capsa.api.results import Copies, remote_copies
 from capsa.api.targets.listing import ask_coverage, ask_targets
@@ -24,7 +24,7 @@ from capsa.client.scan.scanner import CHANGES_MAX, Scan
 from capsa.core.control.commands import Greet, Greeted
 from capsa.core.copies.redundancy import Redundancy
 from capsa.core.files.names import SEPARATOR
-from capsa.core.schedule import FolderRule
+from capsa.core.schedule import BackupSettings
 from capsa.runtime import Lane
 
 _QUIET_WAITS_MAX: Final = 3
@@ -56,7 +56,7 @@ def worst_copies(one: Copies | None, other: Copies) -> Copies:
 class FolderChanges:
     """The changes of one folder since its last backup. The scan is left in the findings of the sources."""
 
-    def __init__(self, connection: HomeConnection, rule: FolderRule, sources: PutSources) -> None:
+    def __init__(self, connection: CommandContext, rule: BackupSettings, sources: PutSources) -> None:
         assert sources.findings is not None
         self._connection = connection
         self._rule = rule

@@ -9,11 +9,11 @@ from collections.abc import Sequence
 from functools import partial
 
 from capsa.advice import advise
-from capsa.api.backup.order import BackupOrder
+from capsa.api.backup.request import BackupRequest
 from capsa.api.files.after_put import CopiesPendingError, Mirror, find_waiting
 from capsa.api.files.moved_folders import track_folder
 from capsa.api.files.sources import PutSources
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.snapshots.create import make_snapshot
 from capsa.api.snapshots.given_up import given_up_until
 from capsa.client.batches import abatched
@@ -34,7 +34,7 @@ from capsa.errors import CapsaError
 class Deletions:
     """The deletions of one backup."""
 
-    def __init__(self, connection: HomeConnection, order: BackupOrder, sources: PutSources) -> None:
+    def __init__(self, connection: CommandContext, order: BackupRequest, sources: PutSources) -> None:
         self._connection = connection
         self._sources = sources
         self._key, limit = order.rule.key, order.rule.mirror

@@ -11,15 +11,15 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from capsa.api.backup.order import BackupOrder, BackupSummary
+from capsa.api.backup.request import BackupRequest, BackupSummary
 from capsa.api.backup.run import name_holders
 from capsa.api.backup.sources import sources_of
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.home.places import portable
 from capsa.api.results import Copies, FailedFile, SkippedFile, remote_copies
 from capsa.api.snapshots.create import snapshot_service
 from capsa.api.snapshots.listing import Snapshot, check_snapshot, find_snapshots
-from capsa.client.catalog.contents import Contents
+from capsa.client.catalog.contents import CatalogView
 from capsa.client.files.blocks import unless_unreadable
 from capsa.client.listings.patch import current_of
 from capsa.client.listings.snapshots import StoredSnapshot, open_entries, open_snapshot
@@ -39,7 +39,7 @@ _SEQUENCE_MIN: Final = 2**62
 """No head has such a number, so that no dot of an imported file names an entry of the catalog."""
 
 
-async def import_folder(connection: HomeConnection, order: BackupOrder, time: int) -> BackupSummary:
+async def import_folder(connection: CommandContext, order: BackupRequest, time: int) -> BackupSummary:
     """Make an imported snapshot of that Unix time. If a file fails, none is made: an import can be repeated."""
     rule, files = replace(order.rule, caches=True), connection.files()
     sources, done = sources_of(connection.home.root, rule, order.exclude_files), BackupSummary(rule.key, rule.folder)
@@ -97,7 +97,7 @@ async def import_folder(connection: HomeConnection, order: BackupOrder, time: in
 
 
 async def _compare(
-    connection: HomeConnection, key: str, contents: Contents, time: int, *, verbose: bool
+    connection: CommandContext, key: str, contents: CatalogView, time: int, *, verbose: bool
 ) -> tuple[StoredSnapshot | None, Tally]:
     """Return the last imported snapshot up to a time, if it can be read, and how the contents differ from it."""
     earlier = [one for one in await find_snapshots(connection) if one.imported and one.prefix == key]
@@ -105,4 +105,4 @@ async def _compare(
         with unless_unreadable():
             shown = open_snapshot(connection.link, before)
             return before, await count_changes(shown, contents, key, current_of, verbose=verbose)
-    return None, await count_changes(Contents(connection.link, {}), contents, key, current_of, verbose=verbose)
+    return None, await count_changes(CatalogView(connection.link, {}), contents, key, current_of, verbose=verbose)

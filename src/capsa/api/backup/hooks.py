@@ -11,7 +11,7 @@ from typing import Final
 
 from capsa.api.keystore.unlock import VARIABLE
 from capsa.api.pipes import CommandOutput
-from capsa.core.schedule import FolderRule
+from capsa.core.schedule import BackupSettings
 from capsa.errors import CapsaError, NotFoundError, from_os_error
 from capsa.platform.processes import may_hide_failure, start_shell, terminate
 
@@ -56,7 +56,7 @@ def open_output(command: str, folder: Path, *, may_be_empty: bool) -> CommandOut
     return CommandOutput(command, name, may_be_empty=may_be_empty, stdin=DEVNULL, cwd=folder, env=_environment())
 
 
-def warn_of_hidden_pipelines(rule: FolderRule) -> list[str]:
+def warn_of_hidden_pipelines(rule: BackupSettings) -> list[str]:
     """Return a warning for each command of a backup that passes a pipeline to a shell which capsa cannot control."""
     commands = {"--before": rule.before, "--stdin-from": rule.stdin_from}
     return [

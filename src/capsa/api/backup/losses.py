@@ -8,11 +8,11 @@ from typing import Final
 
 from msgspec import Struct
 
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.home.node_status import ask_status, ask_unfinished, looks
 from capsa.api.snapshots.count import count_needed
 from capsa.client.copies.counts import wait_for_inheritance
-from capsa.client.copies.replication import glance_at_summary
+from capsa.client.copies.replication import cached_summary
 from capsa.client.listings.snapshots import StoredSnapshot
 from capsa.core.copies.grades import Grade
 
@@ -31,33 +31,33 @@ class Losses(Struct, frozen=True):
     """Whether only earlier snapshots are damaged, which a run can repair only if it stores their content again."""
 
 
-async def glance_at_losses(connection: HomeConnection) -> Losses:
+async def glance_at_losses(connection: CommandContext) -> Losses:
     """Return what the node suspects, without finding out what is affected."""
-    return Losses((await glance_at_summary(connection.link)).suspects_loss)
+    return Losses((await cached_summary(connection.link)).suspects_loss)
 
 
-async def find_losses(connection: HomeConnection, last: StoredSnapshot | None) -> Losses:
+async def find_losses(connection: CommandContext, last: StoredSnapshot | None) -> Losses:
     """Find out what is affected by the losses that the node suspects; `last` is the folder's last snapshot."""
-    summary = await glance_at_summary(connection.link)
+    summary = await cached_summary(connection.link)
     if summary.marks.interference and connection.facts.serving:
         await _wait_until_caught_up(connection)
-        summary = await glance_at_summary(connection.link)
+        summary = await cached_summary(connection.link)
     if summary.suspects_loss and summary.current is None:
         await count_needed(connection)
-        summary = await glance_at_summary(connection.link)
+        summary = await cached_summary(connection.link)
     if summary.searching and summary.count and summary.count.of(Grade.UNKNOWN):
         # After a revocation, no file counts as lost until the members were asked, so it would not be stored again.
         with suppress(TimeoutError):
             async with asyncio.timeout(_SEARCH_SECONDS):
                 await wait_for_inheritance(connection.link)
-        summary = await glance_at_summary(connection.link)
+        summary = await cached_summary(connection.link)
     count = summary.current
     if count and count.damaged and not count.of(Grade.UNKNOWN, Grade.LOST) and last and last.id not in count.damaged:
         return Losses(are_old=True)
     return Losses(summary.suspects_loss)
 
 
-async def _wait_until_caught_up(connection: HomeConnection) -> None:
+async def _wait_until_caught_up(connection: CommandContext) -> None:
     """Let an old disk image learn which claims it has released since, so that the snapshot does not rely on them."""
     async for _ in looks(_CATCHING_UP_SECONDS):
         if not ((await ask_unfinished(connection.link)).catching_up and (await ask_status(connection.link)).alive):

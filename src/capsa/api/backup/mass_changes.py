@@ -10,8 +10,8 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-from capsa.api.home.connection import HomeConnection
-from capsa.api.snapshots.notes import HomeNotes
+from capsa.api.home.connection import CommandContext
+from capsa.api.snapshots.notes import StateFiles
 from capsa.client.catalog.current import CurrentContents
 from capsa.core.catalog.heads import Head
 from capsa.core.control.catalog import FindOldHeads
@@ -55,11 +55,11 @@ def note_folder_change(root: Path, change: FolderChange) -> None:
 
 def was_compared(root: Path, heads: bytes) -> bool:
     """Whether `look_for_changes` has seen the catalog whose `Marks.heads` are these, and its result is stored."""
-    return HomeNotes(root).read(_COMPARED) == heads and WATCH.get(root) is not None
+    return StateFiles(root).read(_COMPARED) == heads and WATCH.get(root) is not None
 
 
 async def look_for_changes(
-    connection: HomeConnection, contents: CurrentContents, heads: bytes = b""
+    connection: CommandContext, contents: CurrentContents, heads: bytes = b""
 ) -> ChangeWatch | None:
     """Compare the files with those of a day or two ago, and remember the result if the disk takes it.
 
@@ -78,11 +78,11 @@ async def look_for_changes(
     with suppress(CapsaError):
         await connection.workers.run(Lane.DISK, WATCH.update, root, replace_stored)
         if heads:
-            HomeNotes(root).write(_COMPARED, heads)
+            StateFiles(root).write(_COMPARED, heads)
     return watch
 
 
-async def accept_changes(connection: HomeConnection, key: str) -> int:
+async def accept_changes(connection: CommandContext, key: str) -> int:
     """Stop counting the removals and changes so far, in a stored folder or in everything. Pinned snapshots stay.
 
     Returns how many files in other folders still count as a mass change.
@@ -94,14 +94,14 @@ async def accept_changes(connection: HomeConnection, key: str) -> int:
     return watch.hit
 
 
-async def _compare(connection: HomeConnection, contents: CurrentContents, watch: ChangeWatch) -> ChangeWatch:
+async def _compare(connection: CommandContext, contents: CurrentContents, watch: ChangeWatch) -> ChangeWatch:
     tally = ChangeTally(watch)
     async for view in contents.scan_all():
         tally.add(view)
     return tally.result(contents.lamport, connection.clock.now())
 
 
-async def _first_watch(connection: HomeConnection, contents: CurrentContents) -> ChangeWatch:
+async def _first_watch(connection: CommandContext, contents: CurrentContents) -> ChangeWatch:
     """Begin with the catalog that the node found when it began to keep heads, as after an upgrade or a recovery."""
     link, here, since = connection.link, (connection.home.node,), contents.lamport
     with suppress(UnknownKindError):

@@ -16,11 +16,11 @@ from msgspec import Struct
 
 from capsa.advice import advise, at_terminal
 from capsa.api.home.access_file import read_access_keys
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.keystore.unattended import open_unattended
 from capsa.api.snapshots.listing import find_backed_up, find_unreadable
 from capsa.core.access import AccessKey
-from capsa.core.files.names import lies_in, overlap
+from capsa.core.files.names import is_under, overlap
 from capsa.core.health.diagnosis.findings import Finding, Level
 from capsa.errors import CapsaError, LockedError, RefusedError
 
@@ -34,7 +34,7 @@ class Overlap(Struct, frozen=True):
     @property
     def shuts_out(self) -> bool:
         """Whether the program can write nowhere."""
-        return bool(self.key.folder) and lies_in(self.key.folder, self.backup)
+        return bool(self.key.folder) and is_under(self.key.folder, self.backup)
 
     @property
     def message(self) -> str:
@@ -43,12 +43,12 @@ class Overlap(Struct, frozen=True):
         return f"The access key {self.key.name} is for {where}, but can only read the backup {self.backup}."
 
 
-def find_overlaps(connection: HomeConnection, backups: Iterable[str]) -> list[Overlap]:
+def find_overlaps(connection: CommandContext, backups: Iterable[str]) -> list[Overlap]:
     """Return the overlaps of some backed-up folders with this computer's access keys."""
     return _pair(_writing_keys(connection), backups)
 
 
-async def check_new_access_key(connection: HomeConnection, key: AccessKey) -> list[str]:
+async def check_new_access_key(connection: CommandContext, key: AccessKey) -> list[str]:
     """Return warnings about a key that is to be saved. Asks for no passphrase.
 
     Raises `RefusedError` if it is for writing to a folder that lies in a backup.
@@ -75,7 +75,7 @@ async def check_new_access_key(connection: HomeConnection, key: AccessKey) -> li
     return warnings
 
 
-async def check_backup_folder(connection: HomeConnection, folder: str) -> list[str]:
+async def check_backup_folder(connection: CommandContext, folder: str) -> list[str]:
     """Return warnings about backing up into a folder; raise `RefusedError` if a new backup would shut out a program."""
     if not (overlaps := find_overlaps(connection, [folder])):
         return []
@@ -93,7 +93,7 @@ async def check_backup_folder(connection: HomeConnection, folder: str) -> list[s
     return [one.message for one in overlaps]
 
 
-async def check_overlaps(connection: HomeConnection, patience: float | None) -> list[Finding]:
+async def check_overlaps(connection: CommandContext, patience: float | None) -> list[Finding]:
     """Return the findings on keys for one folder; the snapshots are read for `patience` seconds at most."""
     if keys := [key for key in _writing_keys(connection) if key.folder]:
         remedy = advise(
@@ -106,12 +106,12 @@ async def check_overlaps(connection: HomeConnection, patience: float | None) -> 
     return []
 
 
-async def _may_hide_backups(connection: HomeConnection) -> bool:
+async def _may_hide_backups(connection: CommandContext) -> bool:
     """Whether snapshots cannot be read, so that an established backup could be mistaken for a new one."""
     return bool(await find_unreadable(connection) or (await connection.contents()).gaps)
 
 
-def _writing_keys(connection: HomeConnection) -> list[AccessKey]:
+def _writing_keys(connection: CommandContext) -> list[AccessKey]:
     with suppress(CapsaError):  # a damaged file of keys must not stop backups
         return [key for key in read_access_keys(connection.home.root) if key.may_write(connection.clock.now())]
     return []

@@ -8,11 +8,11 @@ from pathlib import Path
 from typing import Final
 
 from capsa.advice import at_terminal
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.home.places import absolute, find_place, local, without_links
 from capsa.api.snapshots.listing import find_recorded_snapshots
 from capsa.client.batches import abatched
-from capsa.client.catalog.contents import Contents
+from capsa.client.catalog.contents import CatalogView
 from capsa.client.files.blocks import unless_unreadable
 from capsa.client.files.disk_paths import decode_name, part_of, status_of
 from capsa.client.gets.order import selected
@@ -36,7 +36,7 @@ def last_backup(snapshots: Iterable[StoredSnapshot]) -> StoredSnapshot | None:
     return next((one for one in runs if one.run and one.run.owns), next(iter(runs), None))
 
 
-async def find_clash(connection: HomeConnection, folder: str, key: str) -> RefusedError | None:
+async def find_clash(connection: CommandContext, folder: str, key: str) -> RefusedError | None:
     """Return the refusal if a key has the files of another folder; None if it is new, or this folder's.
 
     A folder that was moved, or restored to a successor, is recognised by the names in it. The output of a command has
@@ -78,7 +78,7 @@ def taken(key: str, what: str, apart: str) -> RefusedError:
     )
 
 
-async def _sample(contents: Contents, key: str) -> list[VersionEntry]:
+async def _sample(contents: CatalogView, key: str) -> list[VersionEntry]:
     """Return the first files under a key, with their folders."""
     inner = (one async for one in selected(contents, Selection(key)) if one.key != key)
     return await anext(abatched(inner, _SAMPLE), [])

@@ -15,7 +15,7 @@ from capsa.api.backup.changes import FolderChanges
 from capsa.api.backup.deletions import Deletions
 from capsa.api.backup.losses import Losses, find_losses, glance_at_losses
 from capsa.api.backup.mass_changes import note_folder_change
-from capsa.api.backup.order import BackupOrder, BackupSummary, SnapshotRule
+from capsa.api.backup.request import BackupRequest, BackupSummary, SnapshotRule
 from capsa.api.backup.upkeep import apply_retention, collect_garbage, find_late_backup, forget_replaced
 from capsa.api.backup.upload import store_changes
 from capsa.api.copies.local_copy import fetch_local_copy
@@ -24,7 +24,7 @@ from capsa.api.copies.wait import wait_for_copies
 from capsa.api.files.run_snapshot import RunSnapshot
 from capsa.api.files.sources import PutSources
 from capsa.api.home.adjustments import ask_pause
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.snapshots.forget import predict_forgotten
 from capsa.api.targets.listing import ask_coverage
 from capsa.core.health.mass_changes import FolderChange
@@ -44,7 +44,7 @@ _WAITING_SHARE: Final = 10
 """That wait is also limited to the time between two runs, divided by this number."""
 
 
-async def run_pipeline(connection: HomeConnection, order: BackupOrder, sources: PutSources) -> BackupSummary:
+async def run_pipeline(connection: CommandContext, order: BackupRequest, sources: PutSources) -> BackupSummary:
     """Store what has changed in a folder, make its snapshot, and forget old ones."""
     rule, policy, deletions = order.rule, order.policy, Deletions(connection, order, sources)
     snapshot = await RunSnapshot.open(connection, sources, rule.folder, interim=order.is_interim, meant=order.meant)
@@ -96,8 +96,8 @@ async def run_pipeline(connection: HomeConnection, order: BackupOrder, sources: 
 class _Ending(Struct):
     """The steps of a backup after its files are stored. They complete the `summary`."""
 
-    connection: HomeConnection
-    order: BackupOrder
+    connection: CommandContext
+    order: BackupRequest
     changes: FolderChanges
     snapshot: RunSnapshot
     deletions: Deletions

@@ -11,7 +11,7 @@ import msgspec
 from msgspec import Struct
 from msgspec.structs import replace
 
-from capsa.api.backup.order import BackupOrder, Stage
+from capsa.api.backup.request import BackupRequest, Stage
 from capsa.api.snapshots.notes import lock_of, note_in_lock, read_lock_notes
 from capsa.core.time_left import TimeLeft
 
@@ -42,7 +42,7 @@ class ProgressNotes:
         self._root, self._key, self._now, self._ticks = root, key, now, ticks
         self.enter("preparing", None)
 
-    def follow(self, order: BackupOrder) -> BackupOrder:
+    def follow(self, order: BackupRequest) -> BackupRequest:
         """Return an order that reports its progress here, too."""
 
         def counted(report: Callable[[int], None]) -> Callable[[int], None]:

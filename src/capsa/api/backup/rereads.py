@@ -14,11 +14,11 @@ import msgspec
 from blake3 import blake3
 from msgspec import Struct
 
-from capsa.api.snapshots.notes import HomeNotes
+from capsa.api.snapshots.notes import StateFiles
 from capsa.client.files.disk_paths import name_of, status_of
 from capsa.client.scan.mounts import Mounts
 from capsa.client.scan.scanner import Scan
-from capsa.core.schedule import DAY, FolderRule
+from capsa.core.schedule import DAY, BackupSettings
 from capsa.platform.machine.mounts import lacks_change_time
 
 _INTERVAL_SECONDS: Final = 7 * DAY - 3600
@@ -37,9 +37,9 @@ class _Reading(Struct, frozen=True, array_like=True):
 class Rereads:
     """The file systems without change times that one backup meets."""
 
-    def __init__(self, root: Path, rule: FolderRule, scan: Scan | None, now: float) -> None:
+    def __init__(self, root: Path, rule: BackupSettings, scan: Scan | None, now: float) -> None:
         """Find the file systems that are due, among that of the source and those that the `scan` has entered."""
-        self._notes = HomeNotes(root)
+        self._notes = StateFiles(root)
         self._readings: dict[str, _Reading] = {}
         self.due = set[int]()
         """The device numbers of the file systems whose files must all be read now."""
@@ -68,7 +68,7 @@ class Rereads:
             self._notes.write(_note_name(key), msgspec.msgpack.encode(note))
 
 
-def _find_file_systems(rule: FolderRule, scan: Scan | None) -> Iterator[tuple[str, int]]:
+def _find_file_systems(rule: BackupSettings, scan: Scan | None) -> Iterator[tuple[str, int]]:
     """Yield the key at which each file system without change times begins, and its device number."""
     if rule.stdin_from:
         return

@@ -10,21 +10,21 @@ from msgspec.structs import replace
 
 from capsa.api.backup.hooks import run_hook, warn_of_hidden_pipelines
 from capsa.api.backup.losses import glance_at_losses
-from capsa.api.backup.order import BackupOrder, BackupSummary, ignore_stage
 from capsa.api.backup.pipeline import DAMAGED, run_pipeline
 from capsa.api.backup.progress import ProgressNotes
+from capsa.api.backup.request import BackupRequest, BackupSummary, ignore_stage
 from capsa.api.backup.sources import sources_of, with_unfinished_restores
 from capsa.api.backup.targets import relying_only_on, sync_targets
 from capsa.api.backup.upkeep import count_small_catalog, forget_replaced
 from capsa.api.files.put_run import PutResult
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.home.node_status import ask_status
 from capsa.api.home.settings import settings_or_defaults
 from capsa.api.results import FailedFile
 from capsa.api.snapshots.borrowed import is_borrowing
 from capsa.api.snapshots.file_warnings import note_file_warnings
 from capsa.api.snapshots.listing import check_snapshot, is_on_enough_targets
-from capsa.api.snapshots.notes import lock_of, snapshots_turn
+from capsa.api.snapshots.notes import lock_of, named_lock
 from capsa.api.snapshots.restores import read_all_unfinished
 from capsa.api.targets.listing import ask_coverage, ask_targets, warn_of_overdue_targets
 from capsa.api.targets.tasks import note_shared_disks
@@ -39,7 +39,7 @@ from capsa.runtime import loop_time
 _BORROWING: Final = f"This backup is not complete: some of its data is {BORROWED_PLACE}. {BORROWED_HINT}"
 
 
-async def back_up(connection: HomeConnection, order: BackupOrder) -> BackupSummary:
+async def run_with_hooks(connection: CommandContext, order: BackupRequest) -> BackupSummary:
     """Back up a folder, once no other command works on it; a file that fails does not stop the others.
 
     Raises `CapsaError` if nothing can be stored, or `before` fails. `after` runs in any case.
@@ -47,7 +47,7 @@ async def back_up(connection: HomeConnection, order: BackupOrder) -> BackupSumma
     rule = order.rule
     if order.dry_run:
         return await _run(connection, order)
-    async with snapshots_turn(connection.home.root, lock_of(rule.key)), AsyncExitStack() as stack:
+    async with named_lock(connection.home.root, lock_of(rule.key)), AsyncExitStack() as stack:
         stack.enter_context(stay_awake("capsa is making a backup."))
         order = ProgressNotes(connection.home.root, rule.key, connection.clock.now, loop_time).follow(order)
         before, after = ("", "") if order.is_interim else (rule.before, rule.after)
@@ -88,7 +88,7 @@ async def back_up(connection: HomeConnection, order: BackupOrder) -> BackupSumma
         return done
 
 
-async def _run(connection: HomeConnection, order: BackupOrder) -> BackupSummary:
+async def _run(connection: CommandContext, order: BackupRequest) -> BackupSummary:
     rule = order.rule
     sources = sources_of(connection.home.root, rule, order.exclude_files, had=order.had, may_be_empty=order.meant)
     sources = replace(sources, replaces=rule.mirror is not None or not order.policy.is_limited_by_schedule)
@@ -107,7 +107,7 @@ async def _run(connection: HomeConnection, order: BackupOrder) -> BackupSummary:
     return done
 
 
-async def _find_late_damage(connection: HomeConnection, done: BackupSummary) -> bool:
+async def _find_late_damage(connection: CommandContext, done: BackupSummary) -> bool:
     """Fail a run whose snapshot has turned out to be damaged, as when compaction found rot; return whether it has."""
     if done.snapshot is None or done.snapshot.damaged or not (await glance_at_losses(connection)).are_suspected:
         return False
@@ -117,7 +117,7 @@ async def _find_late_damage(connection: HomeConnection, done: BackupSummary) -> 
     return done.snapshot.damaged
 
 
-async def _run_again(connection: HomeConnection, order: BackupOrder, first: BackupSummary) -> BackupSummary:
+async def _run_again(connection: CommandContext, order: BackupRequest, first: BackupSummary) -> BackupSummary:
     """Store what is lost of a `first` run again, and sum up both runs as one.
 
     The new snapshot replaces the first one, unless that shows something of its own.
@@ -153,7 +153,7 @@ async def _run_again(connection: HomeConnection, order: BackupOrder, first: Back
     )
 
 
-async def _replace_lost_data(connection: HomeConnection, order: BackupOrder, done: BackupSummary) -> BackupSummary:
+async def _replace_lost_data(connection: CommandContext, order: BackupRequest, done: BackupSummary) -> BackupSummary:
     """Store files again if the update of a target has found that their only copy is gone from it.
 
     The run fails if its snapshot still cannot be restored after that.
@@ -172,7 +172,7 @@ async def _replace_lost_data(connection: HomeConnection, order: BackupOrder, don
     return done
 
 
-async def _fill_from_folder(connection: HomeConnection, order: BackupOrder, done: BackupSummary) -> BackupSummary:
+async def _fill_from_folder(connection: CommandContext, order: BackupRequest, done: BackupSummary) -> BackupSummary:
     """Store files again that a target lacks, because their content has left for another one that is absent."""
     short = [one.id for one in done.targets if one.state == "failed" and one.elsewhere]
     if not short or done.has_enough_targets is None or done.failed or order.rule.stdin_from:
@@ -186,7 +186,7 @@ async def _fill_from_folder(connection: HomeConnection, order: BackupOrder, done
     return done
 
 
-async def _fail_if_borrowing(connection: HomeConnection, done: BackupSummary) -> None:
+async def _fail_if_borrowing(connection: CommandContext, done: BackupSummary) -> None:
     """Fail a run whose snapshot another computer could damage, because no target could be updated."""
     is_on_no_target = done.targets and all(one.state != "current" for one in done.targets)
     if is_on_no_target and await is_borrowing(connection, done.key):
@@ -194,7 +194,7 @@ async def _fail_if_borrowing(connection: HomeConnection, done: BackupSummary) ->
         done.warnings += (_BORROWING,)
 
 
-async def update_targets_after(connection: HomeConnection, order: BackupOrder, done: BackupSummary) -> None:
+async def update_targets_after(connection: CommandContext, order: BackupRequest, done: BackupSummary) -> None:
     """Update the targets that are present, and add to a summary what that has achieved."""
     if await ask_targets(connection):
         order.on_stage("targets", None)
@@ -214,7 +214,7 @@ async def update_targets_after(connection: HomeConnection, order: BackupOrder, d
             done.snapshot = replace(done.snapshot, lacking=lacking)
 
 
-async def name_holders(connection: HomeConnection, done: BackupSummary) -> None:
+async def name_holders(connection: CommandContext, done: BackupSummary) -> None:
     """Add to a summary which computers have copies, and which have no space for the missing ones."""
     roster, status = await connection.roster(), await ask_status(connection.link)
     done.full = tuple(one.name for one in status.refusing) if done.exit_code else ()

@@ -15,13 +15,13 @@ from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.ciphers.aead import AESSIV
 from msgspec import Struct
 
-from capsa.api.home.connection import HomeConnection
-from capsa.api.snapshots.notes import HomeNotes
+from capsa.api.home.connection import CommandContext
+from capsa.api.snapshots.notes import StateFiles
 from capsa.client.changes.additions import FolderState
 from capsa.client.scan.mounts import Mounts
 from capsa.client.scan.scanner import Rows
 from capsa.core.keys import Label, derive
-from capsa.core.schedule import FolderRule
+from capsa.core.schedule import BackupSettings
 from capsa.runtime import Lane
 
 VALID_SECONDS: Final = 7 * 86400
@@ -55,10 +55,10 @@ class CachedScan(Struct, frozen=True, array_like=True):
 class ScanCache:
     """The cache of one folder. Only the holder of the folder's lock may write it."""
 
-    def __init__(self, connection: HomeConnection, rule: FolderRule) -> None:
+    def __init__(self, connection: CommandContext, rule: BackupSettings) -> None:
         self._connection = connection
         self._key = rule.key
-        self._notes = HomeNotes(connection.home.root)
+        self._notes = StateFiles(connection.home.root)
         secret = derive(connection.keys.catalog, Label.FILE_STAMP, salt=f"scan of {rule.key}".encode())
         self._name, self._cipher = f"scan-{blake3(secret).hexdigest(16)}", AESSIV(secret)
         mounts = Mounts(rule.folder)

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from capsa.api.backup.hooks import open_output
 from capsa.api.backup.settled import check_folder
 from capsa.api.files.sources import PutSources, make_sources
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.home.places import local, without_links
 from capsa.api.snapshots.file_warnings import read_acknowledged_placeholders
 from capsa.api.snapshots.listing import find_recorded_snapshots
@@ -28,14 +28,14 @@ from capsa.client.scan.walk import shown
 from capsa.client.snapshots.series import newest_first
 from capsa.core.files.restore_paths import Selection
 from capsa.core.hash_set import HashSet
-from capsa.core.schedule import FolderRule
+from capsa.core.schedule import BackupSettings
 from capsa.platform.source_files import allow_downloads
 
 __all__ = ["ExcludeFiles", "ExcludedFileError", "check_not_excluded", "sources_of", "with_unfinished_restores"]
 
 
 def sources_of(
-    root: Path, rule: FolderRule, exclude_files: ExcludeFiles, *, had: int = 0, may_be_empty: bool = False
+    root: Path, rule: BackupSettings, exclude_files: ExcludeFiles, *, had: int = 0, may_be_empty: bool = False
 ) -> PutSources:
     """Return what a backup reads. Raises as `check_folder` for a folder that `had` files, and for exclude files."""
     if rule.stdin_from:
@@ -56,7 +56,7 @@ def sources_of(
     return replace(sources, borders=borders, takes_changing=True)
 
 
-def check_not_excluded(rule: FolderRule) -> None:
+def check_not_excluded(rule: BackupSettings) -> None:
     """Raise `ExcludedFileError` if the source is a single file that a pattern or the size limit leaves out."""
     if rule.stdin_from or (status := status_of(rule.folder)) is None or not stat.S_ISREG(status.st_mode):
         return
@@ -66,7 +66,7 @@ def check_not_excluded(rule: FolderRule) -> None:
         raise ExcludedFileError(f"{option} excludes {shown(rule.folder)}.", "To back it up, change that option.")
 
 
-async def with_unfinished_restores(connection: HomeConnection, rule: FolderRule, sources: PutSources) -> PutSources:
+async def with_unfinished_restores(connection: CommandContext, rule: BackupSettings, sources: PutSources) -> PutSources:
     """Return the sources with the keys that unfinished restores are to write into their folder."""
     if (restores := read_all_unfinished(connection.home.root)) is None:
         restores = [*read_unfinished(connection.home.root), await _assume_restore(connection, rule)]
@@ -82,7 +82,7 @@ async def with_unfinished_restores(connection: HomeConnection, rule: FolderRule,
     return replace(sources, unfinished=keys)
 
 
-async def _assume_restore(connection: HomeConnection, rule: FolderRule) -> UnfinishedRestore:
+async def _assume_restore(connection: CommandContext, rule: BackupSettings) -> UnfinishedRestore:
     """Return the restore that stands in for an unreadable record: that of this folder's last backup, in place."""
     backups = newest_first(one for one in await find_recorded_snapshots(connection) if one.prefix == rule.key)
     target = os.fsencode(without_links(Path(rule.folder)))

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from capsa.advice import Hint, advise
 from capsa.api.backup.targets import is_calm
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.targets.listing import ask_targets, named_target
 from capsa.api.targets.space import find_last_backups, offer_releases
 from capsa.api.targets.tasks import run_task
@@ -70,7 +70,7 @@ class _Deletable(Struct, frozen=True):
 
 
 async def empty_target_bin(
-    connection: HomeConnection, name: str, *, preview: bool = False, progress: Progress = ignore_progress
+    connection: CommandContext, name: str, *, preview: bool = False, progress: Progress = ignore_progress
 ) -> EmptiedTargetBin:
     """Delete this computer's removed data from a target now, and update the target. Needs unlocked keys.
 
@@ -96,7 +96,7 @@ async def empty_target_bin(
     return replace(await _describe(connection, line, before.without(left)), full=is_full)
 
 
-async def _check_calm(connection: HomeConnection, line: TargetLine) -> None:
+async def _check_calm(connection: CommandContext, line: TargetLine) -> None:
     if not await is_calm(connection):
         raise RefusedError(
             f"The bin of {line.name} was not emptied, because a mass change has not been acknowledged or cannot be "
@@ -108,7 +108,7 @@ async def _check_calm(connection: HomeConnection, line: TargetLine) -> None:
         )
 
 
-async def _examine(connection: HomeConnection, line: TargetLine) -> _Deletable:
+async def _examine(connection: CommandContext, line: TargetLine) -> _Deletable:
     """Return what emptying would delete now."""
     claims, only_there, after = set[bytes](), set[bytes](), b""
     while True:
@@ -121,14 +121,14 @@ async def _examine(connection: HomeConnection, line: TargetLine) -> _Deletable:
     return _Deletable(found.size, found.retained, claims, only_there, set(dropped), found.hindrance, found.advice)
 
 
-async def _describe(connection: HomeConnection, line: TargetLine, data: _Deletable) -> EmptiedTargetBin:
+async def _describe(connection: CommandContext, line: TargetLine, data: _Deletable) -> EmptiedTargetBin:
     files, lost, names = await _count_files(connection, data.claims, data.only_there)
     dropped_names = tuple(sorted(data.dropped)[:_NAMED_MAX])
     return EmptiedTargetBin(line.name, data.size, files, lost, names, len(data.dropped), dropped_names, data.retained)
 
 
 async def _count_files(
-    connection: HomeConnection, claims: Set[bytes], only_there: Set[bytes]
+    connection: CommandContext, claims: Set[bytes], only_there: Set[bytes]
 ) -> tuple[int, int, tuple[str, ...]]:
     """Return how many versions have these `claims`, how many are `only_there`, and some of their paths.
 
@@ -146,7 +146,7 @@ async def _count_files(
     return files, lost, tuple(lost_names | other_names)[:_NAMED_MAX]
 
 
-async def _empty(connection: HomeConnection, line: TargetLine, progress: Progress) -> bool:
+async def _empty(connection: CommandContext, line: TargetLine, progress: Progress) -> bool:
     """Empty the bin, and return whether the update has fitted.
 
     The files of the last finished update are given up only in a second attempt, so that a renamed and changed file

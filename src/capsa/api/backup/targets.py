@@ -10,16 +10,16 @@ from typing import Final
 
 from capsa.api.backup.mass_changes import look_for_changes, may_have_mass_change
 from capsa.api.copies.reconciliation import renew_claims, renew_for_targets
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.snapshots.count import count_needed
 from capsa.api.snapshots.late import refresh_late_backups
 from capsa.api.snapshots.listing import Snapshot, find_recorded_snapshots
-from capsa.api.snapshots.notes import snapshots_turn
+from capsa.api.snapshots.notes import named_lock
 from capsa.api.targets.listing import ask_targets
 from capsa.api.targets.tasks import TargetUpdate, update_targets
 from capsa.client.catalog.current import Branch
 from capsa.client.commit.recorder import CatalogTransaction
-from capsa.client.copies.replication import glance_at_summary
+from capsa.client.copies.replication import cached_summary
 from capsa.client.scan.jobs import Progress, ignore_progress
 from capsa.client.snapshots.settings import (
     find_recorded,
@@ -42,14 +42,14 @@ _REMOVALS_AT_ONCE: Final = 8192
 _RECORD_LOCK: Final = "targets.lock"
 
 
-async def store_targets(connection: HomeConnection, forget: Collection[str] = ()) -> None:
+async def store_targets(connection: CommandContext, forget: Collection[str] = ()) -> None:
     """Record this computer's targets in its catalog, unless they are recorded, so that a replacement knows them.
 
     The targets with the ids in `forget`, and those that were removed since the last call, are no longer reported as
     left behind by a revoked computer.
     """
     link, home = connection.link, connection.home
-    async with snapshots_turn(home.root, _RECORD_LOCK):
+    async with named_lock(home.root, _RECORD_LOCK):
         contents = await connection.contents()
         targets = in_recorded_order(map(RecordedTarget.of, await ask_targets(connection)))
         records = await read_targets_records(link, contents, frozenset({home.node}))
@@ -70,7 +70,7 @@ async def store_targets(connection: HomeConnection, forget: Collection[str] = ()
 
 
 async def sync_targets(
-    connection: HomeConnection,
+    connection: CommandContext,
     names: Sequence[str] = (),
     *,
     check: bool = False,
@@ -99,7 +99,7 @@ async def sync_targets(
     return done
 
 
-async def _copy_removals(connection: HomeConnection) -> None:
+async def _copy_removals(connection: CommandContext) -> None:
     """Copy the removals that the owner's other computers have made of this one's files into its own catalog.
 
     If that fails, the node keeps the content of these files on the targets.
@@ -118,7 +118,7 @@ async def _copy_removals(connection: HomeConnection) -> None:
             await link.ask(RemovalsCopied(marks), Done)
 
 
-async def _claim_inherited(connection: HomeConnection, updates: Sequence[TargetUpdate]) -> bool:
+async def _claim_inherited(connection: CommandContext, updates: Sequence[TargetUpdate]) -> bool:
     """Renew the claims of revoked computers that these updates may have lacked; return whether there were any."""
     if any(one.state == "failed" or one.may_lack_inherited for one in updates):
         with suppress(CapsaError):  # the updates have said that files may be missing
@@ -126,7 +126,7 @@ async def _claim_inherited(connection: HomeConnection, updates: Sequence[TargetU
     return False
 
 
-async def _join_fork(connection: HomeConnection) -> bool:
+async def _join_fork(connection: CommandContext) -> bool:
     """Join the catalog of a disk image with the later one from a target; return whether it had forked.
 
     A new computer would read only the branch with the higher number.
@@ -139,21 +139,21 @@ async def _join_fork(connection: HomeConnection) -> bool:
 
 
 @asynccontextmanager
-async def relying_only_on(connection: HomeConnection, target: str) -> AsyncIterator[None]:
+async def relying_only_on(connection: CommandContext, target: str) -> AsyncIterator[None]:
     """Count what is only on other targets as lost within the context; then note which snapshots the target lacks."""
     lacks: tuple[str, ...] = ()
     await connection.link.ask(RelyOnTarget(target), Done)
     try:
         yield
         await count_needed(connection)
-        if (count := (await glance_at_summary(connection.link)).current) and not count.of(Grade.UNKNOWN, Grade.LOST):
+        if (count := (await cached_summary(connection.link)).current) and not count.of(Grade.UNKNOWN, Grade.LOST):
             lacks = count.damaged
     finally:
         await connection.link.ask(RelyOnTarget(target, lacks), Done)
         await count_needed(connection)
 
 
-async def is_calm(connection: HomeConnection) -> bool:
+async def is_calm(connection: CommandContext) -> bool:
     """Whether the whole catalog can be read, has no open fork, and the owner has acknowledged every mass change."""
     try:
         contents, chain = await connection.contents(), await connection.link.ask(TellChain(), ChainReply)

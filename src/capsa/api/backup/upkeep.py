@@ -8,25 +8,25 @@ from __future__ import annotations
 from collections.abc import Iterable
 from contextlib import suppress
 
-from capsa.api.backup.order import BackupSummary
+from capsa.api.backup.request import BackupSummary
 from capsa.api.copies.compaction import compact_if_due
 from capsa.api.copies.reconciliation import reconcile_if_due, release_claims
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.keystore.unlock import look_at_keys
 from capsa.api.snapshots.count import count_needed
 from capsa.api.snapshots.forget import UNREPLACED, SnapshotChoice, forget_snapshots
 from capsa.api.snapshots.late import find_late_backups
 from capsa.api.snapshots.listing import Snapshot, find_recorded_snapshots
-from capsa.client.copies.replication import glance_at_summary
+from capsa.client.copies.replication import cached_summary
 from capsa.client.listings.snapshots import StoredSnapshot
 from capsa.core.health.files import SETTINGS_ENTRIES_MAX
-from capsa.core.schedule import FolderRule
+from capsa.core.schedule import BackupSettings
 from capsa.core.snapshots.rules import KeepRules
 from capsa.core.text.quantities import count_of
 from capsa.errors import CapsaError
 
 
-async def find_late_backup(connection: HomeConnection, key: str) -> Snapshot | None:
+async def find_late_backup(connection: CommandContext, key: str) -> Snapshot | None:
     """Return what `BackupSummary.late` describes."""
     with suppress(CapsaError):
         late = await find_late_backups(connection, await find_recorded_snapshots(connection))
@@ -34,14 +34,14 @@ async def find_late_backup(connection: HomeConnection, key: str) -> Snapshot | N
     return None
 
 
-async def forget_replaced(connection: HomeConnection, old: Iterable[Snapshot | StoredSnapshot], new: Snapshot) -> None:
+async def forget_replaced(connection: CommandContext, old: Iterable[Snapshot | StoredSnapshot], new: Snapshot) -> None:
     """Forget the snapshots that a new one replaces, except those that every keep rule would spare."""
     if ids := [one.id for one in old]:
         with suppress(CapsaError):
             await forget_snapshots(connection, SnapshotChoice([*ids, new.id]), KeepRules(last=1), with_versions=False)
 
 
-async def apply_retention(connection: HomeConnection, rule: FolderRule, summary: BackupSummary) -> None:
+async def apply_retention(connection: CommandContext, rule: BackupSettings, summary: BackupSummary) -> None:
     """Forget this computer's snapshots of a folder by its keep rules, and add the outcome to a summary."""
     if rule.forget:
         with suppress(CapsaError):
@@ -55,7 +55,7 @@ async def apply_retention(connection: HomeConnection, rule: FolderRule, summary:
                 )
 
 
-async def collect_garbage(connection: HomeConnection, *, after_repair: bool) -> None:
+async def collect_garbage(connection: CommandContext, *, after_repair: bool) -> None:
     """Reconcile and compact if that is due; `after_repair`, also release the lost versions that were replaced."""
     with suppress(CapsaError):
         if after_repair:
@@ -66,13 +66,13 @@ async def collect_garbage(connection: HomeConnection, *, after_repair: bool) -> 
         await compact_if_due(connection)
 
 
-async def count_small_catalog(connection: HomeConnection) -> None:
+async def count_small_catalog(connection: CommandContext) -> None:
     """Count the files of a small catalog if the keys have a passphrase.
 
     With locked keys, the health status cannot tell such a catalog from one that holds only schedules and targets.
     """
     with suppress(CapsaError):
         if (await look_at_keys(connection)).passphrase:
-            summary = await glance_at_summary(connection.link)
+            summary = await cached_summary(connection.link)
             if summary.entries <= SETTINGS_ENTRIES_MAX and summary.current is None:
                 await count_needed(connection)

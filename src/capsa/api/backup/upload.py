@@ -5,12 +5,12 @@ from __future__ import annotations
 from msgspec.structs import replace
 
 from capsa.api.backup.changes import FolderChanges, worst_copies
-from capsa.api.backup.order import BackupOrder, BackupSummary
+from capsa.api.backup.request import BackupRequest, BackupSummary
 from capsa.api.copies.local_copy import drop_local_copy, wants_local_copy
 from capsa.api.files.put import make_put_options, put_sources
 from capsa.api.files.put_run import BeforeRemoval, PlannedFile, PutResult, StoredDetails
 from capsa.api.files.sources import is_folder
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.home.places import note_place
 from capsa.api.results import FailedFile, RemovedFile, SkippedFile, remote_copies
 from capsa.client.needs.offload import ask_room
@@ -22,7 +22,7 @@ from capsa.errors import CapsaError, NoSpaceError, NotFoundError
 
 
 async def store_changes(
-    connection: HomeConnection, order: BackupOrder, changes: FolderChanges, before_removal: BeforeRemoval
+    connection: CommandContext, order: BackupRequest, changes: FolderChanges, before_removal: BeforeRemoval
 ) -> BackupSummary:
     """Store the changes of a folder; a file that fails does not stop the others.
 
@@ -75,7 +75,7 @@ async def store_changes(
     return summary
 
 
-async def _make_room(connection: HomeConnection, key: str, size: int) -> None:
+async def _make_room(connection: CommandContext, key: str, size: int) -> None:
     """Drop a folder's unwanted local copy before `size` bytes are stored, if the disk might refuse those.
 
     Otherwise a full disk would end the backup at its first new file, before it gets to the stored ones.
@@ -84,7 +84,7 @@ async def _make_room(connection: HomeConnection, key: str, size: int) -> None:
         await drop_local_copy(connection, key)
 
 
-async def _options_for(connection: HomeConnection, order: BackupOrder, changes: FolderChanges) -> PutOptions:
+async def _options_for(connection: CommandContext, order: BackupRequest, changes: FolderChanges) -> PutOptions:
     rule, unnoted = order.rule, replace(changes.sources, findings=None)
     return replace(
         make_put_options(connection.clock.now(), {"retain": rule.retain or None, "new_version": True}),

@@ -6,7 +6,7 @@ from collections.abc import AsyncIterator, Sequence
 from functools import partial
 from typing import TYPE_CHECKING
 
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.client.batches import abatched
 from capsa.client.catalog.current import CurrentContents
 from capsa.core.catalog.view import KeyView
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from capsa.client.commit.recorder import CatalogTransaction
 
 
-async def find_conflicts(connection: HomeConnection, path: Spellings) -> AsyncIterator[KeyView]:
+async def find_conflicts(connection: CommandContext, path: Spellings) -> AsyncIterator[KeyView]:
     """Yield the keys with conflicting versions at a path or below it. Snapshots and published folders have none."""
     if isinstance(contents := await connection.shown(), CurrentContents):
         async for view in contents.scan_folder(await contents.spelling(path)):
@@ -27,7 +27,7 @@ async def find_conflicts(connection: HomeConnection, path: Spellings) -> AsyncIt
                 yield view
 
 
-async def acknowledge_conflicts(connection: HomeConnection, path: str = "") -> int:
+async def acknowledge_conflicts(connection: CommandContext, path: str = "") -> int:
     """Accept the current versions at a path or below it, for all computers; return how many conflicts that ends."""
     count = 0
     async for views in abatched(find_conflicts(connection, Selection.spellings(path or ".")), LIST_MAX):

@@ -8,8 +8,8 @@ from pathlib import Path
 from typing import Final
 
 from capsa.api.catalog.lookup import find_history, find_view
-from capsa.api.home.connection import HomeConnection, Unlock
-from capsa.api.home.folder import Home
+from capsa.api.home.connection import CommandContext, Unlock
+from capsa.api.home.folder import DataDirectory
 from capsa.api.home.running_node import link_to_node
 from capsa.api.results import File, Listing, Version, VersionCopies, file_of
 from capsa.client.catalog.current import CurrentContents, Owner, ask_heads
@@ -25,7 +25,7 @@ from capsa.errors import UsageError
 LIMIT_MAX: Final = 1000
 
 
-async def list_files(connection: HomeConnection, prefix: Spellings) -> AsyncIterator[VersionCopies]:
+async def list_files(connection: CommandContext, prefix: Spellings) -> AsyncIterator[VersionCopies]:
     """Yield the current version of each key that begins with a prefix, in order.
 
     The copies of other computers' files are known only to a running node: a listing waits for no connection.
@@ -37,7 +37,7 @@ async def list_files(connection: HomeConnection, prefix: Spellings) -> AsyncIter
         yield copies
 
 
-async def spell_prefix(connection: HomeConnection, prefix: Spellings) -> str:
+async def spell_prefix(connection: CommandContext, prefix: Spellings) -> str:
     """Return the spelling of a prefix under which something is stored, or was; else the usual one."""
     return await (await connection.shown()).spelling(prefix, prefix=True)
 
@@ -50,7 +50,7 @@ def check_limit(limit: int) -> None:
         )
 
 
-async def browse(connection: HomeConnection, prefix: str, *, delimiter: str, after: str, limit: int) -> Listing:
+async def browse(connection: CommandContext, prefix: str, *, delimiter: str, after: str, limit: int) -> Listing:
     """List up to `limit` files and folders whose keys begin with a prefix, in order, behind `after`.
 
     Keys that have the `delimiter` behind the prefix are listed as one folder, whose name ends with it.
@@ -84,7 +84,7 @@ async def browse(connection: HomeConnection, prefix: str, *, delimiter: str, aft
     return Listing(tuple(file_of(one.version, one) for one in copies), tuple(folders), last if view else None)
 
 
-async def look_up(connection: HomeConnection, key: str, version: str | None) -> File:
+async def look_up(connection: CommandContext, key: str, version: str | None) -> File:
     """Return one version of a file as this computer knows it; no other is asked."""
     view = await find_history(connection, spellings(key))
     found = pick(view, version)
@@ -94,7 +94,7 @@ async def look_up(connection: HomeConnection, key: str, version: str | None) -> 
     return file_of(found, copies)
 
 
-async def list_versions(connection: HomeConnection, key: Spellings) -> list[tuple[Version, VersionCopies]]:
+async def list_versions(connection: CommandContext, key: Spellings) -> list[tuple[Version, VersionCopies]]:
     """Return the versions of a file, newest first, each with its copies as the members prove them."""
     from capsa.client.copies.verification import find_copies  # here, since `capsa ls` walks no file's tree
 
@@ -109,14 +109,14 @@ async def list_versions(connection: HomeConnection, key: Spellings) -> list[tupl
     ]
 
 
-async def read_link(connection: HomeConnection, link: VersionEntry) -> str:
+async def read_link(connection: CommandContext, link: VersionEntry) -> str:
     """Return where a stored link leads; this reads its first block."""
     return (await connection.reader().open(link.cap)).link_target
 
 
 async def complete_key(root: Path, prefix: str, unlock: Unlock, limit: int) -> AsyncIterator[str]:
     """Yield up to `limit` keys and folders that begin with a prefix. Needs the home's running node, and starts none."""
-    home = Home.open(root)
+    home = DataDirectory.open(root)
     with closing(link_to_node(home)) as link:
         owner = Owner(await unlock(home, link), home.network, home.node, 0)
         contents = await CurrentContents(link, owner, await ask_heads(link)).read()

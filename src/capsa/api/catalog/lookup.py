@@ -6,8 +6,8 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from capsa.advice import advise, at_terminal
-from capsa.api.home.connection import HomeConnection
-from capsa.client.catalog.contents import Contents
+from capsa.api.home.connection import CommandContext
+from capsa.client.catalog.contents import CatalogView
 from capsa.client.catalog.versions import pick
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.view import KeyView
@@ -16,17 +16,17 @@ from capsa.core.files.names import Spellings, nothing_under, usual
 from capsa.errors import NotFoundError, UsageError
 
 
-async def find_version(connection: HomeConnection, key: Spellings, wanted: str | None = None) -> VersionEntry:
+async def find_version(connection: CommandContext, key: Spellings, wanted: str | None = None) -> VersionEntry:
     """Return the current version of a key in `view_now`, or the one that `wanted` names; `NotFoundError`."""
     return pick(await find_history(connection, key), wanted)
 
 
-async def find_history(connection: HomeConnection, key: Spellings) -> KeyView:
+async def find_history(connection: CommandContext, key: Spellings) -> KeyView:
     """Return all versions of a key in `view_now`; `NotFoundError`."""
     return await find_view(await (await view_now(connection, key)).shown(), key)
 
 
-async def view_now(connection: HomeConnection, asked: Spellings = ("",)) -> HomeConnection:
+async def view_now(connection: CommandContext, asked: Spellings = ("",)) -> CommandContext:
     """Return a connection that shows the owner's files or, for a path such as `@Ann/films`, what Ann publishes there.
 
     The owner's own keys that begin so come first. A connection that has a view keeps it. Raises as `open_published`.
@@ -39,7 +39,7 @@ async def view_now(connection: HomeConnection, asked: Spellings = ("",)) -> Home
     return replace(connection, view=await connection.shown())
 
 
-async def find_keys(connection: HomeConnection, keys: Sequence[Spellings]) -> list[str]:
+async def find_keys(connection: CommandContext, keys: Sequence[Spellings]) -> list[str]:
     """Return the spelling of each key under which something is stored, or was."""
     if all(len(spellings) == 1 for spellings in keys):  # as nearly always: the catalog need not be read
         return [spellings[0] for spellings in keys]
@@ -47,7 +47,7 @@ async def find_keys(connection: HomeConnection, keys: Sequence[Spellings]) -> li
     return [await contents.spelling(spellings) for spellings in keys]
 
 
-async def find_view(contents: Contents, spellings: Spellings) -> KeyView:
+async def find_view(contents: CatalogView, spellings: Spellings) -> KeyView:
     """Return the versions of a key, at least one; `NotFoundError`.
 
     Raises `UsageError` for a cap, and does not repeat it: it is a secret.

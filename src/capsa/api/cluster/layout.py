@@ -23,7 +23,7 @@ from msgspec.structs import replace
 
 from capsa.advice import at_terminal
 from capsa.api.cluster.processes import log_of
-from capsa.api.home.folder import Home
+from capsa.api.home.folder import DataDirectory
 from capsa.errors import HomeError, HomeInUseError, RefusedError, UsageError
 from capsa.platform.files import open_file
 from capsa.platform.locks import FOLDER_LOCK_FILE, lock_file
@@ -75,7 +75,7 @@ def check_place(folder: Path) -> None:
         raise RefusedError(f"{folder} is not a folder.", _ANOTHER_FOLDER)
     real = folder.resolve()
     for place in (real, *real.parents):
-        if Home.exists(place) and (place / "keys").is_dir():
+        if DataDirectory.exists(place) and (place / "keys").is_dir():
             raise RefusedError(f"A cluster cannot be inside the data directory {place}.", _ANOTHER_FOLDER)
 
 
@@ -131,10 +131,10 @@ def is_cluster_home(home: Path) -> bool:
     return not home.is_symlink() and (home / _MARK_FILE).exists()
 
 
-def open_home(home: Path) -> Home | None:
+def open_home(home: Path) -> DataDirectory | None:
     """Return the data directory of a node; None if it was deleted, damaged or replaced."""
     try:
-        return Home.open(home) if is_cluster_home(home) else None
+        return DataDirectory.open(home) if is_cluster_home(home) else None
     except HomeError:
         return None
 

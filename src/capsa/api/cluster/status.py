@@ -13,7 +13,7 @@ from msgspec import Struct
 from capsa.advice import advise
 from capsa.api.cluster.layout import open_home
 from capsa.api.copies.holders import Holders, find_holders
-from capsa.api.home.connection import HomeConnection, connect_home, watch_node
+from capsa.api.home.connection import CommandContext, connect_home, watch_node
 from capsa.api.home.node_status import ask_peers, ask_status, ask_unfinished
 from capsa.api.home.running_node import attempts
 from capsa.api.keystore.unlock import only_unlocked, unlock_with
@@ -94,7 +94,7 @@ async def wait_until_connected(nodes: Sequence[ClusterNode]) -> None:
                 )
 
 
-async def _is_connected(connection: HomeConnection, nodes: Sequence[ClusterNode]) -> bool:
+async def _is_connected(connection: CommandContext, nodes: Sequence[ClusterNode]) -> bool:
     peers = await ask_peers(connection.link)
     alive = {format_id(peer.node) for peer in peers if peer.state == "alive" and peer.seen_seconds_ago >= 0}
     alive.add(format_id(connection.home.node))

@@ -15,14 +15,14 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from capsa.api.copies.reconciliation import follow_compactions, release_claims
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.home.node_status import ask_peers
 from capsa.api.snapshots.create import snapshot_service
-from capsa.api.snapshots.notes import HomeNotes, compaction_turn
+from capsa.api.snapshots.notes import StateFiles, compaction_turn
 from capsa.client.compaction.compactor import Compactor
 from capsa.client.compaction.estimate import IncrementalSurvey, Spans
 from capsa.client.compaction.survey import Rules, Survey
-from capsa.client.copies.replication import glance_at_summary
+from capsa.client.copies.replication import cached_summary
 from capsa.client.listings.publications import read_publications
 from capsa.client.members import ask_forms
 from capsa.client.needs.offload import ask_room
@@ -69,7 +69,7 @@ class Compaction(Struct, frozen=True):
     """Files that were shared while another computer compacted them, and whose old packs could not be claimed back."""
 
 
-async def preview_compaction(connection: HomeConnection, *, puts: bool = False) -> Compaction:
+async def preview_compaction(connection: CommandContext, *, puts: bool = False) -> Compaction:
     """Return what `compact` would do if there is room for it."""
     return _preview(await _survey(connection, puts=puts))
 
@@ -79,9 +79,9 @@ def _preview(survey: Survey) -> Compaction:
     return _summary(survey, [rewrite] if _is_worth_it(survey, rewrite, asked=True) else [])
 
 
-async def estimate_compactable(connection: HomeConnection) -> int:
+async def estimate_compactable(connection: CommandContext) -> int:
     """Return the bytes that `compact` would free. That may read from other nodes, so it is remembered for this hour."""
-    notes, heads = HomeNotes(connection.home.root), (await connection.contents()).newest.values()
+    notes, heads = StateFiles(connection.home.root), (await connection.contents()).newest.values()
     hour = int(connection.clock.now() // 3600)  # the figure also depends on copies, retentions and publications
     state = blake3(b"%d" % hour + b"".join(sorted(head.digest for head in heads))).digest()
     if (noted := notes.read(_ESTIMATE_NOTE)).startswith(state):
@@ -92,7 +92,7 @@ async def estimate_compactable(connection: HomeConnection) -> int:
 
 
 async def compact(
-    connection: HomeConnection, *, puts: bool = False, progress: Progress = ignore_progress
+    connection: CommandContext, *, puts: bool = False, progress: Progress = ignore_progress
 ) -> Compaction:
     """Rewrite the packs that are less than half alive, as far as the nodes have room; with `puts`, end their caps.
 
@@ -102,9 +102,9 @@ async def compact(
     return replace(await _compact(connection, puts=puts, asked=True, progress=progress), invalid_caps=tuple(invalid))
 
 
-async def compact_if_due(connection: HomeConnection) -> None:
+async def compact_if_due(connection: CommandContext) -> None:
     """Compact once a week, within a budget, and if that frees much more than it sends; raises as `compact`."""
-    notes, now = HomeNotes(connection.home.root), int(connection.clock.now())
+    notes, now = StateFiles(connection.home.root), int(connection.clock.now())
     last = int.from_bytes(notes.read(_NOTE), "big")
     if last and abs(now - last) < _PAUSE_SECONDS:
         return
@@ -117,7 +117,7 @@ async def compact_if_due(connection: HomeConnection) -> None:
 
 
 async def _compact(
-    connection: HomeConnection,
+    connection: CommandContext,
     *,
     puts: bool,
     asked: bool,
@@ -141,7 +141,7 @@ async def _compact(
             if rewrite.is_all:
                 break
             left, survey = left - rewrite.moved, await _survey(connection, puts=puts, earlier=survey)
-    if done and not (await glance_at_summary(connection.link)).is_all_replicated:
+    if done and not (await cached_summary(connection.link)).is_all_replicated:
         await release_claims(connection)  # else the old claims would wait for more copies than they had themselves
     if may_pack:  # rows of dead pieces go with all others; the next put learns what lives from the catalog
         await connection.link.ask(ForgetPieces(4 * first.usage.pieces + 100_000), Done)
@@ -154,16 +154,16 @@ def _is_worth_it(survey: Survey, rewrite: Rewrite, *, asked: bool) -> bool:
     return rewrite.freed > (_CLAIM_SIZE * entries if asked else _FREED_MIN + 2 * _ENTRY_SIZE * entries)
 
 
-async def _survey(connection: HomeConnection, *, puts: bool, earlier: Survey | None = None) -> Survey:
+async def _survey(connection: CommandContext, *, puts: bool, earlier: Survey | None = None) -> Survey:
     rules = await _rules(connection, puts=puts)
     survey = Survey(connection.link, await connection.contents(), rules, DEFAULT_SHAPE, earlier)
     await survey.measure()
     return survey
 
 
-async def _update_survey(connection: HomeConnection) -> Survey:
+async def _update_survey(connection: CommandContext) -> Survey:
     """Return a survey that builds on the last one. That is encrypted, since the sizes of pieces identify files."""
-    notes, rules = HomeNotes(connection.home.root), await _rules(connection, puts=False)
+    notes, rules = StateFiles(connection.home.root), await _rules(connection, puts=False)
     cipher = AESSIV(derive(connection.keys.catalog, Label.FILE_STAMP, salt=b"survey of packs"))
     revoked = (await connection.roster()).revoked_devices(connection.home.owner)
     # The note opens only under the same conditions. One full survey in each week notices files that were lost.
@@ -177,12 +177,12 @@ async def _update_survey(connection: HomeConnection) -> Survey:
     return survey
 
 
-async def _rules(connection: HomeConnection, *, puts: bool) -> Rules:
+async def _rules(connection: CommandContext, *, puts: bool) -> Rules:
     published = combine(await read_publications(connection.link, connection.home.network, own=True)).folders
     return Rules(connection.clock.now(), [folder.key for folder in published], puts)
 
 
-async def _room(connection: HomeConnection, survey: Survey) -> int:
+async def _room(connection: CommandContext, survey: Survey) -> int:
     """Return the bytes that may be written: the old packs stay in the bins, so half of the free space at most."""
     others = [one for one in await ask_peers(connection.link) if one.capacity and one.node != connection.home.node]
     room = await ask_room(connection.link)

@@ -8,7 +8,7 @@ from typing import Final
 from msgspec import Struct
 
 from capsa.advice import advise, at_terminal
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.home.node_status import looks
 from capsa.api.members.loss import try_to_foresee
 from capsa.api.results import Loss
@@ -42,18 +42,18 @@ class Departure(Struct, frozen=True):
     loss: Loss | None = None
 
 
-async def is_last_device(connection: HomeConnection) -> bool:
+async def is_last_device(connection: CommandContext) -> bool:
     """Whether this owner has no other device in the network."""
     nodes = (await read_roster(connection.link, connection.home.network)).nodes
     return not any(owner == connection.home.owner for node, owner in nodes.items() if node != connection.home.node)
 
 
-async def undo_leaving(connection: HomeConnection) -> Departure:
+async def undo_leaving(connection: CommandContext) -> Departure:
     """Stay in the network, and keep copies for others again; `RefusedError` if this computer has left."""
     return _departure(await connection.link.ask(Leave(LeaveStep.UNDO), LeaveReply))
 
 
-async def leave(connection: HomeConnection, *, now: bool = False) -> AsyncIterator[Departure]:
+async def leave(connection: CommandContext, *, now: bool = False) -> AsyncIterator[Departure]:
     """Leave the network, and yield how far that is; a repeat goes on where an earlier call ended.
 
     Raises `RefusedError`, and this computer keeps copies for others as before, if no other node answers or takes what
@@ -81,7 +81,7 @@ async def leave(connection: HomeConnection, *, now: bool = False) -> AsyncIterat
     yield _departure(reply, loss)
 
 
-async def _revoke(connection: HomeConnection) -> bytes:
+async def _revoke(connection: CommandContext) -> bytes:
     """Sign the revocation of this device, which keeps whom it admitted."""
     home, key = connection.home, connection.keys.signing
     roster = await read_roster(connection.link, home.network)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.home.node_status import ask_peers
 from capsa.api.members.loss import find_last_copies
 from capsa.api.members.roster import find_nodes
@@ -14,7 +14,7 @@ from capsa.core.control.copies import Evict, Evicted
 from capsa.core.ids import OwnerId, format_id, parse_id
 
 
-async def evict(connection: HomeConnection, names: Sequence[str], *, undo: bool = False) -> list[EvictedOwner]:
+async def evict(connection: CommandContext, names: Sequence[str], *, undo: bool = False) -> list[EvictedOwner]:
     """Evict the owners that have these nodes, or take them back with `undo`; return all evicted owners, by name.
 
     A name is that of a node or an owner, or an id, as `capsa members` shows them. Raises as `find_nodes`.

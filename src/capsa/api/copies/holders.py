@@ -9,7 +9,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from capsa.api.catalog.lookup import find_history
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.home.node_status import ask_peers
 from capsa.api.results import File, VersionCopies, file_of, moment_if
 from capsa.api.targets.listing import ask_targets
@@ -71,7 +71,7 @@ class FileProof(Struct, frozen=True):
     """The names of the nodes that did not answer, if fewer copies were proven than are wanted."""
 
 
-async def describe(connection: HomeConnection, key: str) -> File:
+async def describe(connection: CommandContext, key: str) -> File:
     """Return one file with its copies; they are proven now only if the node has no records of them."""
     view = await find_history(connection, spellings(key))
     version = pick(view, None)
@@ -79,7 +79,7 @@ async def describe(connection: HomeConnection, key: str) -> File:
     return file_of(version, copies)
 
 
-async def prove_file(connection: HomeConnection, key: Spellings, version: str | None = None) -> FileProof:
+async def prove_file(connection: CommandContext, key: Spellings, version: str | None = None) -> FileProof:
     """Ask all members to prove now what they have of a file."""
     link, home = connection.link, connection.home.node
     view = await find_history(connection, key)
@@ -108,7 +108,7 @@ async def prove_file(connection: HomeConnection, key: Spellings, version: str | 
     return FileProof(copies, holdings.blocks, holdings.least, proven, silent, targets, holdings.on_targets, unchecked)
 
 
-async def _find_targets(connection: HomeConnection, version: VersionEntry) -> tuple[tuple[str, ...], bool]:
+async def _find_targets(connection: CommandContext, version: VersionEntry) -> tuple[tuple[str, ...], bool]:
     """Return the names of the targets that count for a version, and whether they are enough in place of members."""
     if not (lines := await ask_targets(connection)):
         return (), False
@@ -116,7 +116,7 @@ async def _find_targets(connection: HomeConnection, version: VersionEntry) -> tu
     return tuple(line.name for line in lines if line.id in found.targets), bool(found.has_enough_targets)
 
 
-async def find_holders(connection: HomeConnection, key: str, version: str | None) -> Holders:
+async def find_holders(connection: CommandContext, key: str, version: str | None) -> Holders:
     """Return the holders that `prove_file` finds."""
     proof = await prove_file(connection, spellings(key), version)
     proven = sorted(proof.proven, key=lambda one: (not one.here, -(one.blocks or 0), one.name))

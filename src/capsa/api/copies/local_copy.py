@@ -9,12 +9,12 @@ from blake3 import blake3
 
 from capsa.advice import at_terminal
 from capsa.api.files.sources import PutSources
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.home.node_status import ask_status
-from capsa.api.snapshots.notes import HomeNotes
+from capsa.api.snapshots.notes import StateFiles
 from capsa.api.targets.listing import ask_targets
 from capsa.client.batches import abatched
-from capsa.client.catalog.contents import Contents
+from capsa.client.catalog.contents import CatalogView
 from capsa.client.copies.counts import BATCH_MAX
 from capsa.client.needs.offload import FileOffloader, ask_room
 from capsa.client.scan.jobs import Batches, Job, Progress
@@ -39,7 +39,7 @@ _RETURNS: Final = b"fetch"
 
 
 async def wants_local_copy(
-    connection: HomeConnection, sources: PutSources, choice: str, size: int | None = None
+    connection: CommandContext, sources: PutSources, choice: str, size: int | None = None
 ) -> bool:
     """Return the value for `PutOptions.local_copy`; the `choice` is auto, yes or no.
 
@@ -48,7 +48,7 @@ async def wants_local_copy(
     it is known.
     """
     root = connection.home.root
-    earlier = {HomeNotes(root).read(_note_of(key)) for key in sources.keys}
+    earlier = {StateFiles(root).read(_note_of(key)) for key in sources.keys}
     if choice == "auto" and _DECLINED in earlier:
         return False
     wants = await _choose(connection, sources, size, earlier) if choice == "auto" else choice == "yes"
@@ -62,7 +62,7 @@ async def wants_local_copy(
 
 def note_choice(root: Path, key: str, choice: str) -> None:
     """Remember that the owner has chosen auto, yes or no for the local copy of a folder."""
-    earlier = HomeNotes(root).read(_note_of(key))
+    earlier = StateFiles(root).read(_note_of(key))
     if choice == "no":
         _write_note(root, key, _DECLINED)
     elif choice == "yes":
@@ -73,29 +73,29 @@ def note_choice(root: Path, key: str, choice: str) -> None:
 
 def keeps_local_copy(root: Path, key: str, choice: str) -> bool:
     """Whether the backups of a key keep a local copy with this `choice`; for `auto`, whether the last one did."""
-    return HomeNotes(root).read(_note_of(key)) not in (_DROPS, _DECLINED) if choice == "auto" else choice == "yes"
+    return StateFiles(root).read(_note_of(key)) not in (_DROPS, _DECLINED) if choice == "auto" else choice == "yes"
 
 
-async def find_other_places(connection: HomeConnection) -> tuple[str, ...]:
+async def find_other_places(connection: CommandContext) -> tuple[str, ...]:
     """Return the names of the members, or else of the independent targets, that can replace the local copy."""
     if (room := await ask_room(connection.link)) and room.to_targets:
         return tuple(line.name for line in protecting(await ask_targets(connection)))
     return tuple(dict.fromkeys(one.name for one in (await ask_status(connection.link)).keepers))
 
 
-async def drop_local_copy(connection: HomeConnection, key: str) -> int:
+async def drop_local_copy(connection: CommandContext, key: str) -> int:
     """Delete the local copy of a stored folder as far as its other copies are verified; return the bytes that stay."""
     return await connection.files().shedder.shed_folder(key)
 
 
-async def fetch_local_copy(connection: HomeConnection, key: str, progress: Progress) -> bool:
+async def fetch_local_copy(connection: CommandContext, key: str, progress: Progress) -> bool:
     """Fetch the local copy of a folder if the owner has asked for it back; return whether it was asked for.
 
     Raises `NoSpaceError` before anything is fetched if it would not fit, and the first error if a file is out of reach.
     The next call then tries again.
     """
     link, home = connection.link, connection.home
-    if HomeNotes(home.root).read(_note_of(key)) != _RETURNS:
+    if StateFiles(home.root).read(_note_of(key)) != _RETURNS:
         return False
     contents = await connection.contents()
     preview = FileOffloader(link, contents, home=home.node, undo=True, dry_run=True)
@@ -113,7 +113,7 @@ async def fetch_local_copy(connection: HomeConnection, key: str, progress: Progr
 
 
 def _write_note(root: Path, key: str, value: bytes) -> None:
-    if (notes := HomeNotes(root)).read(_note_of(key)) != value:
+    if (notes := StateFiles(root)).read(_note_of(key)) != value:
         notes.write(_note_of(key), value)
 
 
@@ -122,7 +122,7 @@ def _note_of(key: str) -> str:
     return f"local-copy-{blake3(key.encode()).hexdigest()[:16]}"
 
 
-async def _choose(connection: HomeConnection, sources: PutSources, size: int | None, earlier: set[bytes]) -> bool:
+async def _choose(connection: CommandContext, sources: PutSources, size: int | None, earlier: set[bytes]) -> bool:
     """Make the choice of `auto`, given the notes of the `earlier` choices."""
     contents = await connection.contents()
     sample = [version for key in sources.keys for version in await _first_versions(contents, key)][:BATCH_MAX]
@@ -138,7 +138,7 @@ async def _choose(connection: HomeConnection, sources: PutSources, size: int | N
     return fits or await _fits(sources, room.room // 2, contents)
 
 
-async def _first_versions(contents: Contents, key: str) -> list[VersionEntry]:
+async def _first_versions(contents: CatalogView, key: str) -> list[VersionEntry]:
     files = (view.current async for view in contents.scan_folder(key) if view.current)
     droppable = (one async for one in files if one.packing or one.size > TINY_SIZE_MAX)
     async for versions in abatched(droppable, _SAMPLE):
@@ -146,7 +146,7 @@ async def _first_versions(contents: Contents, key: str) -> list[VersionEntry]:
     return []
 
 
-async def _fits(sources: PutSources, size: int, stored: Contents | None = None) -> bool:
+async def _fits(sources: PutSources, size: int, stored: CatalogView | None = None) -> bool:
     """Whether the files have at most `size` bytes, without those that are `stored` with the same size and time."""
     batches = Batches(job for job in sources.find() if isinstance(job, Job) and job.size)
     while size >= 0 and (batch := await batches.next()):

@@ -6,17 +6,17 @@ from collections.abc import AsyncIterator, Callable, Sequence
 
 from capsa.api.catalog.lookup import refuse_caps
 from capsa.api.copies.local_copy import note_choice
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.results import FailedFile, OffloadedFile
 from capsa.api.snapshots.listing import find_backed_up
 from capsa.client.copies.counts import wait_for_inheritance
 from capsa.client.needs.offload import FileOffloader, Offloaded
-from capsa.core.files.names import lies_in, nothing_under, spellings
+from capsa.core.files.names import is_under, nothing_under, spellings
 from capsa.core.files.restore_paths import Selection
 
 
 async def offload(
-    connection: HomeConnection,
+    connection: CommandContext,
     keys: Sequence[str],
     *,
     recursive: bool = False,
@@ -55,5 +55,5 @@ async def offload(
             yield FailedFile(selection.key, nothing_under(selection.key))
         elif undo and not dry_run:  # or the next backup would drop these copies again
             for folder in await find_backed_up(connection):
-                if not selection.key or lies_in(folder, selection.key):
+                if not selection.key or is_under(folder, selection.key):
                     note_choice(connection.home.root, folder, "auto")

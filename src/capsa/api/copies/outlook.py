@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from capsa.api.home.adjustments import ask_pause
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.home.node_status import ask_status
 from capsa.api.targets.listing import ask_coverage, ask_targets
 from capsa.core.copies.outlook import CopyOutlook
@@ -11,7 +11,7 @@ from capsa.core.copies.outlook import CopyOutlook
 __all__ = ["CopyOutlook", "ask_outlook"]
 
 
-async def ask_outlook(connection: HomeConnection) -> CopyOutlook:
+async def ask_outlook(connection: CommandContext) -> CopyOutlook:
     """Return the circumstances as they are now."""
     status, pause = await ask_status(connection.link), await ask_pause(connection)
     targets = await ask_targets(connection)

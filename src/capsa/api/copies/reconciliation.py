@@ -10,18 +10,18 @@ from typing import Final, Unpack
 from msgspec.structs import replace
 
 from capsa.api.copies.verification import CopyReport, Observers, verify_copies
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.members.lost_catalogs import find_lost_catalogs
 from capsa.api.publications.folders import renew_publications
 from capsa.api.snapshots.count import count_needed
 from capsa.api.snapshots.create import snapshot_service
 from capsa.api.snapshots.listing import find_recorded_snapshots
-from capsa.api.snapshots.notes import HomeNotes, is_reconciliation_due, last_reconciled, note_reconciled
+from capsa.api.snapshots.notes import StateFiles, is_reconciliation_due, last_reconciled, note_reconciled
 from capsa.api.targets.listing import ask_coverage, ask_targets
 from capsa.api.targets.tasks import TargetUpdate, update_targets
 from capsa.client.compaction.conflicts import resolve_conflicts
 from capsa.client.copies.counts import wait_for_inheritance
-from capsa.client.copies.replication import do_all_answer, glance_at_summary
+from capsa.client.copies.replication import cached_summary, do_all_answer
 from capsa.client.needs.count import Grading
 from capsa.client.needs.unneeded import ClaimSweeper, Swept
 from capsa.client.needs.walk import NeededData
@@ -43,7 +43,7 @@ _log = logging.getLogger(__name__)
 
 
 async def verify_and_count(
-    connection: HomeConnection, key: str = "", *, deep: bool = False, **observers: Unpack[Observers]
+    connection: CommandContext, key: str = "", *, deep: bool = False, **observers: Unpack[Observers]
 ) -> CopyReport:
     """Do as `verify_copies`, and correct the health status if that differs from what was found.
 
@@ -55,7 +55,7 @@ async def verify_and_count(
     repair = (await ask_coverage(connection)).replace_members
     report = await verify_copies(connection, key, deep=deep, repair=repair, **observers)
     may_renew = repair and report.missing and not as_key(key)
-    if may_renew and (await glance_at_summary(connection.link)).suspects_loss:
+    if may_renew and (await cached_summary(connection.link)).suspects_loss:
         report.renewed = await renew_claims(connection)
     if report.renewed:
         targets = [one.after(targets) for one in await update_targets(connection)]
@@ -63,12 +63,12 @@ async def verify_and_count(
     if not as_key(key):
         report.lost_catalogs = await find_lost_catalogs(connection)
     has_found_fault = report.missing or report.damaged_snapshots or report.lost_catalogs
-    if has_found_fault or (await glance_at_summary(connection.link)).suspects_loss:
+    if has_found_fault or (await cached_summary(connection.link)).suspects_loss:
         await count_needed(connection)
     return await _add_targets(connection, report, targets)
 
 
-async def _add_targets(connection: HomeConnection, report: CopyReport, targets: Sequence[TargetUpdate]) -> CopyReport:
+async def _add_targets(connection: CommandContext, report: CopyReport, targets: Sequence[TargetUpdate]) -> CopyReport:
     """Add the outcomes of the targets to a report. An absent one that has everything counts, like offline nodes."""
     rewritten = sum(one.repaired for one in targets)
     coverage = await ask_coverage(connection)
@@ -91,7 +91,7 @@ async def _add_targets(connection: HomeConnection, report: CopyReport, targets: 
     )
 
 
-async def _are_targets_enough(connection: HomeConnection, coverage: TargetCoverage) -> bool:
+async def _are_targets_enough(connection: CommandContext, coverage: TargetCoverage) -> bool:
     """Whether the targets, which take the place of members, are enough for all needed data."""
     if coverage.has_enough or not coverage.has_catalog:
         return coverage.has_enough
@@ -103,7 +103,7 @@ async def _are_targets_enough(connection: HomeConnection, coverage: TargetCovera
 
 
 async def repair_copies(
-    connection: HomeConnection, key: str = "", *, release_unneeded: bool = False, **observers: Unpack[Observers]
+    connection: CommandContext, key: str = "", *, release_unneeded: bool = False, **observers: Unpack[Observers]
 ) -> CopyReport:
     """Have the missing copies of a file, of a folder or of everything made; for everything, reconcile the claims, too.
 
@@ -132,7 +132,7 @@ async def repair_copies(
     return await _add_targets(connection, report, targets)
 
 
-async def reconcile_if_due(connection: HomeConnection) -> None:
+async def reconcile_if_due(connection: CommandContext) -> None:
     """Renew missing claims and release unneeded ones, if that was last done a week ago."""
     root, now = connection.home.root, connection.clock.now()
     if not is_reconciliation_due(root, now):
@@ -143,13 +143,13 @@ async def reconcile_if_due(connection: HomeConnection) -> None:
         await renew_claims(connection)
         swept = await release_claims(connection)
         await count_needed(connection)
-        is_left = swept.unexplained or (await glance_at_summary(connection.link)).suspects_loss
+        is_left = swept.unexplained or (await cached_summary(connection.link)).suspects_loss
         if swept.hindered or (is_left and not await do_all_answer(connection.link)):
             return
     note_reconciled(root, now)
 
 
-async def renew_claims(connection: HomeConnection) -> int:
+async def renew_claims(connection: CommandContext) -> int:
     """Claim needed data again where its claim is missing, and repair snapshots; return the number of such claims."""
     renewed = 0
     async with snapshot_service(connection) as snapshots:
@@ -161,9 +161,9 @@ async def renew_claims(connection: HomeConnection) -> int:
     return renewed
 
 
-async def renew_for_targets(connection: HomeConnection) -> int:
+async def renew_for_targets(connection: CommandContext) -> int:
     """Sign the inherited claims that the last count missed, since targets get only claimed data; return how many."""
-    count, renewed = (await glance_at_summary(connection.link)).count, 0
+    count, renewed = (await cached_summary(connection.link)).count, 0
     if count is not None and count.unclaimed:
         async with snapshot_service(connection) as snapshots:
             with if_possible():
@@ -171,7 +171,7 @@ async def renew_for_targets(connection: HomeConnection) -> int:
     return renewed
 
 
-async def follow_compactions(connection: HomeConnection) -> list[str]:
+async def follow_compactions(connection: CommandContext) -> list[str]:
     """Complete the removals, shares and publications that crossed a compaction; return as `resolve_conflicts`."""
     invalid = await resolve_conflicts(connection.files())
     with suppress(IncompleteError):  # listings cannot be written while the catalog has gaps
@@ -179,7 +179,7 @@ async def follow_compactions(connection: HomeConnection) -> list[str]:
     return invalid
 
 
-async def release_claims(connection: HomeConnection, *, at_once: bool = False) -> Swept:
+async def release_claims(connection: CommandContext, *, at_once: bool = False) -> Swept:
     """Release the claims that nothing needs, as `ClaimSweeper.run` does. Only `at_once` is a hindrance an error."""
     files, home, swept = connection.files(), connection.home, Swept(hindered=True)
     devices = home.node, *(await connection.roster()).revoked_devices(home.owner)
@@ -188,7 +188,7 @@ async def release_claims(connection: HomeConnection, *, at_once: bool = False) -
             await snapshots.tidy()
             await files.catalog.release_stale()
             needed = await NeededData.open(connection.link, await connection.contents())
-            await EarlierVersions(files.recorder, HomeNotes(home.root), needed).remove_postponed()
+            await EarlierVersions(files.recorder, StateFiles(home.root), needed).remove_postponed()
             await connection.link.ask(RepeatReleases(), Done)
-            swept = await ClaimSweeper(files.recorder, HomeNotes(home.root), devices).run(at_once=at_once)
+            swept = await ClaimSweeper(files.recorder, StateFiles(home.root), devices).run(at_once=at_once)
     return swept

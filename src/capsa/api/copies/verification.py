@@ -19,7 +19,7 @@ from capsa.client.copies import verification
 from capsa.client.copies.counts import BATCH_MAX, wait_for_inheritance
 from capsa.client.copies.replication import ask_replication
 from capsa.client.copies.verification import CopyVerifier
-from capsa.client.link import HomeLink
+from capsa.client.link import ControlClient
 from capsa.client.needs.unneeded import disregard_unnamed
 from capsa.client.needs.walk import Need, NeededData
 from capsa.core.catalog.entries import VersionEntry
@@ -42,10 +42,10 @@ _NAMED_MAX: Final = 1000
 
 
 class CatalogReader(Protocol):
-    """What verifying needs of a `HomeConnection`; a `Recorder` has it, too."""
+    """What verifying needs of a `CommandContext`; a `Recorder` has it, too."""
 
     @property
-    def link(self) -> HomeLink: ...
+    def link(self) -> ControlClient: ...
     async def contents(self) -> CurrentContents: ...
 
 
@@ -277,7 +277,7 @@ def _is_unclaimed(version: VersionEntry, replication: Replication) -> bool:
     return replication.released or version.claim == UNCLAIMED
 
 
-async def _finish_repairs(link: HomeLink) -> int:
+async def _finish_repairs(link: ControlClient) -> int:
     """Wait until the node has made what copies it can; return how many other nodes take blocks."""
     while True:
         reply = await link.ask(Repairs(), RepairsReply)

@@ -10,7 +10,7 @@ from typing import Final
 
 from capsa.advice import advise
 from capsa.api.catalog.lookup import find_view
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.home.node_status import ask_status, ask_unfinished, looks
 from capsa.api.snapshots.count import count_needed
 from capsa.api.targets.listing import ask_coverage, ask_targets
@@ -18,9 +18,9 @@ from capsa.api.targets.tasks import update_targets
 from capsa.client.batches import abatched
 from capsa.client.catalog.current import ask_heads
 from capsa.client.copies.counts import BATCH_MAX, VersionCopies, each_copies
-from capsa.client.copies.replication import ask_summary, glance_at_summary, locate_versions
+from capsa.client.copies.replication import ask_summary, cached_summary, locate_versions
 from capsa.client.copies.verification import find_copies
-from capsa.client.link import HomeLink
+from capsa.client.link import ControlClient
 from capsa.client.needs.unneeded import disregard_unnamed
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.control.catalog import HearAll, HeardAll
@@ -35,7 +35,7 @@ _RETRY_SECONDS: Final = 60.0
 
 
 async def wait_for_copies(
-    connection: HomeConnection,
+    connection: CommandContext,
     keys: Sequence[Spellings],
     timeout: float | None,
     *,
@@ -100,17 +100,17 @@ async def wait_for_copies(
     return short
 
 
-async def _find_awaited_computers(link: HomeLink) -> list[str]:
+async def _find_awaited_computers(link: ControlClient) -> list[str]:
     """Name the owner's computers that do not answer, unless the missing copies can be made without them."""
     await ask_heads(link)
     if not link.gaps.silent:
         return []
-    summary = await glance_at_summary(link)
+    summary = await cached_summary(link)
     is_stuck = summary.awaits_writer or summary.wanted > (await ask_status(link)).alive
     return [computer.called for computer in link.gaps.silent] if is_stuck else []
 
 
-async def _count_short_elsewhere(connection: HomeConnection) -> int:
+async def _count_short_elsewhere(connection: CommandContext) -> int:
     """Return how many claims of the owner's other computers lack copies; 0 if nothing needs these claims."""
     try:
         summary = await ask_summary(connection.link)
@@ -126,7 +126,7 @@ async def _count_short_elsewhere(connection: HomeConnection) -> int:
     return 0
 
 
-async def _does_catalog_lack_copies(connection: HomeConnection) -> bool:
+async def _does_catalog_lack_copies(connection: CommandContext) -> bool:
     """Whether a page of another computer's catalog lacks copies. It records removals, even if it lists no file."""
     if connection.opened is None:
         return False
@@ -138,7 +138,7 @@ async def _does_catalog_lack_copies(connection: HomeConnection) -> bool:
 
 
 async def _wait_for_targets(
-    connection: HomeConnection,
+    connection: CommandContext,
     versions: Sequence[VersionEntry],
     timeout: float | None,
     on_targets: Callable[[Sequence[str], bool], None],
@@ -177,7 +177,7 @@ async def _wait_for_targets(
     return short
 
 
-async def _locate_on_targets(connection: HomeConnection, versions: Sequence[VersionEntry]) -> tuple[int, list[str]]:
+async def _locate_on_targets(connection: CommandContext, versions: Sequence[VersionEntry]) -> tuple[int, list[str]]:
     """Return how many versions are on too few targets, and the names of the targets that have all of them.
 
     Without versions, all of the owner's data counts as one.
@@ -199,7 +199,7 @@ async def _locate_on_targets(connection: HomeConnection, versions: Sequence[Vers
     return len(short), having
 
 
-async def list_short(connection: HomeConnection) -> AsyncIterator[VersionCopies]:
+async def list_short(connection: CommandContext) -> AsyncIterator[VersionCopies]:
     """Yield all versions that lack copies, in the order of their keys."""
     contents = await connection.contents()
     async for copies in each_copies(connection.link, contents, home=connection.home.node, all_versions=True):

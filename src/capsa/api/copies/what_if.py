@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from capsa.advice import advise
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.home.node_status import ask_peers
 from capsa.api.members.loss import foresee
 from capsa.api.members.roster import find_nodes
@@ -15,7 +15,7 @@ from capsa.core.ids import NodeId
 from capsa.errors import UsageError
 
 
-async def predict(connection: HomeConnection, names: Iterable[str]) -> Loss:
+async def predict(connection: CommandContext, names: Iterable[str]) -> Loss:
     """Return what would be left without some nodes, given by the names or ids of nodes, owners or zones.
 
     Raises `NotFoundError` and `UsageError` as `find_nodes`.

@@ -6,10 +6,10 @@ from collections.abc import AsyncGenerator, AsyncIterator, Sequence
 from contextlib import aclosing
 from os.path import commonprefix
 
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.publications.folders import means_published, open_published
-from capsa.api.snapshots.point_in_time import look_back
-from capsa.client.catalog.contents import Contents
+from capsa.api.snapshots.point_in_time import catalog_at
+from capsa.client.catalog.contents import CatalogView
 from capsa.client.catalog.current import CurrentContents
 from capsa.client.gets.archive import Archiver
 from capsa.client.gets.order import selected
@@ -25,7 +25,9 @@ from capsa.errors import UsageError
 class Archive:
     """Some files and folders that were found; `name` is a file name for their archive."""
 
-    def __init__(self, connection: HomeConnection, contents: Contents, keys: Sequence[str], *, lenient: bool) -> None:
+    def __init__(
+        self, connection: CommandContext, contents: CatalogView, keys: Sequence[str], *, lenient: bool
+    ) -> None:
         self._connection = connection
         self._contents = contents
         self._keys = keys
@@ -59,7 +61,7 @@ class Archive:
 
 
 async def find_archive(
-    connection: HomeConnection, asked: Sequence[str], *, at: str | None = None, lenient: bool = False
+    connection: CommandContext, asked: Sequence[str], *, at: str | None = None, lenient: bool = False
 ) -> Archive:
     """Find keys, paths in one published folder, or the cap of a shared one; `NotFoundError` unless all exist.
 
@@ -67,7 +69,7 @@ async def find_archive(
     """
     if not asked:
         raise UsageError("Nothing was chosen.", "Name a file or a folder.")
-    contents: Contents
+    contents: CatalogView
     if len(asked) == 1 and looks_like_cap(asked[0]):
         contents = await open_shared(connection.link, connection.reader(), parse_cap(asked[0]))
         asked = [contents.path]
@@ -75,7 +77,7 @@ async def find_archive(
         contents = await open_published(connection, asked[0])
     else:
         around = asked[0] if len(asked) == 1 else _folder_around(asked)
-        contents = await (await look_back(connection, at, around)).shown()
+        contents = await (await catalog_at(connection, at, around)).shown()
     keys = {await contents.spelling(Selection.spellings(one)) for one in asked}
     for key, view in (await contents.look_up_all(keys - {""})).items():
         if view.current is None and not await contents.is_folder(key):

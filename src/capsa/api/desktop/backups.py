@@ -19,26 +19,26 @@ from capsa.api.backup.settled import check_folder
 from capsa.api.copies.local_copy import find_other_places, keeps_local_copy
 from capsa.api.desktop.local_folders import typed_folder, usual_folders
 from capsa.api.health.notifications import notifier_of
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.home.places import without_links
 from capsa.api.home.settings import read_settings
 from capsa.api.keystore.unattended import can_open_unattended
 from capsa.api.publications.folders import list_published
 from capsa.api.results import moment_if
 from capsa.api.schedule.backups import list_backups
-from capsa.api.schedule.folders import continue_backup, kept_rules, new_rule, save_schedule
+from capsa.api.schedule.folders import continue_backup, new_rule, read_schedules, save_schedule
 from capsa.api.schedule.retention import RetentionPreview, preview_retention
 from capsa.api.schedule.status import is_requested, read_records, request_run
 from capsa.api.snapshots.file_warnings import describe_cloud_only
 from capsa.api.snapshots.listing import find_snapshots
 from capsa.api.snapshots.notes import is_taken, lock_of
-from capsa.client.copies.replication import glance_at_summary
+from capsa.client.copies.replication import cached_summary
 from capsa.client.files.disk_paths import part_of
 from capsa.core.backups import FolderRecord, describe_schedule
 from capsa.core.control.claims import BIN_DAYS
 from capsa.core.files.names import SEPARATOR, check_new_key
 from capsa.core.health.lost_catalogs import describe_lost_catalogs
-from capsa.core.schedule import FolderRule, describe_failures, history_of
+from capsa.core.schedule import BackupSettings, describe_failures, history_of
 from capsa.core.snapshots.rules import KEEP_EVERYTHING, KeepRules, default_rules, describe_rules
 from capsa.core.text.times import moment
 from capsa.errors import NotFoundError, RefusedError, UsageError
@@ -109,16 +109,16 @@ class LocalBackups(Struct, frozen=True):
     """The names of the members or targets that restores would need without a local copy."""
 
 
-async def list_local_backups(connection: HomeConnection) -> LocalBackups:
+async def list_local_backups(connection: CommandContext) -> LocalBackups:
     """Return this computer's backups; the keys may be locked."""
     unattended = await can_open_unattended(connection)
     found = await asyncio.to_thread(_read_backups, connection.home.root, connection.clock.now(), unattended=unattended)
     found = replace(found, other_places=await find_other_places(connection))
-    lost = (await glance_at_summary(connection.link)).lost_catalogs
+    lost = (await cached_summary(connection.link)).lost_catalogs
     return replace(found, lost_catalogs=describe_lost_catalogs([one.computer for one in lost]))
 
 
-async def list_origins(connection: HomeConnection) -> tuple[BackupOrigin, ...]:
+async def list_origins(connection: CommandContext) -> tuple[BackupOrigin, ...]:
     """Return the keys that any of the owner's computers has backed up, as the snapshots tell."""
     backups = [one for one in await find_snapshots(connection) if one.run and one.run.owns]
     keys = sorted({one.prefix for one in backups})
@@ -130,7 +130,7 @@ def _read_backups(root: Path, now: float, *, unattended: bool) -> LocalBackups:
     settings, histories = read_settings(root), read_records(root).folders
     days = settings.bin_days or BIN_DAYS
 
-    def describe(rule: FolderRule) -> LocalBackup:
+    def describe(rule: BackupSettings) -> LocalBackup:
         history = history_of(rule, histories, now)
         waits = is_requested(root, rule.key) or not (history.kept or history.problem)
         runs, problem = is_taken(root, lock_of(rule.key)), history.problem or describe_failures(rule, history)
@@ -168,7 +168,7 @@ def _describe_keeping(rules: KeepRules | None, bin_days: int) -> str:
     return f"Deleted files stay for at least {bin_days} days, and longer in earlier backups. capsa keeps {kept}."
 
 
-async def add_backup(connection: HomeConnection, folder: str, *, keep_all: bool = False) -> str:
+async def add_backup(connection: CommandContext, folder: str, *, keep_all: bool = False) -> str:
     """Have the node back up a folder every hour, beginning now; return its key. A stopped backup goes on.
 
     Raises `RefusedError` if it lies in a backup or waits to be restored, `NoWayError` if the keys would be locked.
@@ -181,20 +181,20 @@ async def add_backup(connection: HomeConnection, folder: str, *, keep_all: bool 
     return rule.key
 
 
-async def preview_backup(connection: HomeConnection, folder: str) -> RetentionPreview:
+async def preview_backup(connection: CommandContext, folder: str) -> RetentionPreview:
     """Return which existing snapshots the keep rules of `add_backup` would forget; refuse the folders that it does."""
     rule, is_new = await _find_rule(connection, folder)
     return await preview_retention(connection, rule) if is_new else RetentionPreview()
 
 
-async def _find_rule(connection: HomeConnection, folder: str) -> tuple[FolderRule, bool]:
+async def _find_rule(connection: CommandContext, folder: str) -> tuple[BackupSettings, bool]:
     """Return the schedule that a folder has or would get, and whether it is new."""
     root, path = connection.home.root, typed_folder(folder)
     await asyncio.to_thread(check_folder, str(path))
     real = without_links(path)
     if not real.name or real.is_relative_to(without_links(root)):
         raise UsageError(f"{path} cannot be backed up.", "Choose a folder with your own files.")
-    kept = {without_links(Path(rule.folder)): rule for rule in kept_rules(root)}
+    kept = {without_links(Path(rule.folder)): rule for rule in read_schedules(root)}
     if real in kept:
         return kept[real], False
     for around in (one for one in real.parents if one in kept and not kept[one].stopped):
@@ -206,13 +206,13 @@ async def _find_rule(connection: HomeConnection, folder: str) -> tuple[FolderRul
         raise RefusedError(
             f"{path.name} has not been restored from your lost computer yet.", "Restore your folders first."
         )
-    taken = {one.key for one in others} | {one.key for one in kept_rules(root)}
+    taken = {one.key for one in others} | {one.key for one in read_schedules(root)}
     albums = {one.key.partition(SEPARATOR)[0] for one in await list_published(connection)}  # all members would read it
     key = await _free_key(connection, path, taken | albums)
     return replace(new_rule(path, key), every=_EVERY_S, forget=_RULES), True
 
 
-async def _free_key(connection: HomeConnection, path: Path, taken: set[str]) -> str:
+async def _free_key(connection: CommandContext, path: Path, taken: set[str]) -> str:
     """Return the folder's name; with that of this computer, and then a number, if a folder or a program has it."""
     name = part_of(path.name)
     computer = part_of((await connection.roster()).device_name(connection.home.node).replace(SEPARATOR, "-"))

@@ -11,11 +11,11 @@ from posixpath import commonpath, splitext
 from msgspec import Struct
 
 from capsa.api.files.bin import BinDetails, list_bin, restore
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.restore.removed_files import BackupFolders, write_to_disk
 from capsa.api.results import FailedFile, StoredFile
 from capsa.client.bin.listing import removed_of
-from capsa.client.catalog.contents import Contents
+from capsa.client.catalog.contents import CatalogView
 from capsa.core.catalog.scan import KeyRange
 from capsa.core.files.names import SEPARATOR, folders_of, prefix_spellings, spellings
 from capsa.core.files.restore_paths import Selection
@@ -58,7 +58,7 @@ class TakenBack(Struct):
     path: str = ""
 
 
-async def list_rows(connection: HomeConnection, folder: str = "", *, after: str = "", limit: int) -> BinRows:
+async def list_rows(connection: CommandContext, folder: str = "", *, after: str = "", limit: int) -> BinRows:
     """List what was removed in a folder, by default anywhere."""
     contents, prefix = await connection.contents(), Selection.of(folder).prefix
     rows, last, silent = list[BinRow](), "", set[str]()
@@ -76,7 +76,7 @@ async def list_rows(connection: HomeConnection, folder: str = "", *, after: str 
     return BinRows(tuple(rows), None, tuple(sorted(silent)))
 
 
-async def _row_key(contents: Contents, entry: BinDetails, prefix: str) -> str:
+async def _row_key(contents: CatalogView, entry: BinDetails, prefix: str) -> str:
     """Return the outermost folder below a prefix that went with a version, or else its own key."""
     for folder in folders_of(entry.key):
         if len(folder) >= len(prefix) and not await contents.is_folder(folder):
@@ -93,7 +93,7 @@ def _add(row: BinRow, entry: BinDetails) -> None:
     row.until = row.until and entry.until and min(row.until, entry.until)
 
 
-async def take_back(connection: HomeConnection, row: str, *, to_disk: bool = False) -> TakenBack:
+async def take_back(connection: CommandContext, row: str, *, to_disk: bool = False) -> TakenBack:
     """Restore what has the key of a row, with all versions; beside what has taken its name, as `NAME (restored)`.
 
     With `to_disk`, what belongs to a backup of this computer is also written into its folder.
@@ -114,7 +114,7 @@ async def take_back(connection: HomeConnection, row: str, *, to_disk: bool = Fal
     return done
 
 
-async def undo_removal(connection: HomeConnection, keys: Sequence[str]) -> TakenBack:
+async def undo_removal(connection: CommandContext, keys: Sequence[str]) -> TakenBack:
     """Restore exactly these files with all versions: what left their folder before stays in the bin."""
     await _count(restore(connection, [spellings(key) for key in keys], history=True), done := TakenBack(""))
     return done
@@ -134,11 +134,11 @@ async def _count(results: AsyncIterator[object], done: TakenBack) -> list[str]:
     return restored
 
 
-async def _is_taken(contents: Contents, key: str) -> bool:
+async def _is_taken(contents: CatalogView, key: str) -> bool:
     return any([await contents.views(keys, 1) for keys in KeyRange.of_folder(key)])
 
 
-async def _free_key(contents: Contents, folders: BackupFolders, key: str) -> str:
+async def _free_key(contents: CatalogView, folders: BackupFolders, key: str) -> str:
     stem, extension = splitext(key)
     names = (f"{stem} (restored{f' {number}' * (number > 1)}){extension}" for number in count(1))
     return await anext(name for name in names if not (folders.has_other(name, None) or await _is_taken(contents, name)))

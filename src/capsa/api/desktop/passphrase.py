@@ -6,8 +6,8 @@ import asyncio
 from contextlib import suppress
 from typing import Final, Literal, TypeAlias
 
-from capsa.api.home.connection import HomeConnection
-from capsa.api.home.folder import Home
+from capsa.api.home.connection import CommandContext
+from capsa.api.home.folder import DataDirectory
 from capsa.api.keystore.keychain import forget_keys, recall_keys, system_keychain
 from capsa.api.keystore.kit import read_own_words
 from capsa.api.keystore.new_passphrase import set_passphrase
@@ -34,12 +34,12 @@ def offered_place() -> Place:
     return "file"
 
 
-def used_place(home: Home) -> Place | None:
+def used_place(home: DataDirectory) -> Place | None:
     """Return the place from which the node opens the keys, if any. This blocks."""
     return "file" if passphrase_file(home) else "keychain" if recall_keys(home) else None
 
 
-async def allow_unattended(connection: HomeConnection, passphrase: str, place: Place) -> None:
+async def allow_unattended(connection: CommandContext, passphrase: str, place: Place) -> None:
     """Let the node open the keys from now on; `UsageError` if the passphrase is wrong."""
     try:
         keys = await unlock_home(connection, unlock_with(passphrase), _OPEN_FOR, keychain=place == "keychain")
@@ -49,14 +49,14 @@ async def allow_unattended(connection: HomeConnection, passphrase: str, place: P
         await save_passphrase(connection.home, passphrase)
 
 
-async def forbid_unattended(home: Home) -> None:
+async def forbid_unattended(home: DataDirectory) -> None:
     """Take back `allow_unattended`."""
     await choose_passphrase_file(home, None)
     if await asyncio.to_thread(offered_place) == "keychain":
         await asyncio.to_thread(forget_keys, home)
 
 
-async def replace_passphrase(connection: HomeConnection, old: str, new: str | None) -> str:
+async def replace_passphrase(connection: CommandContext, old: str, new: str | None) -> str:
     """Set, change or remove the passphrase. Raises `UsageError` if the `old` one is wrong.
 
     Returns a warning if the node was started with the old passphrase, which the web UI cannot change; else nothing.
@@ -70,7 +70,7 @@ async def replace_passphrase(connection: HomeConnection, old: str, new: str | No
     return await _set_and_unlock(connection, before, entropy, new)
 
 
-async def reset_passphrase(connection: HomeConnection, words: str, new: str) -> str:
+async def reset_passphrase(connection: CommandContext, words: str, new: str) -> str:
     """Do what `replace_passphrase` does, with the recovery words in place of the old passphrase.
 
     Raises `UsageError`, and changes nothing, unless the words are the owner's.
@@ -79,7 +79,7 @@ async def reset_passphrase(connection: HomeConnection, words: str, new: str) -> 
     return await _set_and_unlock(connection, home.intact_keystore(), read_own_words(home, words), new)
 
 
-async def _set_and_unlock(connection: HomeConnection, before: Keystore | None, entropy: bytes, new: str | None) -> str:
+async def _set_and_unlock(connection: CommandContext, before: Keystore | None, entropy: bytes, new: str | None) -> str:
     home = connection.home
     warning = await set_passphrase(home, before, entropy, new)
     if new is None or not await does_file_unlock(home):

@@ -14,7 +14,7 @@ from capsa.api.desktop.passphrase import Place, offered_place, used_place
 from capsa.api.health.alerts import last_failure
 from capsa.api.home.addresses import check_alert_url, check_ntfy_url
 from capsa.api.home.adjustments import adjust_node, ask_pause
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.home.router import allow_router
 from capsa.api.home.settings import HomeSettings, read_settings, write_settings
 from capsa.api.keystore.unlock import look_at_keys
@@ -82,7 +82,7 @@ class NewPreferences(Struct, frozen=True):
         return "NewPreferences()"
 
 
-async def read_preferences(connection: HomeConnection) -> Preferences:
+async def read_preferences(connection: CommandContext) -> Preferences:
     """Return the settings; the keys may be locked."""
     home, sealed = connection.home, (await look_at_keys(connection)).passphrase
     settings, pause = read_settings(home.root), await ask_pause(connection)
@@ -109,7 +109,7 @@ def _describe_service(root: Path, service: Service, url: str | None) -> AlertSer
     return AlertService(urlsplit(url or "").hostname, last_failure(root, service) or None)
 
 
-async def change_preferences(connection: HomeConnection, new: NewPreferences) -> None:
+async def change_preferences(connection: CommandContext, new: NewPreferences) -> None:
     """Change settings; only the name needs the keys. Raises `UsageError` before anything is changed."""
     limit = new.limit_upload and check_rate_limit(new.limit_upload)
     ntfy_url = new.ntfy_url and check_ntfy_url(new.ntfy_url)

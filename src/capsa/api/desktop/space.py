@@ -11,7 +11,7 @@ from msgspec import Struct
 
 from capsa.api.copies.local_copy import find_other_places
 from capsa.api.desktop.disks import DiskMeter
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.home.settings import read_settings
 from capsa.api.members.network import ask_balance
 from capsa.api.schedule.folders import schedule_local_copy
@@ -44,14 +44,14 @@ class TargetSpace(Struct, frozen=True):
     """The bytes of the whole file system."""
 
 
-async def measure_local_copy(connection: HomeConnection) -> LocalCopy:
+async def measure_local_copy(connection: CommandContext) -> LocalCopy:
     """Return where the local copy is, and how large. This may wait for members that are slow to answer."""
     root, balance = connection.home.root.absolute(), await ask_balance(connection)
     space = await asyncio.to_thread(available_space, root)
     return LocalCopy(os.fsencode(root).decode(errors="replace"), balance.here or 0, space.free)
 
 
-async def switch_local_copy(connection: HomeConnection, key: str, *, keep: bool) -> None:
+async def switch_local_copy(connection: CommandContext, key: str, *, keep: bool) -> None:
     """Have a scheduled backup run with `--local-copy yes` or `no` from now on.
 
     Nothing is deleted here. The node soon starts a backup, which drops only data that is verified to be elsewhere.

@@ -10,7 +10,7 @@ from functools import partial
 import msgspec
 
 from capsa.api.drill.record import change_drills, read_drills
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.keystore.kit import check_words, try_printed_card
 from capsa.api.members.lost_catalogs import find_lost_catalogs, record_lost_catalogs
 from capsa.api.targets.listing import ask_targets
@@ -26,7 +26,7 @@ from capsa.runtime import Lane
 
 
 async def drill(
-    connection: HomeConnection,
+    connection: CommandContext,
     *,
     everything: bool = False,
     words: str | None = None,
@@ -45,7 +45,7 @@ async def drill(
     return msgspec.structs.replace(done, words_checked=words is not None, kit=await try_printed_card(connection))
 
 
-async def try_and_record(connection: HomeConnection, order: DrillOrder) -> Drill:
+async def try_and_record(connection: CommandContext, order: DrillOrder) -> Drill:
     """Make one try, which begins with what earlier drills found lost."""
     root = connection.home.root
     history = await connection.workers.run(Lane.DISK, read_drills, root)
@@ -66,7 +66,7 @@ async def try_and_record(connection: HomeConnection, order: DrillOrder) -> Drill
     return done
 
 
-async def _find_lost_catalogs(connection: HomeConnection) -> tuple[str, ...]:
+async def _find_lost_catalogs(connection: CommandContext) -> tuple[str, ...]:
     """Return what `find_lost_catalogs` does, without keeping any catalog page in the home."""
     if not (await connection.roster()).revoked_devices(connection.home.owner):
         return ()
@@ -75,7 +75,7 @@ async def _find_lost_catalogs(connection: HomeConnection) -> tuple[str, ...]:
 
 
 async def _try_all(
-    connection: HomeConnection, order: DrillOrder, suspects: Mapping[str, int]
+    connection: CommandContext, order: DrillOrder, suspects: Mapping[str, int]
 ) -> tuple[Drill, dict[str, int]]:
     """Try the members, then each target by itself, so that none hides what another lacks; return the new suspects, too.
 

@@ -11,7 +11,7 @@ from typing import Final
 
 from capsa.api.drill.record import change_drills, read_proven, write_proven
 from capsa.api.drill.run import try_and_record
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.home.node_status import ask_transfers
 from capsa.api.keystore.unattended import open_unattended
 from capsa.api.keystore.unlock import are_lent, ask_how_long
@@ -30,7 +30,7 @@ _log = logging.getLogger(__name__)
 class UnattendedDrill:
     """Takes a sample of `size` bytes, and uses the line for a `share` of the time, but never while `backing_up`."""
 
-    def __init__(self, connection: HomeConnection, size: int, share: float, backing_up: Callable[[], bool]) -> None:
+    def __init__(self, connection: CommandContext, size: int, share: float, backing_up: Callable[[], bool]) -> None:
         self._connection = connection
         self._size = size
         self._share = share

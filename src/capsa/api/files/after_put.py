@@ -17,7 +17,7 @@ from capsa.api.files.moved_folders import track_folder
 from capsa.api.files.put_run import UNSTORED_MAX
 from capsa.api.files.run_snapshot import RunSnapshot
 from capsa.api.files.sources import PutSources, is_folder
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.results import FailedFile, RemovedFile, SkippedFile, removal_result
 from capsa.api.snapshots.borrowed import require_separate_copy
 from capsa.api.snapshots.create import make_snapshot
@@ -26,7 +26,7 @@ from capsa.client.commit.removal import Removed
 from capsa.client.files.disk_paths import status_of
 from capsa.client.needs.releases import ReleaseGate
 from capsa.client.needs.walk import NeededData
-from capsa.client.puts.file_writer import Files
+from capsa.client.puts.file_writer import FileWriter
 from capsa.client.puts.mirror import FolderMirror, StoredFolder
 from capsa.client.scan.walk import shown
 from capsa.core.catalog.view import KeyView
@@ -40,7 +40,7 @@ Before: TypeAlias = Callable[[], Awaitable[None]]
 
 
 async def finish_put(
-    connection: HomeConnection,
+    connection: CommandContext,
     sources: PutSources,
     *,
     snapshot: bool = False,
@@ -103,7 +103,7 @@ class Mirror:
 
     def __init__(
         self,
-        files: Files,
+        files: FileWriter,
         sources: PutSources,
         limit: MirrorLimit | None,
         predecessors: Collection[NodeId] = (),

@@ -15,11 +15,11 @@ from blake3 import blake3
 
 from capsa.api.files.open_file import AsyncStoredFile
 from capsa.api.files.put import NewFile, PutOptions, write, write_several
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.publications.folders import open_published
 from capsa.api.results import FailedFile
 from capsa.client.batches import abatched
-from capsa.client.catalog.contents import Contents
+from capsa.client.catalog.contents import CatalogView
 from capsa.client.scan.jobs import ignore_progress
 from capsa.client.thumbnails.foreign import mark_foreign
 from capsa.core.batches import batched
@@ -38,7 +38,7 @@ _SIZE_TOGETHER: Final = 16 * 1024 * 1024
 _PIECE_SIZE: Final = 1024 * 1024
 
 
-async def save_published(connection: HomeConnection, source: str, target: str) -> int:
+async def save_published(connection: CommandContext, source: str, target: str) -> int:
     """Copy a published file or folder to the key `target`, without links; return how many of its files are there.
 
     A file whose name is taken by other bytes gets a number: `sea (2).jpg`. A repeat stores only what is missing. The
@@ -63,7 +63,7 @@ async def save_published(connection: HomeConnection, source: str, target: str) -
 
 
 async def as_foreign(
-    connection: HomeConnection, pieces: AsyncIterable[bytes], thumbnail: Cap | None = None
+    connection: CommandContext, pieces: AsyncIterable[bytes], thumbnail: Cap | None = None
 ) -> AsyncIterator[bytes]:
     """Pass another member's file on to a put, and mark it as foreign before the put can record it."""
     digest = blake3()
@@ -73,7 +73,9 @@ async def as_foreign(
     await mark_foreign(connection.files().recorder, {digest.digest(): thumbnail})
 
 
-async def _free_key(own: Contents, wanted: str, version: VersionEntry, planned: dict[str, VersionEntry]) -> str | None:
+async def _free_key(
+    own: CatalogView, wanted: str, version: VersionEntry, planned: dict[str, VersionEntry]
+) -> str | None:
     """Return the key for a copy; None if one is stored already."""
     path, key, numbers = PurePosixPath(wanted), wanted, count(2)
     while (there := planned.get(key) or (await own.look_up(key)).current) or await own.is_folder(key):
@@ -84,7 +86,7 @@ async def _free_key(own: Contents, wanted: str, version: VersionEntry, planned: 
 
 
 async def _copy(
-    connection: HomeConnection, files: Sequence[tuple[str, VersionEntry]], *, is_foreign: bool
+    connection: CommandContext, files: Sequence[tuple[str, VersionEntry]], *, is_foreign: bool
 ) -> list[CapsaError]:
     reader = connection.reader(listed=True, workers=connection.file_workers)
     small, errors = list[NewFile](), list[CapsaError]()

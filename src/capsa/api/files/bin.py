@@ -16,7 +16,7 @@ from capsa.advice import at_terminal
 from capsa.api.catalog.lookup import find_keys
 from capsa.api.files.expired_past import find_expired
 from capsa.api.files.put_run import StoredDetails, result_of
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.home.node_status import ask_peers
 from capsa.api.keystore.unlock import unlock_with
 from capsa.api.members.loss import foresee_emptying
@@ -66,7 +66,7 @@ class BinDetails(TrashEntry, frozen=True, kw_only=True):
 
 
 async def list_bin(
-    connection: HomeConnection, prefix: Spellings, after: str = "", *, on_silent: OnSilent = lambda names: None
+    connection: CommandContext, prefix: Spellings, after: str = "", *, on_silent: OnSilent = lambda names: None
 ) -> AsyncIterator[BinDetails]:
     """Yield the removed versions that may still be restored, by their keys, from behind `after` on.
 
@@ -112,7 +112,7 @@ class EmptiedBin(Struct, frozen=True):
     members: tuple[str, ...] = ()
 
 
-async def empty_bin(connection: HomeConnection, *, preview: bool = False) -> EmptiedBin:
+async def empty_bin(connection: CommandContext, *, preview: bool = False) -> EmptiedBin:
     """Delete all in this computer's bin, of all owners; with `preview`, only find the loss. Asks for no passphrase."""
     loss, members = None, list[str]()
     with suppress(CapsaError):
@@ -129,7 +129,7 @@ async def empty_bin(connection: HomeConnection, *, preview: bool = False) -> Emp
 
 
 async def restore(
-    connection: HomeConnection,
+    connection: CommandContext,
     asked: Sequence[Spellings],
     *,
     recursive: bool = False,
@@ -178,7 +178,7 @@ async def restore(
 
 
 async def _restore_older(
-    connection: HomeConnection, contents: CurrentContents, newest: Sequence[RestoreRequest], progress: Progress
+    connection: CommandContext, contents: CurrentContents, newest: Sequence[RestoreRequest], progress: Progress
 ) -> AsyncIterator[Stored]:
     """Restore the other removed versions of these keys, as far as the bins have them, below the `newest`."""
     targets = {one.version.key: one.key for one in newest}
@@ -193,7 +193,7 @@ async def _restore_older(
 
 
 async def restore_at(
-    connection: HomeConnection,
+    connection: CommandContext,
     at: str | datetime,
     folder: str = "",
     *,
@@ -258,7 +258,7 @@ async def without_asking(keys: Sequence[str]) -> None:
     """Confirm every removal, for a caller of `restore_at` that has decided in advance."""
 
 
-async def _check_may_remove_from(connection: HomeConnection, folder: str) -> None:
+async def _check_may_remove_from(connection: CommandContext, folder: str) -> None:
     """Raise unless a folder is one of the owner's, and no backup would store its removed files again."""
     if not folder or is_reserved(folder):
         raise UsageError("Added files are only removed from a named folder.", "Name one of your folders.")
@@ -289,7 +289,7 @@ async def _find(contents: CurrentContents, keys: Sequence[str], version: str | N
         yield batch
 
 
-async def _find_under(connection: HomeConnection, contents: CurrentContents, key: str) -> AsyncIterator[list[_Found]]:
+async def _find_under(connection: CommandContext, contents: CurrentContents, key: str) -> AsyncIterator[list[_Found]]:
     """Yield the hidden or else the newest removed version of each key of a folder that has no other now, in batches."""
     views = (view async for view in contents.scan_folder(key) if view.hidden or (view.removed and not view.versions))
     async for some in abatched(views, RESTORED_MAX):

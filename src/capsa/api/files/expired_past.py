@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.results import FailedFile
 from capsa.api.targets.listing import ask_targets
 from capsa.client.snapshots.rewind import PastContents
@@ -24,7 +24,7 @@ _DAY_SECONDS: Final = 86400
 
 
 async def find_expired(
-    connection: HomeConnection, past: PastContents, before: float, nodes: Sequence[NodeId]
+    connection: CommandContext, past: PastContents, before: float, nodes: Sequence[NodeId]
 ) -> list[FailedFile]:
     """Return a failure for each computer whose part of the catalog of a Unix time has expired, or may have.
 
@@ -53,20 +53,20 @@ async def find_expired(
     return [FailedFile(f"computer {_name(roster, device)}", error) for device, error in errors.items()]
 
 
-async def _find_heads_here(connection: HomeConnection, before: float) -> list[Head]:
+async def _find_heads_here(connection: CommandContext, before: float) -> list[Head]:
     """Return the last heads before a Unix time that this computer has kept itself."""
     reply = await connection.link.ask(FindOldHeads(int(before), (connection.home.node,)), OldHeads)
     return [Head.parse(signed, connection.home.network) for signed in reply.heads]
 
 
-async def _is_kept(connection: HomeConnection, before: float, ripe: float, nodes: Sequence[NodeId]) -> bool:
+async def _is_kept(connection: CommandContext, before: float, ripe: float, nodes: Sequence[NodeId]) -> bool:
     try:
         return (await connection.link.ask(CheckPast(int(before), int(ripe), tuple(nodes)), PastChecked)).is_kept
     except UnknownKindError:  # a node of an older capsa still runs
         return False
 
 
-async def _shortest_period(connection: HomeConnection) -> int:
+async def _shortest_period(connection: CommandContext) -> int:
     """Return for how many seconds the places that tell this computer of earlier catalogs keep these."""
     periods = [line.bin_days * _DAY_SECONDS for line in await ask_targets(connection)]
     if not periods or connection.facts.members > 1:

@@ -12,10 +12,10 @@ from typing import TYPE_CHECKING
 from capsa.advice import at_terminal
 from capsa.api.catalog.lookup import find_version
 from capsa.api.files.open_file import AsyncStoredFile
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.results import FailedFile, FetchedFile, FileDetails
 from capsa.api.runtime import ThreadWorkers
-from capsa.client.catalog.contents import Contents
+from capsa.client.catalog.contents import CatalogView
 from capsa.client.catalog.current import CurrentContents
 from capsa.client.claim.journal import Journal
 from capsa.client.encode.roots import is_private
@@ -99,7 +99,7 @@ def parse_source(text: str) -> Spellings | Cap:
 
 
 async def find_file(
-    connection: HomeConnection, asked: Spellings | Cap, version: str | None, *, workers: ThreadWorkers | None = None
+    connection: CommandContext, asked: Spellings | Cap, version: str | None, *, workers: ThreadWorkers | None = None
 ) -> Download:
     """Find the file of a cap, or a version of a key, and read its root page; `NotFoundError`."""
     if isinstance(asked, Cap):
@@ -112,7 +112,7 @@ async def find_file(
 
 
 async def get_file(
-    connection: HomeConnection,
+    connection: CommandContext,
     what: str,
     target: str | os.PathLike[str] | None,
     *,
@@ -128,13 +128,13 @@ async def get_file(
     )
 
 
-async def open_file(connection: HomeConnection, what: str, version: str | None) -> AsyncStoredFile:
+async def open_file(connection: CommandContext, what: str, version: str | None) -> AsyncStoredFile:
     """Open a stored file for reading, by key or cap."""
     file = await find_file(connection, parse_source(what), version, workers=connection.file_workers)
     return AsyncStoredFile(file.reader, file.root, connection.room)
 
 
-async def read_details(connection: HomeConnection, key: str) -> FileDetails:
+async def read_details(connection: CommandContext, key: str) -> FileDetails:
     """Return what only the root page of a file's current version tells."""
     version = await find_version(connection, spellings(key))
     root = await connection.reader(listed=True).open(version.cap)
@@ -143,7 +143,7 @@ async def read_details(connection: HomeConnection, key: str) -> FileDetails:
 
 
 async def get_folder(
-    connection: HomeConnection,
+    connection: CommandContext,
     asked: Spellings | Cap,
     target: Path,
     *,
@@ -167,7 +167,7 @@ async def get_folder(
     With a `prefetcher`, this is one round of a restore: it skips the files of earlier rounds, and notes there, instead
     of yielding, the files that need a holder who is offline.
     """
-    contents: Contents
+    contents: CatalogView
     if isinstance(asked, Cap):
         contents = shared = await open_shared(connection.link, connection.reader(), asked)
         selection = Selection(shared.path)
@@ -220,7 +220,7 @@ async def get_folder(
         raise nothing_under(selection.key)
 
 
-async def _open_origins(connection: HomeConnection, shown: Contents, order: Order) -> RestoredOrigins | None:
+async def _open_origins(connection: CommandContext, shown: CatalogView, order: Order) -> RestoredOrigins | None:
     """Return the notes on restored files of the owner's other computers; None if there never were any."""
     journal = Journal(connection.link, connection.keys, connection.entropy)
     current = shown if isinstance(shown, CurrentContents) else await connection.contents()

@@ -10,8 +10,8 @@ from blake3 import blake3
 from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.ciphers.aead import AESSIV
 
-from capsa.api.home.connection import HomeConnection
-from capsa.api.snapshots.notes import HomeNotes
+from capsa.api.home.connection import CommandContext
+from capsa.api.snapshots.notes import StateFiles
 from capsa.client.files.disk_paths import name_of, status_of
 from capsa.client.scan.mounts import Mounts
 from capsa.core.keys import Label, derive
@@ -19,11 +19,11 @@ from capsa.core.keys import Label, derive
 _PATHS_MAX: Final = 4
 
 
-def track_folder(connection: HomeConnection, folder: str, key: str) -> list[str]:
+def track_folder(connection: CommandContext, folder: str, key: str) -> list[str]:
     """Note, encrypted, where a folder is now; return the paths that it has left, as `FolderPlace` spells them."""
     if (status := status_of(folder)) is None:
         return []
-    place, notes = Mounts(folder).top, HomeNotes(connection.home.root)
+    place, notes = Mounts(folder).top, StateFiles(connection.home.root)
     secret = derive(connection.keys.catalog, Label.FILE_STAMP, salt=f"paths of {key}".encode())
     name, cipher = blake3(secret).hexdigest(16), AESSIV(secret)
     identity = [ascii((place.system, status.st_ino)).encode()]

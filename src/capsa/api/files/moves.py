@@ -7,10 +7,10 @@ from collections.abc import AsyncIterator
 from msgspec.structs import asdict
 
 from capsa.api.catalog.lookup import refuse_caps
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.publications.folders import follow_move
 from capsa.api.results import CopiedFile, stored_file_of
-from capsa.client.catalog.contents import Contents
+from capsa.client.catalog.contents import CatalogView
 from capsa.client.catalog.versions import Expected, pick
 from capsa.client.listings.publications import read_publications
 from capsa.client.puts.moves import MakeWay
@@ -29,7 +29,7 @@ class CopiedDetails(CopiedFile, frozen=True):
 
 
 async def copy_or_move(
-    connection: HomeConnection,
+    connection: CommandContext,
     source: str,
     target: str,
     *,
@@ -59,7 +59,7 @@ async def copy_or_move(
         yield CopiedDetails(**asdict(file), source=moved.source, versions=moved.versions, away=moved.stored.away)
 
 
-async def find_ends(contents: Contents, source: str, target: str) -> tuple[str, str]:
+async def find_ends(contents: CatalogView, source: str, target: str) -> tuple[str, str]:
     """Return the key that is copied or moved, and its new one; a `target` that ends in a slash, or `.`, is a folder.
 
     Both are looked up in all their spellings, so that two spellings of one name are one key.
@@ -73,7 +73,7 @@ async def find_ends(contents: Contents, source: str, target: str) -> tuple[str, 
     return found, Selection(key).prefix + last_part(found) if into and found else key
 
 
-async def check_route(connection: HomeConnection, route: Route) -> bool:
+async def check_route(connection: CommandContext, route: Route) -> bool:
     """Return whether a route moves published folders. Raise as `Route.check`, and if that would publish other files."""
     route.check()
     if not route.move:

@@ -21,10 +21,10 @@ from capsa.api.files.put_run import BeforeRemoval, PlannedFile, PutResult, PutRu
 from capsa.api.files.small_changes import write_small
 from capsa.api.files.sources import PutSources, is_folder, key_of, make_sources
 from capsa.api.files.stream_bridge import arriving
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.keywords import check_keywords
 from capsa.api.results import FailedFile, RemovedFile, SkippedFile, StoredFile, narrow
-from capsa.client.catalog.contents import Contents
+from capsa.client.catalog.contents import CatalogView
 from capsa.client.catalog.versions import Expected
 from capsa.client.commit.changes import CONDITION_UNKNOWN
 from capsa.client.commit.holders import NoHolderError, is_alone
@@ -78,7 +78,7 @@ class NewFile(Struct, frozen=True):
 
 
 async def put_sources(
-    connection: HomeConnection,
+    connection: CommandContext,
     sources: PutSources,
     options: PutOptions,
     *,
@@ -113,7 +113,7 @@ async def put_sources(
             yield FailedFile(key, only_in_cloud(key))  # a backup counts them instead, so its snapshot is not partial
 
 
-async def _compare_placeholders(sources: PutSources, contents: Contents) -> None:
+async def _compare_placeholders(sources: PutSources, contents: CatalogView) -> None:
     """Find the placeholders that are not stored, and the stored folders that may have been renamed to one."""
     placeholders, findings = sources.placeholders, sources.findings
     await placeholders.compare(contents)
@@ -132,7 +132,7 @@ def _is_alone(stored: StoredFile) -> bool:
     return is_alone(stored.copies.wanted - 1, stored.copies.durable)
 
 
-async def _for_network(connection: HomeConnection, options: PutOptions) -> PutOptions:
+async def _for_network(connection: CommandContext, options: PutOptions) -> PutOptions:
     """Return options that need no holder while this is the network's only computer: else nothing could be stored."""
     if options.needs_holder and (await connection.link.ask(Greet(), Greeted)).members < 2:
         return replace_options(options, needs_holder=False)
@@ -171,7 +171,7 @@ def _until(retain: str | timedelta | datetime | None, now: float) -> tuple[int, 
 
 
 async def put_file(
-    connection: HomeConnection,
+    connection: CommandContext,
     path: str | os.PathLike[str],
     key: str | None,
     put_options: PutOptions,
@@ -186,7 +186,7 @@ async def put_file(
 
 
 async def write(
-    connection: HomeConnection,
+    connection: CommandContext,
     key: str,
     data: bytes | BinaryIO | AsyncIterable[bytes],
     put_options: PutOptions,
@@ -215,7 +215,7 @@ async def write(
 
 
 async def write_several(
-    connection: HomeConnection, files: Sequence[NewFile], put_options: PutOptions
+    connection: CommandContext, files: Sequence[NewFile], put_options: PutOptions
 ) -> list[StoredFile | FailedFile]:
     """Store files together; one that fails does not stop the rest."""
     jobs = []
@@ -247,7 +247,7 @@ def _nanoseconds(modified: datetime | None) -> int | None:
 
 
 async def _put_alone(
-    connection: HomeConnection,
+    connection: CommandContext,
     sources: PutSources,
     put_options: PutOptions,
     progress: Progress,
@@ -262,7 +262,7 @@ async def _put_alone(
 
 
 async def put_folder(
-    connection: HomeConnection,
+    connection: CommandContext,
     folder: str | os.PathLike[str],
     key: str | None,
     options: PutFolderArguments,

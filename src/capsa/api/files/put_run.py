@@ -1,4 +1,4 @@
-"""One put of many files, on top of `Files.put`.
+"""One put of many files, on top of `FileWriter.put`.
 
 It reads a file again that changed while it was read, lists a folder again that changed meanwhile, moves to the bin
 what a file has replaced on the disk, and notes where each file was found, for a later mirror.
@@ -24,7 +24,7 @@ from capsa.client.claim.journal import Journal, Origin
 from capsa.client.commit.changes import ClashError
 from capsa.client.commit.removal import Removed, Remover
 from capsa.client.encode.shedder import can_be_shed
-from capsa.client.puts.file_writer import Files
+from capsa.client.puts.file_writer import FileWriter
 from capsa.client.scan.jobs import Job, Progress, PutOptions, Stored
 from capsa.client.scan.sources import FileLockedError, Source
 from capsa.client.scan.walk import Found, Placeholder, Skipped
@@ -126,8 +126,8 @@ class PutRun:
         """Folders with files, of which only time and permissions are on their way."""
         self._origins = _OriginNotes(sources.unstored)
 
-    async def put(self, files: Files, progress: Progress) -> AsyncIterator[PutResult]:
-        """Store everything, and yield each file when it is durable and recorded; raises as `Files.put`."""
+    async def put(self, files: FileWriter, progress: Progress) -> AsyncIterator[PutResult]:
+        """Store everything, and yield each file when it is durable and recorded; raises as `FileWriter.put`."""
         findings, found = self._sources.findings, self._changes()
         for _ in range(_WALKS_MAX):
             async for result in self._put_found(files, filter(findings.is_new, found) if findings else found, progress):
@@ -142,7 +142,9 @@ class PutRun:
         scan = self._sources.findings and self._sources.findings.scan
         return scan.changes if scan and scan.changes is not None else self._sources.find()
 
-    async def _put_found(self, files: Files, walked: Iterable[Found], progress: Progress) -> AsyncIterator[PutResult]:
+    async def _put_found(
+        self, files: FileWriter, walked: Iterable[Found], progress: Progress
+    ) -> AsyncIterator[PutResult]:
         way, self._again = self._way(files), []
         async for found in self._put(files, self._jobs(walked), progress):
             while self._aside:
@@ -165,7 +167,7 @@ class PutRun:
             async for stored in self._put(files, jobs, progress):
                 yield self._result(stored)
 
-    async def _put(self, files: Files, jobs: Iterable[Job], progress: Progress) -> AsyncIterator[Stored]:
+    async def _put(self, files: FileWriter, jobs: Iterable[Job], progress: Progress) -> AsyncIterator[Stored]:
         """Store files, and have the home remember where they were found."""
         async for stored in files.put(map(self._expected, jobs), self._options, progress=progress):
             await self._origins.note(stored, files.journal)
@@ -186,7 +188,7 @@ class PutRun:
         self._origins.expect(job)
         return job
 
-    async def preview(self, files: Files) -> AsyncIterator[PutResult]:
+    async def preview(self, files: FileWriter) -> AsyncIterator[PutResult]:
         """Report what `put` would do, without doing it."""
         way = self._way(files, dry_run=True)
         async for found in files.preview(self._jobs(self._changes()), self._options):
@@ -212,7 +214,7 @@ class PutRun:
         begun = self._begun.pop(stored.key, None)
         return result_of(stored, 0.0 if begun is None else round(time.monotonic() - begun[0], 3))
 
-    def _way(self, files: Files, *, dry_run: bool = False) -> WayMaker:
+    def _way(self, files: FileWriter, *, dry_run: bool = False) -> WayMaker:
         """Return what removes keys in the way of others; only files found in folders prove that they replaced them."""
         may_replace = (
             self._sources.lies_in_folder if self._options.new_version and self._sources.replaces else lambda _: False

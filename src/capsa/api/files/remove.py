@@ -7,7 +7,7 @@ from collections.abc import AsyncIterator, Callable, Sequence
 from capsa.advice import at_terminal
 from capsa.api.catalog.lookup import find_keys, refuse_caps
 from capsa.api.files.small_changes import remove_plainly
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.results import FailedFile, RemovedFile, removal_result
 from capsa.api.snapshots.forget import ShownKeys, check_all_searched, find_showing, take_out
 from capsa.client.catalog.versions import Expected
@@ -57,7 +57,7 @@ class Removal:
 
     async def run(
         self,
-        connection: HomeConnection,
+        connection: CommandContext,
         *,
         expected: Expected | None = None,
         on_unreadable: Callable[[CapsaError], None] | None = None,
@@ -113,7 +113,7 @@ class Removal:
 
 
 async def remove(
-    connection: HomeConnection, key: str, *, version: str | None, recursive: bool, expected: Expected | None
+    connection: CommandContext, key: str, *, version: str | None, recursive: bool, expected: Expected | None
 ) -> list[RemovedFile]:
     """Run a `Removal` of one key or prefix, or raise its first error. If one file is retained, none is removed."""
     removal = Removal([key], version=version, recursive=recursive)

@@ -15,19 +15,19 @@ from msgspec.structs import replace
 
 from capsa.advice import Hint, at_terminal
 from capsa.api.files.sources import PutSources, is_folder
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.home.places import absolute, portable
 from capsa.api.pipes import EMPTY_OUTPUT, EMPTY_OUTPUT_SIZE_MAX
 from capsa.api.snapshots.create import snapshot_service
 from capsa.api.snapshots.late import find_continued
 from capsa.api.snapshots.listing import Snapshot, check_snapshot, find_recorded_snapshots
-from capsa.client.catalog.contents import Contents
+from capsa.client.catalog.contents import CatalogView
 from capsa.client.files.disk_paths import name_of, status_of
 from capsa.client.listings.patch import current_of
 from capsa.client.listings.snapshots import StoredSnapshot
 from capsa.client.scan.exclusions import Rules, rooted
 from capsa.client.scan.jobs import Job, Stored
-from capsa.client.scan.mounts import CACHE_TAG, Borders, Mounts
+from capsa.client.scan.mounts import CACHE_TAG, Mounts, ScanLimits
 from capsa.client.scan.walk import Placeholder, Skipped, find_tag, read_start, shown, walk
 from capsa.client.snapshots.checkpoints import read_checkpoint, write_checkpoint
 from capsa.client.snapshots.maker import Difference
@@ -64,7 +64,7 @@ class RunSnapshot:
     """The next snapshot of one folder of some sources, which note their findings. Begin with `open`."""
 
     def __init__(
-        self, connection: HomeConnection, sources: PutSources, path: str, before: StoredSnapshot | None
+        self, connection: CommandContext, sources: PutSources, path: str, before: StoredSnapshot | None
     ) -> None:
         assert sources.findings is not None
         self._connection = connection
@@ -89,7 +89,7 @@ class RunSnapshot:
 
     @classmethod
     async def open(
-        cls, connection: HomeConnection, sources: PutSources, path: str, *, interim: bool = False, meant: bool = False
+        cls, connection: CommandContext, sources: PutSources, path: str, *, interim: bool = False, meant: bool = False
     ) -> RunSnapshot:
         """Find the snapshot before, and the disks that it had and that are away now.
 
@@ -183,7 +183,7 @@ class RunSnapshot:
             Lane.SEAL, self._count_in, rules, borders, most, with_folders=with_folders
         )
 
-    def _count_in(self, rules: Rules, borders: Borders, most: int, *, with_folders: bool) -> int:
+    def _count_in(self, rules: Rules, borders: ScanLimits, most: int, *, with_folders: bool) -> int:
         count = 0
         for one in walk(self._path, self.key, rules, borders=borders):
             if isinstance(one, Placeholder):
@@ -216,7 +216,7 @@ class RunSnapshot:
                 tally = await count(self._listing(), keys=self._findings.changed_keys)
                 return replace(tally, files=self.before.record.files)
             return await count(self._listing())
-        return await count(Contents(self._connection.link, {}))
+        return await count(CatalogView(self._connection.link, {}))
 
     async def pin_before(self) -> Snapshot | None:
         """Keep the snapshot before from all rules; one of another computer as a copy, since only that may change it."""
@@ -345,9 +345,9 @@ class RunSnapshot:
     def _disks(self, mounts: Mounts) -> dict[str, str]:
         return {f"{self.key}{SEPARATOR}{key}": name for key, name in mounts.disks.items()}
 
-    def _listing(self) -> Contents:
+    def _listing(self) -> CatalogView:
         link, pages = self._connection.link, self._connection.catalog.pages
-        return Contents(link, {LISTING: self.before.record.listing} if self.before else {}, lasting=pages)
+        return CatalogView(link, {LISTING: self.before.record.listing} if self.before else {}, lasting=pages)
 
 
 def _encode_tag(tag: str) -> bytes:

@@ -7,7 +7,7 @@ from dataclasses import replace
 from msgspec import Struct
 
 from capsa.api.catalog.lookup import find_view
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.snapshots.create import share_folder
 from capsa.client.catalog.versions import pick
 from capsa.client.publications.reader import open_shared
@@ -29,7 +29,7 @@ class SharedKey(Struct, frozen=True):
 
 
 async def share(
-    connection: HomeConnection, asked: Spellings, *, folders: bool = False, at: str | None = None
+    connection: CommandContext, asked: Spellings, *, folders: bool = False, at: str | None = None
 ) -> SharedKey:
     """Return the cap of the file that a connection shows; with `folders` also of a folder, as it is or was `at`."""
     contents = await connection.shown()
@@ -51,6 +51,6 @@ async def share(
     raise RefusedError(f"{what}, and only single files can be shared.", "Share each file by itself.")
 
 
-async def view_shared(connection: HomeConnection, cap: Cap) -> HomeConnection:
+async def view_shared(connection: CommandContext, cap: Cap) -> CommandContext:
     """Return a connection that shows a shared folder; raises `RefusedError` for the cap of a file."""
     return replace(connection, view=await open_shared(connection.link, connection.reader(), cap))

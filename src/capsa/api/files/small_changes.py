@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from blake3 import blake3
 
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.results import RemovedFile, StoredFile, stored_file_of
 from capsa.client.catalog.versions import Expected, version_id
 from capsa.client.commit.changes import Change
@@ -21,7 +21,7 @@ from capsa.errors import ChangedError, SurpriseError
 
 
 async def write_small(
-    connection: HomeConnection,
+    connection: CommandContext,
     key: str,
     data: bytes,
     options: PutOptions,
@@ -56,7 +56,7 @@ async def write_small(
     )
 
 
-async def remove_plainly(connection: HomeConnection, key: str, expected: Expected | None) -> RemovedFile | None:
+async def remove_plainly(connection: CommandContext, key: str, expected: Expected | None) -> RemovedFile | None:
     """Remove a file that has few versions."""
     seen = await _look(connection, key, expected)
     if seen is None or not 0 < len(seen.versions) <= REMOVES_MAX:
@@ -75,7 +75,7 @@ async def remove_plainly(connection: HomeConnection, key: str, expected: Expecte
     return RemovedFile(key, len(seen.versions), sum(version.size for version in seen.versions))
 
 
-async def _look(connection: HomeConnection, key: str, expected: Expected | None) -> KeyView | None:
+async def _look(connection: CommandContext, key: str, expected: Expected | None) -> KeyView | None:
     """Return the view of a key, unless the catalog has gaps or forks; `SurpriseError` if it is not as expected."""
     if not (contents := await connection.contents()).is_plain:
         return None

@@ -21,7 +21,7 @@ from capsa.client.files.disk_paths import own_part, part_of, status_of
 from capsa.client.scan.attributes import AttributeReader
 from capsa.client.scan.exclusions import Exclusions
 from capsa.client.scan.jobs import Job, Stored
-from capsa.client.scan.mounts import Borders, Mounts, made_up_devices, own_devices
+from capsa.client.scan.mounts import Mounts, ScanLimits, made_up_devices, own_devices
 from capsa.client.scan.sources import FileSource, Readable, StreamSource
 from capsa.client.scan.walk import Found, Select, folder_id, named_exactly, select_all, shown, walk
 from capsa.core.hash_set import HashSet
@@ -44,7 +44,7 @@ class PutSources(Struct, frozen=True):
     paths: Sequence[str] = ()
     key: str | None = None
     exclusions: Exclusions = field(default_factory=lambda: Exclusions((), ()))
-    borders: Borders = field(default_factory=Borders)
+    borders: ScanLimits = field(default_factory=ScanLimits)
     one_file_system: bool = False
     streams: Sequence[Job] = ()
     unstored: set[tuple[int, int]] = field(default_factory=set)
@@ -111,7 +111,7 @@ class PutSources(Struct, frozen=True):
         else:
             yield _job_of(path, key, AttributeReader(self.exclusions.warn))
 
-    def borders_of(self, folder: Path) -> Borders:
+    def borders_of(self, folder: Path) -> ScanLimits:
         """Return the borders of the folder's tree.
 
         Raises `RefusedError` for what the kernel makes up, and for a home of capsa with what lies in it: storing makes
@@ -147,7 +147,9 @@ def make_sources(
     if key is None:
         _check_apart(paths)
     found = (folder_id(root) for root in homes if root is not None)
-    borders = Borders(frozenset(each for each in found if each is not None), made_up_devices(paths), own_devices(paths))
+    borders = ScanLimits(
+        frozenset(each for each in found if each is not None), made_up_devices(paths), own_devices(paths)
+    )
     for path in map(Path, paths):  # a scan skips the data directory, but the shell may have expanded `*` in it
         if path.name == SAVED_FILE and folder_id(path.parent) in borders.homes:
             raise RefusedError(f"{shown(str(path))} holds your passphrase, which capsa never stores.", "Leave it out.")

@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Collection, Sequence
 
 from capsa.api.health.warnings import KINDS, Acknowledged, Topic
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.core.files.names import nothing_under
 from capsa.core.files.restore_paths import Selection
 
 
 async def acknowledge(
-    connection: HomeConnection,
+    connection: CommandContext,
     folder: str = "",
     *,
     topics: Collection[Topic] = (Topic.CHANGES,),
@@ -38,7 +38,7 @@ async def acknowledge(
     return outcome
 
 
-async def _find_folder(connection: HomeConnection, folder: str) -> str:
+async def _find_folder(connection: CommandContext, folder: str) -> str:
     """Return a typed folder's path as the catalog spells it."""
     if not folder:
         return ""

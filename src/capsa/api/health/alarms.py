@@ -18,7 +18,7 @@ from capsa.api.health.alerts import Destinations, deliver
 from capsa.api.health.notifications import notification
 from capsa.api.health.verdict import assess
 from capsa.api.home.connection import watch_node
-from capsa.api.home.folder import Home
+from capsa.api.home.folder import DataDirectory
 from capsa.api.keystore.unlock import VARIABLE
 from capsa.api.runtime import SystemClock, ThreadWorkers
 from capsa.api.schedule.status import TROUBLES_FILE, read_troubles, write_troubles
@@ -156,7 +156,7 @@ class RemoteAlarms(Alarms):
             await self._send(PING)
 
     async def _tell(self, alarm: Alarm, verdict: Verdict | None) -> bool:
-        return await self._send(alert_of(alarm, Home.open(self._root).name))
+        return await self._send(alert_of(alarm, DataDirectory.open(self._root).name))
 
     async def _send(self, alert: Alert) -> bool:
         if alert.service not in self._to.urls:  # an alarm stays unheard, for a topic that is set later

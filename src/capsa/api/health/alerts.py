@@ -10,7 +10,7 @@ from typing import Final, Self
 from blake3 import blake3
 from msgspec import Struct
 
-from capsa.api.home.folder import Home
+from capsa.api.home.folder import DataDirectory
 from capsa.api.home.settings import HomeSettings, read_settings, settings_or_defaults
 from capsa.core.health.alerts import Alert, Service, judge_answer, trial_of
 from capsa.core.health.diagnosis.findings import Finding, Level
@@ -65,7 +65,7 @@ async def deliver(root: Path, to: Destinations, alert: Alert, workers: Workers) 
     return failure
 
 
-async def send_test(home: Home, service: Service, workers: Workers) -> None:
+async def send_test(home: DataDirectory, service: Service, workers: Workers) -> None:
     """Send a test. Raises `UsageError` if the service is not set, and `UnreachableError` if it does not accept it."""
     to = Destinations.of(read_settings(home.root))
     if service not in to.urls:

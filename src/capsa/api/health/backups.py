@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Final
 
 from capsa.advice import advise
-from capsa.api.home.folder import Home
+from capsa.api.home.folder import DataDirectory
 from capsa.api.home.places import local
 from capsa.api.results import Backup, KeysState, OtherTarget
 from capsa.api.schedule.status import kept_histories, known_backups, read_records, watched_folders
@@ -35,7 +35,7 @@ _LOOK_THERE_OR_UNLOCK: Final = advise(
 
 
 def check_backups(
-    home: Home, keys: KeysState | None, now: float, *, serving: bool, pause: PauseReason | None = None
+    home: DataDirectory, keys: KeysState | None, now: float, *, serving: bool, pause: PauseReason | None = None
 ) -> list[Finding]:
     """Return the findings on the folders of this computer. This blocks, but does not wait for a disk that hangs."""
     known, records, findings = kept_histories(home.root, now), read_records(home.root), []
@@ -117,7 +117,7 @@ def targets_left_behind(root: Path, own: Sequence[TargetLine]) -> tuple[OtherTar
     return tuple(one for one in known_backups(root).targets if one.is_left_behind and one.id not in used)
 
 
-def _check_settings(home: Home) -> list[Finding]:
+def _check_settings(home: DataDirectory) -> list[Finding]:
     """Check that the folders of a home that had some are not merely hidden by a mistake in its settings."""
     from capsa.api.home.settings import read_settings  # here, as in `kept_histories`
 

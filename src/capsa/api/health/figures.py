@@ -9,7 +9,7 @@ from typing import Final
 from msgspec import Struct
 
 from capsa.api.health.verdict import assess
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.home.node_status import ask_peers, ask_status, ask_transfers, ask_unfinished
 from capsa.api.targets.listing import ask_targets
 from capsa.core.control.status import Examine, Examined, NodeTransfers, PeerLine, StatusReply
@@ -119,7 +119,7 @@ class Sample(Struct, frozen=True):
 class Sampler:
     """Takes samples of a home's node; rates come from the samples before."""
 
-    def __init__(self, connection: HomeConnection) -> None:
+    def __init__(self, connection: CommandContext) -> None:
         self._connection = connection
         self._meters: dict[bytes, tuple[Meter, Meter]] = {}
         self._asked = False
@@ -166,7 +166,7 @@ class Sampler:
         return Traffic(received, sent, receiving, sending, line.copies, line.under_way)
 
 
-async def ask_figures(connection: HomeConnection) -> Figures:
+async def ask_figures(connection: CommandContext) -> Figures:
     """Return the figures of the home's node."""
     sample = await Sampler(connection).take()
     status, examined = sample.status, await connection.link.ask(Examine(), Examined)
@@ -198,7 +198,7 @@ def _figures_of(peer: PeerLine, traffic: Traffic) -> NodeFigures:
     return NodeFigures(format_id(peer.node), peer.name, peer.state, silent, traffic.sent, traffic.received)
 
 
-async def watch_traffic(connection: HomeConnection, interval: float) -> AsyncIterator[tuple[Flow, ...]]:
+async def watch_traffic(connection: CommandContext, interval: float) -> AsyncIterator[tuple[Flow, ...]]:
     """Yield the flows whenever they changed, looking every `interval` seconds: first none, and none once all rest."""
     sampler, before = Sampler(connection), None
     while True:
@@ -213,12 +213,12 @@ async def watch_traffic(connection: HomeConnection, interval: float) -> AsyncIte
         await asyncio.sleep(interval)
 
 
-async def find_failure(connection: HomeConnection) -> str:
+async def find_failure(connection: CommandContext) -> str:
     """Return in a sentence why the home's node cannot serve; nothing if it can."""
     return (await ask_status(connection.link)).failure
 
 
-async def check_room(connection: HomeConnection, size: int) -> None:
+async def check_room(connection: CommandContext, size: int) -> None:
     """Raise `NoSpaceError` if this computer's disk certainly has no room for a new file of so many bytes."""
     status = await ask_status(connection.link)
     disk = await connection.workers.run(Lane.READ, available_space, connection.home.root)

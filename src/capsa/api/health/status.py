@@ -12,8 +12,8 @@ from msgspec.structs import asdict, replace
 from capsa.api.health.backups import targets_left_behind
 from capsa.api.health.verdict import Assessment, assess
 from capsa.api.home.adjustments import paused_until
-from capsa.api.home.connection import HomeConnection
-from capsa.api.home.folder import Home
+from capsa.api.home.connection import CommandContext
+from capsa.api.home.folder import DataDirectory
 from capsa.api.home.node_status import ask_care
 from capsa.api.home.router import Router, ask_router
 from capsa.api.members.network import ask_peers
@@ -175,12 +175,12 @@ class StatusReport(Struct, frozen=True):
     """Whether this computer is used without a network, so that peers and addresses do not matter."""
 
 
-async def read_status(connection: HomeConnection) -> Status:
+async def read_status(connection: CommandContext) -> Status:
     """Return the health and the figures of this computer's node."""
     return await _ask_status(connection, await assess(connection))
 
 
-async def read_report(connection: HomeConnection) -> StatusReport:
+async def read_report(connection: CommandContext) -> StatusReport:
     """Return the status, and how the keys and the store are."""
     found = await assess(connection)
     status = await _ask_status(connection, found)
@@ -190,12 +190,12 @@ async def read_report(connection: HomeConnection) -> StatusReport:
     )
 
 
-async def _ask_status(connection: HomeConnection, found: Assessment) -> Status:
+async def _ask_status(connection: CommandContext, found: Assessment) -> Status:
     status = status_of(found, connection.home, connection.clock.now(), connection.facts.version)
     return replace(status, router=await ask_router(connection), paused_until=await paused_until(connection))
 
 
-def status_of(assessment: Assessment, home: Home, now: float, version: str = "") -> Status:
+def status_of(assessment: Assessment, home: DataDirectory, now: float, version: str = "") -> Status:
     """Return a verdict and the node's reply as programs see them."""
     verdict, reply = assessment.verdict, assessment.facts.status
     s3, dav = ((reply.serving and saved_address(home.root, name)) or None for name in ("s3", "dav"))
@@ -247,7 +247,7 @@ def status_of(assessment: Assessment, home: Home, now: float, version: str = "")
     )
 
 
-async def watch_events(connection: HomeConnection, interval: float, *, begin: bool) -> AsyncIterator[Event]:
+async def watch_events(connection: CommandContext, interval: float, *, begin: bool) -> AsyncIterator[Event]:
     """Report what changes from now on: files, nodes that come and go, missing copies, the health of this node.
 
     To `begin`, the first event is `status`, with the health as it is.

@@ -19,7 +19,7 @@ from capsa.api.drill.record import read_drills
 from capsa.api.health.backups import check_backups, check_other_backups, targets_left_behind
 from capsa.api.health.warnings import check_warnings
 from capsa.api.home.adjustments import ask_pause
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.home.node_status import NodeStatus, ask_peers, ask_status
 from capsa.api.keystore.kit import were_words_shown
 from capsa.api.keystore.unlock import look_at_keys, only_unlocked, unlock_with
@@ -92,7 +92,7 @@ class Assessment(Struct, frozen=True):
     targets: tuple[Target, ...] = ()
 
 
-async def ask_health(connection: HomeConnection) -> Health:
+async def ask_health(connection: CommandContext) -> Health:
     """Return the verdict. With open keys the files are counted, however many they are."""
     assessment = await _assess(connection, None)
     verdict, facts, count = assessment.verdict, assessment.facts, weigh(assessment.facts.summary)[1]
@@ -123,7 +123,7 @@ async def ask_health(connection: HomeConnection) -> Health:
     )
 
 
-async def assess(connection: HomeConnection, patience: float | None = PATIENCE_SECONDS) -> Assessment:
+async def assess(connection: CommandContext, patience: float | None = PATIENCE_SECONDS) -> Assessment:
     """Return the verdict, with the owner's keys if that takes no passphrase.
 
     The catalog is read for `patience` seconds at most, unless that is None. A large one is counted only if necessary,
@@ -140,7 +140,7 @@ async def assess(connection: HomeConnection, patience: float | None = PATIENCE_S
         catalog.clear()
 
 
-async def _assess(connection: HomeConnection, patience: float | None) -> Assessment:
+async def _assess(connection: CommandContext, patience: float | None) -> Assessment:
     link, home, locked, keys = connection.link, connection.home, connection.opened is None, None
     targets = await ask_targets(connection, look=True)  # first, since what it finds can make the last count outdated
     summary, findings = await _count(connection, patience)
@@ -187,7 +187,7 @@ async def _assess(connection: HomeConnection, patience: float | None) -> Assessm
     return Assessment(verdict, facts, keys, moment_if(read_drills(home.root).passed), described)
 
 
-async def _can_recover(connection: HomeConnection) -> bool | None:
+async def _can_recover(connection: CommandContext) -> bool | None:
     """Return `HealthFacts.can_recover`."""
     home = connection.home
     if shown := were_words_shown(home.root):
@@ -197,7 +197,7 @@ async def _can_recover(connection: HomeConnection) -> bool | None:
     )
 
 
-async def _count(connection: HomeConnection, patience: float | None) -> tuple[GradeSummary | None, list[Finding]]:
+async def _count(connection: CommandContext, patience: float | None) -> tuple[GradeSummary | None, list[Finding]]:
     """Return the summary, with a new count if one is due, and what is wrong with the catalog.
 
     The summary is None if the node is too old.
@@ -233,7 +233,7 @@ async def _count(connection: HomeConnection, patience: float | None) -> tuple[Gr
     return summary, [*lost, *check_gaps(link.gaps.since(mark))]
 
 
-def _is_comparison_due(summary: GradeSummary, connection: HomeConnection, patience: float | None) -> bool:
+def _is_comparison_due(summary: GradeSummary, connection: CommandContext, patience: float | None) -> bool:
     """Whether the catalog has changed since it was searched for a mass change, and there is time to search it."""
     if not summary.entries or summary.uploading or summary.searching:
         return False
@@ -241,7 +241,7 @@ def _is_comparison_due(summary: GradeSummary, connection: HomeConnection, patien
     return has_time and not was_compared(connection.home.root, summary.marks.heads)
 
 
-async def _compare_unattended(connection: HomeConnection, summary: GradeSummary) -> None:
+async def _compare_unattended(connection: CommandContext, summary: GradeSummary) -> None:
     """Look for a mass change while the keys are locked, if the owner lets the node unlock them."""
     from capsa.api.keystore.unattended import open_unattended  # here, since few homes need it
 
@@ -258,13 +258,13 @@ def _allow_for(entries: int, limit: asyncio.Timeout, patience: float | None) -> 
         limit.reschedule(loop_time() + patience * entries / _QUICK_ENTRIES_MAX)
 
 
-def _is_worth_counting(summary: GradeSummary, connection: HomeConnection) -> bool:
+def _is_worth_counting(summary: GradeSummary, connection: CommandContext) -> bool:
     """Whether a count is quick, or the claims alone may hide a loss."""
     is_recent = summary.count is not None and abs(connection.clock.now() - summary.count.at) < 2 * WEEK_SECONDS
     return summary.entries <= _QUICK_ENTRIES_MAX or summary.suspects_loss or summary.unchecked or not is_recent
 
 
-async def _find_binned(connection: HomeConnection) -> BinShare | None:
+async def _find_binned(connection: CommandContext) -> BinShare | None:
     """Return the owner's share of this node's bin. The holders received the same releases at about the same time."""
     with suppress(DiskError, UnknownKindError):
         shares = (await connection.link.ask(DescribeBin(), BinShares)).owners
@@ -272,7 +272,7 @@ async def _find_binned(connection: HomeConnection) -> BinShare | None:
     return None
 
 
-async def _find_guests(connection: HomeConnection) -> tuple[BalanceLine, ...]:
+async def _find_guests(connection: CommandContext) -> tuple[BalanceLine, ...]:
     """Return the other owners whose data this node holds."""
     with suppress(DiskError, UnknownKindError):
         return tuple(line for line in (await connection.link.ask(Balance(), BalanceReply)).owners if line.kept_for)
@@ -280,7 +280,7 @@ async def _find_guests(connection: HomeConnection) -> tuple[BalanceLine, ...]:
 
 
 def _guess_summary(
-    connection: HomeConnection, status: NodeStatus, heads: Sequence[Head], findings: list[Finding]
+    connection: CommandContext, status: NodeStatus, heads: Sequence[Head], findings: list[Finding]
 ) -> GradeSummary:
     """Return what the status of an older node shows of its own claims; add a finding if there are others."""
     entries = sum(head.entries for head in heads)

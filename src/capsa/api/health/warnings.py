@@ -18,7 +18,7 @@ from capsa.api.backup.mass_changes import FOLDER_CHANGES, WATCH, accept_changes,
 from capsa.api.catalog.conflicts import acknowledge_conflicts, find_conflicts
 from capsa.api.drill.record import DRILLS, read_drills
 from capsa.api.health.alerts import ALERT_FAILURES, check_alerts
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.members.lost_catalogs import acknowledge_lost_catalogs, find_lost_catalogs
 from capsa.api.schedule.backups import find_backups
 from capsa.api.schedule.status import OTHER_BACKUPS, RUNS
@@ -29,7 +29,7 @@ from capsa.api.snapshots.listing import find_snapshots
 from capsa.api.snapshots.restores import RESTORES, check_restores
 from capsa.api.targets.disks import acknowledge_bad_sectors
 from capsa.api.targets.listing import ask_targets
-from capsa.core.files.names import lies_in
+from capsa.core.files.names import is_under
 from capsa.core.files.restore_paths import Selection
 from capsa.core.health.backups import check_drills
 from capsa.core.health.diagnosis.findings import Finding
@@ -80,14 +80,14 @@ class WarningKind:
         self.check = check
         """Returns the findings of the readable records in a data directory. That takes no keys."""
 
-    async def describe(self, connection: HomeConnection, folder: str) -> list[str]:
+    async def describe(self, connection: CommandContext, folder: str) -> list[str]:
         """Return a line for each thing that `acknowledge` would accept now."""
         return []
 
-    async def acknowledge(self, connection: HomeConnection, folder: str, outcome: Acknowledged) -> None:
+    async def acknowledge(self, connection: CommandContext, folder: str, outcome: Acknowledged) -> None:
         """End the warnings durably, and complete the `outcome`. Repeating that does no harm."""
 
-    async def rebuild(self, connection: HomeConnection) -> None:
+    async def rebuild(self, connection: CommandContext) -> None:
         """Record what the catalog can tell in place of unreadable records, before these are discarded."""
 
 
@@ -118,10 +118,10 @@ class _FolderWarnings(WarningKind, Generic[R]):
         self._findings = findings
         self._accepted = accepted
 
-    async def describe(self, connection: HomeConnection, folder: str) -> list[str]:
+    async def describe(self, connection: CommandContext, folder: str) -> list[str]:
         return [finding.message for finding in self._find(connection.home.root, folder)]
 
-    async def acknowledge(self, connection: HomeConnection, folder: str, outcome: Acknowledged) -> None:
+    async def acknowledge(self, connection: CommandContext, folder: str, outcome: Acknowledged) -> None:
         for name in self._read(connection.home.root, folder):
             self._kind.update(connection.home.root, lambda record: record and self._accepted(record), name)
 
@@ -130,7 +130,7 @@ class _FolderWarnings(WarningKind, Generic[R]):
 
     def _read(self, root: Path, folder: str) -> dict[str, R]:
         records = self._kind.read(root).records
-        return {name: record for name, record in records.items() if not folder or lies_in(record.key, folder)}
+        return {name: record for name, record in records.items() if not folder or is_under(record.key, folder)}
 
 
 class _LateBackups(WarningKind):
@@ -141,7 +141,7 @@ class _LateBackups(WarningKind):
 
     topic = Topic.CHANGES
 
-    async def describe(self, connection: HomeConnection, folder: str) -> list[str]:
+    async def describe(self, connection: CommandContext, folder: str) -> list[str]:
         return [
             f"Snapshot {one.id[:ID_SHOWN]} of {folder} is a late backup, whose files may be nowhere else. "
             "The keep rules will apply to it."
@@ -149,10 +149,10 @@ class _LateBackups(WarningKind):
             if one.prefix == folder
         ]
 
-    async def acknowledge(self, connection: HomeConnection, folder: str, outcome: Acknowledged) -> None:
+    async def acknowledge(self, connection: CommandContext, folder: str, outcome: Acknowledged) -> None:
         await acknowledge_late_backups(connection, folder, await find_snapshots(connection))
 
-    async def rebuild(self, connection: HomeConnection) -> None:
+    async def rebuild(self, connection: CommandContext) -> None:
         await find_late_backups(connection, await find_snapshots(connection), must_note=True)
 
 
@@ -161,7 +161,7 @@ class _MassChanges(WarningKind):
 
     topic = Topic.CHANGES
 
-    async def describe(self, connection: HomeConnection, folder: str) -> list[str]:
+    async def describe(self, connection: CommandContext, folder: str) -> list[str]:
         # The stored comparison may be older than the changes that are about to be accepted.
         watch = await look_for_changes(connection, await connection.contents()) or WATCH.get(connection.home.root)
         scope = f" This acknowledges only those in {folder}." if folder else ""
@@ -172,18 +172,18 @@ class _MassChanges(WarningKind):
             for one in await find_own_pins(connection, folder)
         ]
 
-    async def acknowledge(self, connection: HomeConnection, folder: str, outcome: Acknowledged) -> None:
+    async def acknowledge(self, connection: CommandContext, folder: str, outcome: Acknowledged) -> None:
         await unpin(connection, folder)
         outcome.left = await accept_changes(connection, folder)
 
-    async def rebuild(self, connection: HomeConnection) -> None:
+    async def rebuild(self, connection: CommandContext) -> None:
         await look_for_changes(connection, await connection.contents())
 
 
 class _OtherBackups(WarningKind):
     """The failed and overdue backups of the owner's other computers."""
 
-    async def rebuild(self, connection: HomeConnection) -> None:
+    async def rebuild(self, connection: CommandContext) -> None:
         await find_backups(connection)
 
 
@@ -192,12 +192,12 @@ class _Conflicts(WarningKind):
 
     topic = Topic.CONFLICTS
 
-    async def describe(self, connection: HomeConnection, folder: str) -> list[str]:
+    async def describe(self, connection: CommandContext, folder: str) -> list[str]:
         paths = [view.key async for view in find_conflicts(connection, Selection.spellings(folder or "."))]
         files = count_of(len(paths), "file has", "files have")
         return [f"{files} conflicting versions, such as {path}. The current versions will stay." for path in paths[:1]]
 
-    async def acknowledge(self, connection: HomeConnection, folder: str, outcome: Acknowledged) -> None:
+    async def acknowledge(self, connection: CommandContext, folder: str, outcome: Acknowledged) -> None:
         outcome.conflicts = await acknowledge_conflicts(connection, folder)
 
 
@@ -210,10 +210,10 @@ class _LostCatalogs(WarningKind):
 
     topic = Topic.LOST_CATALOGS
 
-    async def describe(self, connection: HomeConnection, folder: str) -> list[str]:
+    async def describe(self, connection: CommandContext, folder: str) -> list[str]:
         return [describe_lost_catalogs([computer]) for computer in await find_lost_catalogs(connection)]
 
-    async def acknowledge(self, connection: HomeConnection, folder: str, outcome: Acknowledged) -> None:
+    async def acknowledge(self, connection: CommandContext, folder: str, outcome: Acknowledged) -> None:
         outcome.lost_catalogs = await acknowledge_lost_catalogs(connection)
 
 
@@ -222,10 +222,10 @@ class _BadSectors(WarningKind):
 
     topic = Topic.BAD_SECTORS
 
-    async def describe(self, connection: HomeConnection, folder: str) -> list[str]:
+    async def describe(self, connection: CommandContext, folder: str) -> list[str]:
         return [finding.message for finding in check_corrections(await ask_targets(connection))]
 
-    async def acknowledge(self, connection: HomeConnection, folder: str, outcome: Acknowledged) -> None:
+    async def acknowledge(self, connection: CommandContext, folder: str, outcome: Acknowledged) -> None:
         outcome.bad_sectors = await acknowledge_bad_sectors(connection)
 
 
@@ -234,10 +234,10 @@ class _UnreadableRecords(WarningKind):
 
     topic = Topic.UNREADABLE_RECORDS
 
-    async def describe(self, connection: HomeConnection, folder: str) -> list[str]:
+    async def describe(self, connection: CommandContext, folder: str) -> list[str]:
         return [finding.message for finding in self.check(connection.home.root)]
 
-    async def acknowledge(self, connection: HomeConnection, folder: str, outcome: Acknowledged) -> None:
+    async def acknowledge(self, connection: CommandContext, folder: str, outcome: Acknowledged) -> None:
         for kind in KINDS:
             for records in kind.records:
                 if unreadable := records.read(connection.home.root).unreadable:

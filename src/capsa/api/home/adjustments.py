@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from datetime import datetime
 
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.core.control.adjustments import PAUSE_SECONDS_MAX, Adjust, Adjusted
 from capsa.core.text.quantities import SIZE_MAX, check_rate_limit
 from capsa.core.text.times import moment
@@ -12,7 +12,7 @@ from capsa.errors import UnknownKindError, UsageError
 
 
 async def adjust_node(
-    connection: HomeConnection,
+    connection: CommandContext,
     *,
     capacity: int | None = None,
     limit_upload: int | None = None,
@@ -36,7 +36,7 @@ async def adjust_node(
     )
 
 
-async def ask_pause(connection: HomeConnection) -> Adjusted:
+async def ask_pause(connection: CommandContext) -> Adjusted:
     """Return whether and why the node is paused."""
     try:
         return await connection.link.ask(Adjust(), Adjusted)
@@ -44,6 +44,6 @@ async def ask_pause(connection: HomeConnection) -> Adjusted:
         return Adjusted(0)
 
 
-async def paused_until(connection: HomeConnection) -> datetime | None:
+async def paused_until(connection: CommandContext) -> datetime | None:
     """Return when the owner's pause ends; None if there is none."""
     return moment(until) if (until := (await ask_pause(connection)).paused_until) else None

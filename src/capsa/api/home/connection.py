@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, Final, TypeAlias
 
-from capsa.api.home.folder import Home
+from capsa.api.home.folder import DataDirectory
 from capsa.api.home.read_ahead import ReadAheadBudget
 from capsa.api.home.running_node import (
     RETRY_SECONDS,
@@ -23,11 +23,11 @@ from capsa.api.home.running_node import (
 )
 from capsa.api.runtime import SystemClock, SystemEntropy, ThreadWorkers
 from capsa.client.catalog.cache import CatalogCache
-from capsa.client.catalog.contents import Contents
+from capsa.client.catalog.contents import CatalogView
 from capsa.client.catalog.current import CurrentContents, Owner, ask_heads
 from capsa.client.catalog.spent import SpentIndex
 from capsa.client.commit.queue import CommitQueue
-from capsa.client.link import PATIENCE_SECONDS, HomeLink
+from capsa.client.link import PATIENCE_SECONDS, ControlClient
 from capsa.core.control.commands import Greet, Greeted
 from capsa.core.keys import OwnerKeys
 from capsa.errors import HomeInUseError, UnknownKindError
@@ -38,23 +38,23 @@ from capsa.runtime import flat_task_group
 if TYPE_CHECKING:
     from capsa.client.gets.reader import FileReader
     from capsa.client.listings.snapshots import StoredSnapshot
-    from capsa.client.puts.file_writer import Files
+    from capsa.client.puts.file_writer import FileWriter
     from capsa.core.members.roster import Roster
 
 SETTLE_SECONDS: Final = 5.0
 """How long a program that runs without a node looks for members first."""
 _ADMISSION_POLL_SECONDS: Final = 0.1
 
-Unlock: TypeAlias = Callable[[Home, HomeLink], Awaitable[OwnerKeys]]
+Unlock: TypeAlias = Callable[[DataDirectory, ControlClient], Awaitable[OwnerKeys]]
 """Opens a home's keystore, by way of its node where that keeps the keys open; `LockedError` if it cannot."""
 
 
 @dataclass(frozen=True, slots=True)
-class HomeConnection:
+class CommandContext:
     """A home, the line to its node, what that node said of itself, and the owner's keys if they were opened."""
 
-    home: Home
-    link: HomeLink
+    home: DataDirectory
+    link: ControlClient
     facts: Greeted
     workers: ThreadWorkers
     opened: OwnerKeys | None = field(default=None, repr=False)
@@ -68,7 +68,7 @@ class HomeConnection:
     commits: CommitQueue = field(default_factory=CommitQueue, repr=False)
     snapshots: dict[frozenset[object], list[StoredSnapshot]] = field(default_factory=dict, repr=False)
     """Those of the catalog that was read last, by the roots of its trees. They hold keys, as the `catalog` does."""
-    view: Contents | None = field(default=None, repr=False)
+    view: CatalogView | None = field(default=None, repr=False)
     """The files to read in place of the current catalog: those of a snapshot, or of another member's folder."""
     covered: tuple[str, ...] = ()
     """The folders that the snapshots of the `view` show, unless they show everything."""
@@ -97,16 +97,16 @@ class HomeConnection:
         except UnknownKindError:
             return roster_of(self.home.network, self.home.credentials().statements)
 
-    async def shown(self) -> Contents:
+    async def shown(self) -> CatalogView:
         """Return the files to read: the `view`, by default the catalog as it is now."""
         return self.view or await self.contents()
 
-    def files(self) -> Files:
+    def files(self) -> FileWriter:
         """Return what puts files, and writes the catalog."""
-        from capsa.client.puts.file_writer import Files  # here, since most commands only read
+        from capsa.client.puts.file_writer import FileWriter  # here, since most commands only read
 
         owner, pages = self.owner(), self.catalog.pages
-        return Files(
+        return FileWriter(
             self.link, owner, workers=self.workers, clock=self.clock, entropy=self.entropy, packs=True, pages=pages
         )
 
@@ -126,7 +126,7 @@ async def connect_home(
     settle: float = 0.0,
     on_lost: Callable[[], None] = lambda: None,
     on_silent: OnSilent = lambda _: None,
-) -> AsyncIterator[HomeConnection]:
+) -> AsyncIterator[CommandContext]:
     """Connect to the home's node; without a running one, be a node that does not listen for as long.
 
     `unlock` opens the owner's keys. `settle` is how many seconds a node of our own may take to be admitted and to meet
@@ -138,7 +138,7 @@ async def connect_home(
     A home whose disk cannot be written can be read, as far as its files lie there: see `capsa.api.home.read_only`.
     A program that changes the catalog also enters `capsa.api.publications.renewal.renewing`.
     """
-    home = Home.open(root)
+    home = DataDirectory.open(root)
     with ExitStack() as copied, closing(ThreadWorkers()) as workers:
         async with flat_task_group() as group:
             done = asyncio.Event()
@@ -158,7 +158,7 @@ async def connect_home(
                 keys = None if unlock is None else await unlock(home, link)
                 facts = facts if lasting else await _settled(link, facts, settle)
                 with closing(ThreadWorkers()) as file_workers:
-                    yield HomeConnection(
+                    yield CommandContext(
                         home, link, facts, workers, keys, file_workers=file_workers, catalog=catalog, commits=commits
                     )
             finally:
@@ -168,26 +168,26 @@ async def connect_home(
                 done.set()
 
 
-def is_read_only(home: Home) -> bool:
+def is_read_only(home: DataDirectory) -> bool:
     """Whether the disk that a home lies on takes no changes."""
     return disk_space(home.root).read_only
 
 
 @asynccontextmanager
-async def watch_node(root: Path, on_silent: OnSilent = lambda _: None) -> AsyncIterator[HomeConnection]:
+async def watch_node(root: Path, on_silent: OnSilent = lambda _: None) -> AsyncIterator[CommandContext]:
     """Connect to the home's running node, and never become one: `RefusedError` if none runs.
 
     A question that it does not answer fails at once, as `LostConnectionError`, and may be asked again.
     """
-    home = Home.open(root)
+    home = DataDirectory.open(root)
     joined = await join_serving(home, on_silent)
     if joined is None:
         raise no_node()
     with closing(link_to_node(home, joined[0])) as link, closing(ThreadWorkers()) as workers:
-        yield HomeConnection(home, link, joined[1], workers)
+        yield CommandContext(home, link, joined[1], workers)
 
 
-async def _join_patiently(home: Home) -> tuple[Session, Greeted]:
+async def _join_patiently(home: DataDirectory) -> tuple[Session, Greeted]:
     """Join our own node once it serves, or the one that holds the home's lock."""
     async for _ in attempts(START_SECONDS):
         if (joined := await join_node(home)) is not None:
@@ -195,7 +195,7 @@ async def _join_patiently(home: Home) -> tuple[Session, Greeted]:
     raise HomeInUseError(f"Another process uses {home.root} and does not answer.", "Stop that process, then try again.")
 
 
-async def _settled(link: HomeLink, facts: Greeted, settle: float) -> Greeted:
+async def _settled(link: ControlClient, facts: Greeted, settle: float) -> Greeted:
     """Return what the node says once it has met the others, or after so many seconds."""
     if settle and not facts.settled:
         async for _ in attempts(settle, _ADMISSION_POLL_SECONDS):
@@ -204,7 +204,9 @@ async def _settled(link: HomeLink, facts: Greeted, settle: float) -> Greeted:
     return facts
 
 
-async def _serve_until(home: Home, workers: ThreadWorkers, done: asyncio.Event, *, read_only: bool = False) -> None:
+async def _serve_until(
+    home: DataDirectory, workers: ThreadWorkers, done: asyncio.Event, *, read_only: bool = False
+) -> None:
     """Run the home's node until `done`, and until the programs that joined it ask nothing for a moment.
 
     Before it ends, the node does the maintenance that is due.

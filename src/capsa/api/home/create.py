@@ -20,8 +20,8 @@ from typing import Any, Final, Protocol, TypeVar
 from msgspec import Struct
 
 from capsa.advice import Advice, Hint, advise, at_terminal, join_advice
-from capsa.api.home.connection import HomeConnection, connect_home
-from capsa.api.home.folder import Credentials, Home, HomeContents, home_folder, note_words_shown
+from capsa.api.home.connection import CommandContext, connect_home
+from capsa.api.home.folder import Credentials, DataDirectory, HomeContents, home_folder, note_words_shown
 from capsa.api.home.recovery_phrase import phrase_of
 from capsa.api.home.running_node import attempts
 from capsa.api.results import NewHome, RecoveredHome
@@ -30,7 +30,7 @@ from capsa.client.catalog.recovery import ANSWERS_WANTED, Recovered
 from capsa.client.catalog.recovery import recover as recover_catalogs
 from capsa.client.copies.replication import ask_summary
 from capsa.client.files.blocks import unless_unreadable
-from capsa.client.link import HomeLink
+from capsa.client.link import ControlClient
 from capsa.client.needs.count import count_files
 from capsa.client.needs.missing import Missing, find_missing
 from capsa.core.control.commands import Greet, Greeted
@@ -111,7 +111,7 @@ def found_with_computers(roots: Mapping[str, Path], *, name: str, copies: int) -
     _found(founder, computers, copies)
 
 
-def _found(founder: _Newcomer, computers: Mapping[Path, _Newcomer], copies: int) -> list[Home]:
+def _found(founder: _Newcomer, computers: Mapping[Path, _Newcomer], copies: int) -> list[DataDirectory]:
     random = SystemEntropy()
     founding = statements.found(
         founder.owner.signing, nonce=random.take(_NONCE_SIZE), created=founder.created, name=founder.name, copies=copies
@@ -187,7 +187,7 @@ class _Newcomer:
         signed = statements.certify(self.owner.signing, self.device, network, created=self.created, name=self.computer)
         return encode_signed(signed)
 
-    def lay_out(self, root: Path, network: NetworkId, secret: bytes, credentials: Credentials) -> Home:
+    def lay_out(self, root: Path, network: NetworkId, secret: bytes, credentials: Credentials) -> DataDirectory:
         """Make the home."""
         sealed = None
         if self.passphrase is not None:
@@ -195,9 +195,9 @@ class _Newcomer:
             sealed = SealedKeystore.seal(self.entropy, self.passphrase, owner=self.owner.owner, salt=salt)
         keys = self.entropy, self.device_seed
         contents = HomeContents(network, secret, *keys, self.computer, credentials, sealed, self.has_words)
-        return Home.create(root, contents)
+        return DataDirectory.create(root, contents)
 
-    def result(self, home: Home, *, admitted: bool = True) -> NewHome:
+    def result(self, home: DataDirectory, *, admitted: bool = True) -> NewHome:
         """Return a home that was made, with the recovery words."""
         return NewHome(*_ids(home), phrase_of(self.entropy), admitted)
 
@@ -213,13 +213,13 @@ def _system_name(look_up: Callable[[], str]) -> str:
     return ""
 
 
-def _ids(home: Home) -> tuple[str, str, str, str]:
+def _ids(home: DataDirectory) -> tuple[str, str, str, str]:
     return str(home.root), format_id(home.owner), format_id(home.network), format_id(home.node)
 
 
 def check_is_free(root: Path) -> None:
     """Raise `RefusedError` if a home is there already."""
-    if Home.exists(root):
+    if DataDirectory.exists(root):
         raise RefusedError(
             f"There is already a data directory in {root}.", at_terminal("Choose another folder with --home.")
         )
@@ -258,7 +258,7 @@ async def join_network(root: Path, invite: Invite, *, name: str, passphrase: str
         raise
 
 
-async def _seek_admission(link: HomeLink, seconds: float, after_refusal: float) -> Greeted:
+async def _seek_admission(link: ControlClient, seconds: float, after_refusal: float) -> Greeted:
     """Return what the node says once a member knows the owner as one, too, or none did within `seconds`.
 
     When one refuses, others still have `after_refusal` seconds.
@@ -274,9 +274,9 @@ async def _seek_admission(link: HomeLink, seconds: float, after_refusal: float) 
 
 def is_home_of(root: Path, owner: OwnerKeys, card: ContactCard) -> bool:
     """Whether this owner's home in this network is there already; `RefusedError` if there is another."""
-    if not Home.exists(root):
+    if not DataDirectory.exists(root):
         return False
-    home = Home.open(root)
+    home = DataDirectory.open(root)
     if (home.owner, home.network) != (owner.owner, card.network):
         raise RefusedError(
             f"There is already another data directory in {root}.", at_terminal("Choose another folder with --home.")
@@ -296,7 +296,7 @@ class SourceReport(Struct, frozen=True):
 class RecoverySource(Protocol):
     """A store to recover from, so that no member need answer."""
 
-    async def read_into(self, connection: HomeConnection) -> SourceReport:
+    async def read_into(self, connection: CommandContext) -> SourceReport:
         """Have the home's node take in what the source has."""
         ...
 
@@ -310,7 +310,7 @@ async def recovering(
     name: str,
     passphrase: str | None,
     source: RecoverySource | None = None,
-) -> AsyncIterator[tuple[HomeConnection, RecoveredHome]]:
+) -> AsyncIterator[tuple[CommandContext, RecoveredHome]]:
     """Make a home for the owner of this entropy, or use the one that is there; yield it when the members were asked.
 
     Raises `UnreachableError` if no member answers and there is no other `source`, `RefusedError` if those that answer
@@ -326,7 +326,7 @@ async def recovering(
     note_words_shown(root)  # an existing home learns that the owner has typed them
     owner, met = new.owner, False
 
-    async def unlock(home: Home, link: HomeLink) -> OwnerKeys:
+    async def unlock(home: DataDirectory, link: ControlClient) -> OwnerKeys:
         return owner
 
     try:
@@ -373,7 +373,7 @@ async def recovering(
         raise
 
 
-async def _find_missing(connection: HomeConnection, recovered: Recovered) -> Missing:
+async def _find_missing(connection: CommandContext, recovered: Recovered) -> Missing:
     missing = Missing()
     with unless_unreadable():
         missing = await find_missing(connection.link, await connection.contents())
@@ -398,7 +398,7 @@ def _name_missing(missing: Missing) -> list[str]:
     return sentences
 
 
-async def _count_once(connection: HomeConnection) -> None:
+async def _count_once(connection: CommandContext) -> None:
     """Count the files while the keys are open, if that is quick: without a count, locked keys give no green verdict."""
     with suppress(CapsaError, TimeoutError):
         async with asyncio.timeout(_COUNT_SECONDS):

@@ -108,7 +108,7 @@ class HomeContents:
     """Whether the owner has the recovery words already."""
 
 
-class Home(Struct, frozen=True):
+class DataDirectory(Struct, frozen=True):
     """An existing home; `device` and `secret` are read when asked for, the owner's keys only by commands."""
 
     root: Path
@@ -120,7 +120,7 @@ class Home(Struct, frozen=True):
     """Of a temporary copy, the data directory that was copied. The keys are read there, and never copied."""
 
     @classmethod
-    def create(cls, root: Path, new: HomeContents) -> Home:
+    def create(cls, root: Path, new: HomeContents) -> DataDirectory:
         """Lay out a home in `root`; `RefusedError` if one is there already, `HomeError` if none can be there."""
         # Imported here and below, since a command that only looks into a home needs no store.
         from capsa.stores.ownership import make_folder, write_file
@@ -171,7 +171,7 @@ class Home(Struct, frozen=True):
             raise access_error(root, [root / "home.json"], error) from None
 
     @classmethod
-    def open(cls, root: Path) -> Home:
+    def open(cls, root: Path) -> DataDirectory:
         """The home in `root`; `HomeError` if it is absent, damaged or of a newer format."""
         _check_path(root)
         facts = _read_json(root, "home.json")

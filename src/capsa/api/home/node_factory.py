@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from capsa.advice import advise
 from capsa.api.home.bucket_settings import read_authorities, read_credentials, region_of
 from capsa.api.home.builds import this_build
-from capsa.api.home.folder import Home
+from capsa.api.home.folder import DataDirectory
 from capsa.api.home.settings import HomeSettings, read_settings, settings_or_defaults
 from capsa.api.home.target_places import SystemPlaces
 from capsa.api.runtime import SystemClock, SystemEntropy, ThreadWorkers
@@ -44,7 +44,7 @@ from capsa.stores.preallocation import PREALLOCATION
 DEFAULT_LISTEN: Final = f"tcp://{WILDCARDS[0]}:{PORT}"
 
 
-def make_temporary_node(home: Home, workers: ThreadWorkers, *, read_only: bool) -> Node:
+def make_temporary_node(home: DataDirectory, workers: ThreadWorkers, *, read_only: bool) -> Node:
     """Put a node together that runs as long as a program needs it: it does not listen, and keeps nothing for others."""
     settings = settings_or_defaults(home.root)
     settings = replace(settings, listen=(), peers=(), advertise=None, capacity=0, zone="", relay=0, lan=False)
@@ -52,7 +52,7 @@ def make_temporary_node(home: Home, workers: ThreadWorkers, *, read_only: bool) 
 
 
 def make_node(
-    home: Home,
+    home: DataDirectory,
     workers: ThreadWorkers,
     settings: HomeSettings,
     *,
@@ -134,7 +134,7 @@ def make_node(
     )
 
 
-def _bucket(home: Home, settings: HomeSettings, *, serving: bool) -> Bucket | None:
+def _bucket(home: DataDirectory, settings: HomeSettings, *, serving: bool) -> Bucket | None:
     """Return the bucket of the home's store, if it has one. Only a node that serves needs the credentials at once."""
     if not settings.store:
         if (home.root / FOLDER).exists():  # on its disk, the node would seem to have lost everything

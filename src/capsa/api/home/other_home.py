@@ -8,7 +8,7 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
 from pathlib import Path
 
-from capsa.api.home.folder import Home
+from capsa.api.home.folder import DataDirectory
 from capsa.api.home.read_only import borrow_files
 from capsa.errors import HomeError, from_os_error
 from capsa.stores.disk import BorrowingDisk
@@ -27,7 +27,7 @@ async def borrow_home(other: Path | None, scratch: Path) -> AsyncIterator[Borrow
         if other is not None:
             borrow_files(other, scratch, "store", ("state.db", "store/index.db"))
             with suppress(HomeError):  # state.db may have these statements, too
-                return Borrowed(BorrowingDisk(scratch), Home.open(other).credentials().statements)
+                return Borrowed(BorrowingDisk(scratch), DataDirectory.open(other).credentials().statements)
         return Borrowed(BorrowingDisk(scratch))
 
     try:

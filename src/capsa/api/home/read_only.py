@@ -14,7 +14,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from capsa.api.home.folder import Home
+from capsa.api.home.folder import DataDirectory
 from capsa.errors import from_os_error
 from capsa.platform.privacy import make_private
 from capsa.stores.bucket.base import FOLDER
@@ -28,7 +28,7 @@ _AS_THEY_ARE: Final = ("home.json", "papers", "capsa.toml", "names")
 
 
 @contextmanager
-def writable_copy(home: Home) -> Iterator[Home]:
+def writable_copy(home: DataDirectory) -> Iterator[DataDirectory]:
     """Make a home in a temporary folder, which borrows this one's files and has copies of its databases.
 
     Raises `CapsaError` if there is no room for the copies.

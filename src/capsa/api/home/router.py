@@ -12,7 +12,7 @@ from typing import Final, cast
 from msgspec import Struct
 
 from capsa.api.home.addresses import check_public_host
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.home.running_node import no_node
 from capsa.api.home.settings import HomeSettings, settings_or_defaults, write_settings
 from capsa.core.control.adjustments import RouterReport, RouterSet, SetRouter, TellRouter
@@ -84,7 +84,7 @@ def _record(root: Path, identity: str) -> None:
         raise from_os_error(error, f"{root / ROUTER_FILE} cannot be written") from None
 
 
-async def ask_router(connection: HomeConnection, *, wait: bool = False) -> Router:
+async def ask_router(connection: CommandContext, *, wait: bool = False) -> Router:
     """Return what the router does for the node; with `wait`, once an attempt under way has ended, or after 8 s."""
     try:
         reply = await connection.link.ask(TellRouter(wait), RouterReport)
@@ -99,7 +99,7 @@ async def ask_router(connection: HomeConnection, *, wait: bool = False) -> Route
     return Router(state != "off", state, reply.addresses, reply.host, reply.sentence, advice)
 
 
-async def set_router(connection: HomeConnection, *, map_port: bool | None = None, host: str | None = None) -> Router:
+async def set_router(connection: CommandContext, *, map_port: bool | None = None, host: str | None = None) -> Router:
     """Allow the present router or none, or set the host name, in the running node and for its next starts.
 
     Return the outcome of a new attempt. Raises `UsageError` for an invalid name, `RefusedError` if no node runs.

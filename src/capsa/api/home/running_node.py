@@ -10,8 +10,8 @@ from pathlib import Path
 from typing import Final, TypeAlias
 
 from capsa.advice import advise
-from capsa.api.home.folder import Home
-from capsa.client.link import HomeLink
+from capsa.api.home.folder import DataDirectory
+from capsa.client.link import ControlClient
 from capsa.core.control.commands import COMMAND_MESSAGES, End, Greet, Greeted
 from capsa.errors import (
     DeadlineError,
@@ -44,17 +44,21 @@ NODE_BESIDE: Final[ContextVar[Handler | None]] = ContextVar("NODE_BESIDE", defau
 
 
 def link_to_node(
-    home: Home, session: Session | None = None, *, patience: float = 0.0, on_lost: Callable[[], None] = lambda: None
-) -> HomeLink:
+    home: DataDirectory,
+    session: Session | None = None,
+    *,
+    patience: float = 0.0,
+    on_lost: Callable[[], None] = lambda: None,
+) -> ControlClient:
     """Return a link to the home's node. Without `patience`, a question fails at once if none runs."""
-    return HomeLink(lambda: _connect(home), session, patience=patience, on_lost=on_lost)
+    return ControlClient(lambda: _connect(home), session, patience=patience, on_lost=on_lost)
 
 
-async def _connect(home: Home) -> Session:
+async def _connect(home: DataDirectory) -> Session:
     return await connect(UnixTransport(), home.socket, COMMAND_MESSAGES)
 
 
-async def join_node(home: Home, on_silent: OnSilent = lambda _: None) -> tuple[Session, Greeted] | None:
+async def join_node(home: DataDirectory, on_silent: OnSilent = lambda _: None) -> tuple[Session, Greeted] | None:
     """Return a session with the home's node and what that says of itself; None if there is none, or it is ending.
 
     A node that does not answer, as one that is stopped, is told to `on_silent` after `SILENCE_SECONDS`, and raised as a
@@ -82,7 +86,7 @@ async def join_node(home: Home, on_silent: OnSilent = lambda _: None) -> tuple[S
     return session, reply.body
 
 
-async def join_serving(home: Home, on_silent: OnSilent = lambda _: None) -> tuple[Session, Greeted] | None:
+async def join_serving(home: DataDirectory, on_silent: OnSilent = lambda _: None) -> tuple[Session, Greeted] | None:
     """Do as `join_node`, but return None for a program that is the node only until it ends."""
     joined = await join_node(home, on_silent)
     if joined is not None and not joined[1].serving:
@@ -91,7 +95,7 @@ async def join_serving(home: Home, on_silent: OnSilent = lambda _: None) -> tupl
     return joined
 
 
-async def has_node(home: Home) -> bool:
+async def has_node(home: DataDirectory) -> bool:
     """Whether a node runs in this home, as by `capsa up`; raises as `join_node`."""
     if (joined := await join_serving(home)) is not None:
         joined[0].close()
@@ -117,7 +121,7 @@ async def attempts(seconds: float | None, pause: float = RETRY_SECONDS, pause_ma
     yield True
 
 
-def _silent(home: Home) -> HomeInUseError:
+def _silent(home: DataDirectory) -> HomeInUseError:
     process = home.holder
     who = f"The node of {home.root}{f', process {process},' if process else ''}"
     if process and is_suspended(process):
@@ -130,7 +134,7 @@ async def stop_node(root: Path, on_silent: OnSilent = lambda _: None) -> bool:
 
     What it is writing is finished. Raises `HomeInUseError` if it does not answer, or does not end.
     """
-    home = Home.open(root)
+    home = DataDirectory.open(root)
     session = await _join_starting(home, on_silent)
     if session is None:
         return False
@@ -147,7 +151,7 @@ async def restart_node(root: Path, on_silent: OnSilent = lambda _: None) -> None
 
     Raises `RefusedError` if none runs, and `HomeInUseError` as `stop_node`.
     """
-    home = Home.open(root)
+    home = DataDirectory.open(root)
     session = await _join_starting(home, on_silent)
     if session is None:
         raise no_node()
@@ -157,7 +161,7 @@ async def restart_node(root: Path, on_silent: OnSilent = lambda _: None) -> None
 
 async def wait_for_node(root: Path, on_silent: OnSilent = lambda _: None, *, seconds: float | None = None) -> None:
     """Wait until the home's node, which is being started, answers; `HomeInUseError` if it never does."""
-    home = Home.open(root)
+    home = DataDirectory.open(root)
     async for _ in attempts(seconds or START_SECONDS):
         if (session := await _join_starting(home, on_silent)) is not None:
             session.close()
@@ -165,7 +169,7 @@ async def wait_for_node(root: Path, on_silent: OnSilent = lambda _: None, *, sec
     raise HomeInUseError("The node has not started.", advise("See its log, or start it with `capsa up`."))
 
 
-async def _join_starting(home: Home, on_silent: OnSilent) -> Session | None:
+async def _join_starting(home: DataDirectory, on_silent: OnSilent) -> Session | None:
     """Return a session with the home's node, also if that is only starting; None without one."""
     async for _ in attempts(START_SECONDS):
         if (joined := await join_node(home, on_silent)) is not None:
@@ -181,7 +185,7 @@ async def _join_starting(home: Home, on_silent: OnSilent) -> Session | None:
     )
 
 
-async def _ask(home: Home, session: Session, *, again: bool) -> None:
+async def _ask(home: DataDirectory, session: Session, *, again: bool) -> None:
     """Ask the node to end, and wait until it answers no more commands."""
     try:
         async with asyncio.timeout(END_SECONDS):
@@ -199,7 +203,7 @@ async def _ask(home: Home, session: Session, *, again: bool) -> None:
         session.abort()
 
 
-def _unfinished(home: Home) -> HomeInUseError:
+def _unfinished(home: DataDirectory) -> HomeInUseError:
     return HomeInUseError(
         f"The node of {home.root}, process {home.holder}, has not stopped within {END_SECONDS:g} seconds.",
         "Its disk may be slow: wait, then try again.",

@@ -16,7 +16,7 @@ from capsa.core.backups import FolderRecord
 from capsa.core.claims import COPIES_MAX
 from capsa.core.files.mirror import parse_mirror_limit
 from capsa.core.files.names import typed_new_key
-from capsa.core.schedule import DAY, EVERY_SECONDS, FOLDERS_MAX, LOCAL_COPY, FolderRule, is_tag
+from capsa.core.schedule import DAY, EVERY_SECONDS, FOLDERS_MAX, LOCAL_COPY, BackupSettings, is_tag
 from capsa.core.snapshots.moments import parse_time_of_day
 from capsa.core.snapshots.rules import KEEP_ALL, KeepRules, parse_keep_count, parse_keep_within
 from capsa.core.text.quantities import parse_duration, parse_size, show_seconds
@@ -77,7 +77,7 @@ def parse_command(value: object, path: Path) -> tuple[str, ...]:
     return words
 
 
-def parse_folders(value: object, path: Path) -> tuple[FolderRule, ...]:
+def parse_folders(value: object, path: Path) -> tuple[BackupSettings, ...]:
     """Return the folders of the `[[keep]]` tables; `UsageError` if one is invalid, or two keys overlap."""
     if not isinstance(value, list) or not all(isinstance(table, dict) for table in value):
         raise UsageError(
@@ -153,7 +153,7 @@ def _duration(seconds: int) -> str:
     return next(f"{seconds // size}{unit}" for size, unit in units if seconds % size == 0)
 
 
-def _rule(table: Mapping[str, object], path: Path) -> FolderRule:
+def _rule(table: Mapping[str, object], path: Path) -> BackupSettings:
     check_names(
         table,
         _EXAMPLES,
@@ -177,7 +177,7 @@ def _rule(table: Mapping[str, object], path: Path) -> FolderRule:
     if "every" in table and "at" in table:
         raise UsageError(f"{folder} in {path} has both 'every' and 'at'.", "Leave out one of them.")
     where = _expanded(folder, path)
-    return FolderRule(
+    return BackupSettings(
         str(where),
         _key(table, where, path),
         _every(table, path),

@@ -40,7 +40,7 @@ from capsa.api.home.schedule_settings import (
 )
 from capsa.core.backups import FolderRecord
 from capsa.core.members.statements import check_name
-from capsa.core.schedule import FolderRule
+from capsa.core.schedule import BackupSettings
 from capsa.core.snapshots.rules import KeepRules
 from capsa.core.store.owner_limits import parse_limit
 from capsa.core.text.charsets import decode_text
@@ -216,7 +216,7 @@ class HomeSettings(Struct, frozen=True):
     tls_key: str | None = None
     tls_authorities: str | None = None
     on_problem: tuple[str, ...] | None = None
-    keep: tuple[FolderRule, ...] | None = None
+    keep: tuple[BackupSettings, ...] | None = None
     forget: KeepRules | None = None
     drill: int | None = None
     bin_days: int | None = None
@@ -244,7 +244,7 @@ class HomeSettings(Struct, frozen=True):
         return f"HomeSettings({', '.join(shown)})"
 
     @property
-    def scheduled(self) -> tuple[FolderRule, ...]:
+    def scheduled(self) -> tuple[BackupSettings, ...]:
         """Return the folders to keep that are not stopped."""
         return tuple(rule for rule in self.keep or () if not rule.stopped)
 

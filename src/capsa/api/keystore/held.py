@@ -12,7 +12,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.home.settings import SETTINGS_FILE
 from capsa.api.keystore.unlock import ask_how_long
 from capsa.client.batches import SharedAnswer
@@ -36,12 +36,12 @@ class Opening(Struct, frozen=True):
 class HeldKeys:
     """The keys of one connection, with all that was read by them."""
 
-    def __init__(self, connection: HomeConnection, open_keys: Callable[[HomeConnection], Awaitable[Opening]]) -> None:
+    def __init__(self, connection: CommandContext, open_keys: Callable[[CommandContext], Awaitable[Opening]]) -> None:
         self._locked = connection
         self._open_keys = open_keys
         self._keystore = os.fspath(connection.home.keystore_file)
         self._settings = os.fspath(connection.home.root / SETTINGS_FILE)
-        self._held: HomeConnection | None = None
+        self._held: CommandContext | None = None
         self._lent = False
         self._until = inf
         self._asked_at = -inf
@@ -67,7 +67,7 @@ class HeldKeys:
             self._held = self._held and replace(self._held, facts=facts)
             self._locked.catalog.clear()
 
-    async def _find(self) -> HomeConnection:
+    async def _find(self) -> CommandContext:
         if loop_time() > self._asked_at + _FACTS_SECONDS:
             await self.refresh()
         if (held := self._held) is not None:

@@ -10,7 +10,7 @@ from contextlib import contextmanager
 from typing import Final, Protocol, TypeAlias
 
 from capsa.advice import at_terminal
-from capsa.api.home.folder import Home
+from capsa.api.home.folder import DataDirectory
 from capsa.core.ids import format_id, from_base32, to_base32
 from capsa.core.keystore.key_file import OpenKeystore
 from capsa.errors import CapsaError, RefusedError
@@ -45,13 +45,13 @@ def system_keychain() -> Keychain:
     return keychain
 
 
-def remember_keys(home: Home, entropy: bytes, find: FindKeychain = system_keychain) -> None:
+def remember_keys(home: DataDirectory, entropy: bytes, find: FindKeychain = system_keychain) -> None:
     """Put the owner's keys into the keychain, which may ask to be unlocked."""
     with _as_refusal():
         find().set_password(_SERVICE, format_id(home.node), to_base32(entropy))
 
 
-def forget_keys(home: Home, find: FindKeychain = system_keychain) -> None:
+def forget_keys(home: DataDirectory, find: FindKeychain = system_keychain) -> None:
     """Remove the owner's keys from the keychain; a repeat does nothing."""
     with _as_refusal():
         keychain = find()
@@ -59,7 +59,7 @@ def forget_keys(home: Home, find: FindKeychain = system_keychain) -> None:
             keychain.delete_password(_SERVICE, format_id(home.node))
 
 
-def recall_keys(home: Home, find: FindKeychain = system_keychain) -> bytes | None:
+def recall_keys(home: DataDirectory, find: FindKeychain = system_keychain) -> bytes | None:
     """Return the owner's entropy if the keychain has it and is open. It asks for nothing."""
     try:
         with _as_refusal():

@@ -14,8 +14,8 @@ from pathlib import Path
 from typing import Final
 
 from capsa.advice import Hint, advise
-from capsa.api.home.connection import HomeConnection
-from capsa.api.home.folder import SHOWN, WORDS_FILE, Home, read_note
+from capsa.api.home.connection import CommandContext
+from capsa.api.home.folder import SHOWN, WORDS_FILE, DataDirectory, read_note
 from capsa.api.home.recovery_phrase import phrase_of, read_phrase
 from capsa.api.keystore.unlock import Unlocker
 from capsa.api.members.network import make_contact_card
@@ -35,7 +35,7 @@ _TRIED_FILE: Final = "recovery.tried"
 _CARD_FILE: Final = "kit.card"
 
 
-async def make_kit(connection: HomeConnection, unlocker: Unlocker, *, to_print: bool = True) -> Kit:
+async def make_kit(connection: CommandContext, unlocker: Unlocker, *, to_print: bool = True) -> Kit:
     """Return the kit of the home's owner, with the contact card as it is now; note the card of one `to_print`."""
     home = connection.home
     entropy, card = await unlocker.reveal(home, connection.link), await make_contact_card(connection)
@@ -58,7 +58,7 @@ async def make_kit(connection: HomeConnection, unlocker: Unlocker, *, to_print: 
     return kit
 
 
-async def try_printed_card(connection: HomeConnection) -> str:
+async def try_printed_card(connection: CommandContext) -> str:
     """Dial the other computers on the kit that was made last; return what `capsa.core.drill.Drill.kit` says."""
     noted = await connection.workers.run(Lane.DISK, read_note, connection.home.root, _CARD_FILE)
     try:
@@ -73,7 +73,7 @@ async def try_printed_card(connection: HomeConnection) -> str:
     return "reachable" if any(one.outcome == "expected" for one in found) else "unreachable"
 
 
-def read_own_words(home: Home, text: str, hint: Hint = _USE_OWN_WORDS) -> bytes:
+def read_own_words(home: DataDirectory, text: str, hint: Hint = _USE_OWN_WORDS) -> bytes:
     """Return the owner's entropy from a text with the recovery words, such as a recovery kit.
 
     Raises `UsageError` if the words are mistyped. For the words of another owner, that error has the given `hint`.
@@ -84,7 +84,7 @@ def read_own_words(home: Home, text: str, hint: Hint = _USE_OWN_WORDS) -> bytes:
     return entropy
 
 
-def check_words(home: Home, text: str, clock: Clock) -> None:
+def check_words(home: DataDirectory, text: str, clock: Clock) -> None:
     """Note that the owner has the recovery words; `UsageError` if those in a text are mistyped, or another owner's."""
     read_own_words(home, text, advise("Print your own with `capsa kit`."))
     with suppress(OSError):

@@ -5,7 +5,7 @@ from __future__ import annotations
 from contextlib import closing
 
 from capsa.advice import Advice, advise
-from capsa.api.home.folder import Home
+from capsa.api.home.folder import DataDirectory
 from capsa.api.home.settings import settings_or_defaults
 from capsa.api.keystore.unattended import (
     CREDENTIAL,
@@ -21,7 +21,9 @@ from capsa.core.keystore.key_file import Keystore, check_new_passphrase
 from capsa.errors import CapsaError, HomeError, LockedError
 
 
-async def set_passphrase(home: Home, before: Keystore | None, entropy: bytes, passphrase: str | None) -> Advice:
+async def set_passphrase(
+    home: DataDirectory, before: Keystore | None, entropy: bytes, passphrase: str | None
+) -> Advice:
     """Replace the keystore as `change_passphrase` does, and update the passphrase that capsa has saved for the node.
 
     Returns a warning if the node can no longer unlock the keys by itself; otherwise the advice is empty.
@@ -38,7 +40,7 @@ async def set_passphrase(home: Home, before: Keystore | None, entropy: bytes, pa
     return failure + (Advice() if passphrase is None else await _warn_if_node_is_locked_out(home))
 
 
-async def _warn_if_node_is_locked_out(home: Home) -> Advice:
+async def _warn_if_node_is_locked_out(home: DataDirectory) -> Advice:
     file, was_given = passphrase_file(home), was_node_given_passphrase(home)
     if not (file or was_given or settings_or_defaults(home.root).scheduled):
         return Advice()
@@ -57,7 +59,7 @@ async def _warn_if_node_is_locked_out(home: Home) -> Advice:
     return Advice.of("Scheduled backups will not run while the keys are locked.") + WAYS
 
 
-async def does_unlock(home: Home, passphrase: str) -> bool:
+async def does_unlock(home: DataDirectory, passphrase: str) -> bool:
     """Whether the keys can be used with this passphrase. That is true of any passphrase if they have none."""
     try:
         await unlock_with(passphrase).reveal(home)

@@ -11,8 +11,8 @@ from typing import Final
 from msgspec.structs import replace
 
 from capsa.advice import advise
-from capsa.api.home.connection import HomeConnection
-from capsa.api.home.folder import SAVED_FILE, Home
+from capsa.api.home.connection import CommandContext
+from capsa.api.home.folder import SAVED_FILE, DataDirectory
 from capsa.api.home.places import absolute
 from capsa.api.home.settings import HomeSettings, settings_or_defaults, write_settings
 from capsa.api.keystore.keychain import recall_keys
@@ -64,7 +64,7 @@ class _FileUnlocker(Unlocker):
             raise from_os_error(error, "The passphrase file cannot be read") from None
 
 
-async def open_unattended(connection: HomeConnection) -> OwnerKeys:
+async def open_unattended(connection: CommandContext) -> OwnerKeys:
     """Return the owner's keys as a program gets them, else by a file or a credential, else from the keychain.
 
     Raises `LockedError` if nothing opens them; its message says why a file did not.
@@ -88,7 +88,7 @@ class StaleFileError(LockedError):
     """The file or credential that is to open the keys is missing, or has another passphrase."""
 
 
-def passphrase_file(home: Home) -> Path | None:
+def passphrase_file(home: DataDirectory) -> Path | None:
     """Return the file that the owner chose to open the keys, if any."""
     named = settings_or_defaults(home.root).passphrase_file
     return Path(named) if named else None
@@ -108,18 +108,18 @@ def note_given(root: Path) -> None:
             (root / _GIVEN_FILE).unlink(missing_ok=True)
 
 
-def was_node_given_passphrase(home: Home) -> bool:
+def was_node_given_passphrase(home: DataDirectory) -> bool:
     """Whether the node got the passphrase from its environment or from a credential when it was last started."""
     return os.path.exists(home.root / _GIVEN_FILE)  # noqa: PTH110
 
 
-def has_own_way(home: Home) -> bool:
+def has_own_way(home: DataDirectory) -> bool:
     """Whether the node opens the keys without `capsa unlock` and the keychain. The passphrase is not tried."""
     file = passphrase_file(home)
     return was_node_given_passphrase(home) or (file is not None and os.path.exists(file))  # noqa: PTH110
 
 
-async def does_file_unlock(home: Home) -> bool:
+async def does_file_unlock(home: DataDirectory) -> bool:
     """Whether the owner has chosen a passphrase file, and the passphrase in it is the right one."""
     if file := passphrase_file(home):
         with suppress(CapsaError):
@@ -127,13 +127,13 @@ async def does_file_unlock(home: Home) -> bool:
     return False
 
 
-async def can_service_open(home: Home) -> bool:
+async def can_service_open(home: DataDirectory) -> bool:
     """Whether a new service could unlock the keys, without the memory and the environment of the present node."""
     has_passphrase = isinstance(home.keystore(), SealedKeystore)
     return not has_passphrase or await does_file_unlock(home) or bool(await asyncio.to_thread(recall_keys, home))
 
 
-async def can_open_unattended(connection: HomeConnection, *, verify: bool = False) -> bool:
+async def can_open_unattended(connection: CommandContext, *, verify: bool = False) -> bool:
     """Whether scheduled backups will find the keys open, or have a way to open them.
 
     With `verify`, a passphrase file counts only if it has the right passphrase. That check takes a tenth of a second.
@@ -144,7 +144,7 @@ async def can_open_unattended(connection: HomeConnection, *, verify: bool = Fals
     return is_open or is_trusted or await can_service_open(home)
 
 
-async def check_unattended(connection: HomeConnection) -> None:
+async def check_unattended(connection: CommandContext) -> None:
     """Raise `LockedError`, with the ways to change that, if scheduled backups would soon find the keys locked."""
     if not await can_open_unattended(connection, verify=True):
         raise NoWayError("The backup was not scheduled, because the node would find the keys locked.", WAYS)
@@ -154,7 +154,7 @@ class NoWayError(LockedError):
     """The node has no lasting way to open the keys."""
 
 
-async def choose_passphrase_file(home: Home, file: str | os.PathLike[str] | None) -> None:
+async def choose_passphrase_file(home: DataDirectory, file: str | os.PathLike[str] | None) -> None:
     """Let the node open the keys with the passphrase in a file from now on; with None, no longer.
 
     Raises `LockedError` if it does not open them, `RefusedError` if other users can read it.
@@ -173,18 +173,18 @@ async def choose_passphrase_file(home: Home, file: str | os.PathLike[str] | None
     _delete_saved_if_unused(home)
 
 
-def _uses_saved_file(home: Home) -> bool:
+def _uses_saved_file(home: DataDirectory) -> bool:
     """Whether the node's passphrase file is the one that capsa saves, by whichever path the home was opened."""
     file = passphrase_file(home)
     return file is not None and os.path.realpath(file) == os.path.realpath(home.root / SAVED_FILE)
 
 
-def _delete_saved_if_unused(home: Home) -> None:
+def _delete_saved_if_unused(home: DataDirectory) -> None:
     if not _uses_saved_file(home):
         (home.root / SAVED_FILE).unlink(missing_ok=True)
 
 
-async def save_passphrase(home: Home, passphrase: str) -> None:
+async def save_passphrase(home: DataDirectory, passphrase: str) -> None:
     """Write the passphrase into the home, and let the node open the keys with it."""
     try:
         await asyncio.to_thread(write_file, home.root / SAVED_FILE, passphrase.encode())
@@ -197,7 +197,7 @@ async def save_passphrase(home: Home, passphrase: str) -> None:
         raise RefusedError(f"The passphrase cannot be saved for backups. {error.message}", WAYS) from None
 
 
-async def renew_saved(home: Home, passphrase: str | None) -> None:
+async def renew_saved(home: DataDirectory, passphrase: str | None) -> None:
     """Update the saved passphrase, if there is one; delete it if the keys have no passphrase any more."""
     if _uses_saved_file(home):
         await (choose_passphrase_file(home, None) if passphrase is None else save_passphrase(home, passphrase))

@@ -10,11 +10,11 @@ from functools import partial
 from typing import Final, TypeAlias
 
 from capsa.advice import advise
-from capsa.api.home.connection import HomeConnection
-from capsa.api.home.folder import Home
+from capsa.api.home.connection import CommandContext
+from capsa.api.home.folder import DataDirectory
 from capsa.api.results import KeysState
 from capsa.api.runtime import SystemEntropy, ThreadWorkers
-from capsa.client.link import HomeLink
+from capsa.client.link import ControlClient
 from capsa.core.control.commands import (
     KEYS_SECONDS_MAX,
     AreKeysKept,
@@ -56,10 +56,10 @@ class Unlocker:
     def __init__(self, passphrase: Passphrase = None) -> None:
         self._passphrase = passphrase
 
-    async def __call__(self, home: Home, link: HomeLink) -> OwnerKeys:
+    async def __call__(self, home: DataDirectory, link: ControlClient) -> OwnerKeys:
         return OwnerKeys.from_entropy(await self.reveal(home, link))
 
-    async def reveal(self, home: Home, link: HomeLink | None = None) -> bytes:
+    async def reveal(self, home: DataDirectory, link: ControlClient | None = None) -> bytes:
         """Return the owner's entropy, from which all keys come; without a link the node is not asked."""
         keystore = home.keystore()
         if isinstance(keystore, OpenKeystore):
@@ -77,17 +77,19 @@ class Unlocker:
         known = (os.environ.get(VARIABLE) or None) if self._passphrase is None else self._passphrase
         return passphrases_in(known) if isinstance(known, str) else ()
 
-    async def ask(self, home: Home, keystore: SealedKeystore, workers: Workers) -> bytes:
+    async def ask(self, home: DataDirectory, keystore: SealedKeystore, workers: Workers) -> bytes:
         """Ask for the passphrase, and open the keystore with it; `LockedError` if that fails."""
         typed = await workers.run(Lane.READ, self._passphrase if callable(self._passphrase) else only_unlocked)
         return await self._open_with_any(home, keystore, passphrases_in(typed), workers)
 
-    async def open_with(self, home: Home, keystore: SealedKeystore, passphrase: str, workers: Workers) -> bytes:
+    async def open_with(
+        self, home: DataDirectory, keystore: SealedKeystore, passphrase: str, workers: Workers
+    ) -> bytes:
         """Open the keystore with exactly this passphrase; `LockedError` if it is wrong."""
         return await workers.run(Lane.SEAL, keystore.reveal, home.owner, passphrase)
 
     async def _open_with_any(
-        self, home: Home, keystore: SealedKeystore, passphrases: Sequence[str], workers: Workers
+        self, home: DataDirectory, keystore: SealedKeystore, passphrases: Sequence[str], workers: Workers
     ) -> bytes:
         """Try the passphrases in turn, and return the owner's entropy; `LockedError` if all of them are wrong."""
         for passphrase in passphrases[:-1]:
@@ -101,14 +103,14 @@ def unlock_with(passphrase: Passphrase) -> Unlocker:
     return Unlocker(passphrase)
 
 
-def are_lent(home: Home, passphrase: Passphrase) -> bool:
+def are_lent(home: DataDirectory, passphrase: Passphrase) -> bool:
     """Whether a program without a passphrase of its own has keys only as long as the home's node keeps them open."""
     has_none = passphrase is only_unlocked or (passphrase is None and not os.environ.get(VARIABLE))
     return has_none and isinstance(home.keystore(), SealedKeystore)
 
 
 async def unlock_home(
-    connection: HomeConnection, unlocker: Unlocker, time: str, *, keychain: bool = False
+    connection: CommandContext, unlocker: Unlocker, time: str, *, keychain: bool = False
 ) -> KeysState:
     """Have the home's running node keep the keys open for so long, and the system's `keychain` until they are removed.
 
@@ -134,25 +136,25 @@ async def unlock_home(
     return _kept_for(connection, (await connection.link.ask(KeepKeys(entropy, seconds), KeysKept)).seconds)
 
 
-async def look_at_keys(connection: HomeConnection) -> KeysState:
+async def look_at_keys(connection: CommandContext) -> KeysState:
     """Return whether the keys have a passphrase, and until when they are open."""
     if isinstance(connection.home.keystore(), OpenKeystore):
         return KeysState(passphrase=False, unlocked=True)
     return _kept_for(connection, await ask_how_long(connection.link))
 
 
-def _kept_for(connection: HomeConnection, seconds: int) -> KeysState:
+def _kept_for(connection: CommandContext, seconds: int) -> KeysState:
     until = moment(connection.clock.now() + seconds) if seconds else None
     return KeysState(passphrase=True, unlocked=seconds > 0, until=until)
 
 
-async def stop_keeping(link: HomeLink) -> None:
+async def stop_keeping(link: ControlClient) -> None:
     """Have the home's node forget the keys."""
     with suppress(UnknownKindError):  # a node of an earlier version keeps none
         await link.ask(DropKeys(), Done)
 
 
-async def ask_how_long(link: HomeLink) -> int:
+async def ask_how_long(link: ControlClient) -> int:
     """Return for how many more seconds the home's node keeps the keys open."""
     try:
         return (await link.ask(AreKeysKept(), KeysKept)).seconds
@@ -161,11 +163,11 @@ async def ask_how_long(link: HomeLink) -> int:
 
 
 async def change_passphrase(
-    home: Home, before: Keystore | None, entropy: bytes, passphrase: str | None, workers: Workers
+    home: DataDirectory, before: Keystore | None, entropy: bytes, passphrase: str | None, workers: Workers
 ) -> None:
     """Seal the owner's keys under a new passphrase, or keep them open from now on.
 
-    `before` is `Home.intact_keystore` as it was read first: `RefusedError` if another process changed it meanwhile.
+    `before` is `DataDirectory.intact_keystore` as it was read first: `RefusedError` if another process changed it meanwhile.
     """
     after: Keystore = OpenKeystore(entropy)
     if passphrase is not None:
@@ -177,7 +179,7 @@ async def change_passphrase(
         await workers.run(Lane.DISK, home.replace_keystore, before, after)
 
 
-async def _take_keys(link: HomeLink) -> bytes | None:
+async def _take_keys(link: ControlClient) -> bytes | None:
     """Return the owner's entropy, if the home's node keeps it open."""
     try:
         return (await link.ask(TakeKeys(), KeysTaken)).entropy or None

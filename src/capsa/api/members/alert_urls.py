@@ -8,7 +8,7 @@ from typing import Final
 from urllib.parse import urlsplit
 
 from capsa.api.home.addresses import check_alert_url, check_ntfy_url
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.home.settings import HomeSettings, read_settings, write_settings
 from capsa.client.snapshots.settings import read_settings_records
 from capsa.core.backups import AlertUrls
@@ -19,7 +19,7 @@ from capsa.runtime import Lane
 _WHERE: Final = "in capsa.toml or in the web UI's settings"
 
 
-async def restore_alert_urls(connection: HomeConnection, lost: NodeId) -> tuple[str, ...]:
+async def restore_alert_urls(connection: CommandContext, lost: NodeId) -> tuple[str, ...]:
     """Set the alert URLs of a lost computer that are not set here; return sentences that tell the owner the outcome."""
     root = connection.home.root
     with suppress(CapsaError):

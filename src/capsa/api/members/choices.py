@@ -10,7 +10,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.home.node_status import ask_peers
 from capsa.client.members import publish
 from capsa.client.needs.walk import NeededData
@@ -36,7 +36,7 @@ class CopyPolicy(Struct, frozen=True):
     """How many of the `holders` answer now."""
 
 
-async def ask_copy_policy(connection: HomeConnection) -> CopyPolicy:
+async def ask_copy_policy(connection: CommandContext) -> CopyPolicy:
     """Return the owner's number of copies; the keys may be locked."""
     home, roster, peers = connection.home, await connection.roster(), await ask_peers(connection.link)
     copies = roster.copy_rule(home.owner).usual
@@ -50,7 +50,7 @@ async def ask_copy_policy(connection: HomeConnection) -> CopyPolicy:
     return CopyPolicy(copies, len(holders), suggested, reachable)
 
 
-def _is_anybody_recovering(connection: HomeConnection, roster: Roster, answering: Container[bytes]) -> bool:
+def _is_anybody_recovering(connection: CommandContext, roster: Roster, answering: Container[bytes]) -> bool:
     """Whether a member seems to have a lost computer that is not replaced yet."""
     added = defaultdict[bytes, dict[bytes, int]](dict)
     for node, owner in roster.nodes.items():
@@ -58,7 +58,7 @@ def _is_anybody_recovering(connection: HomeConnection, roster: Roster, answering
     return any(is_recovering(computers, answering, connection.clock.now()) for computers in added.values())
 
 
-async def set_copies(connection: HomeConnection, copies: int) -> CopyPolicy:
+async def set_copies(connection: CommandContext, copies: int) -> CopyPolicy:
     """Make this number of other computers the goal for all the owner's files, stored ones too.
 
     A lower number deletes no copy that a claim names. Raises `RefusedError` for more computers than offer space.
@@ -79,7 +79,7 @@ async def set_copies(connection: HomeConnection, copies: int) -> CopyPolicy:
     return now
 
 
-async def _find_stored_numbers(connection: HomeConnection) -> set[int]:
+async def _find_stored_numbers(connection: CommandContext) -> set[int]:
     """Return the numbers of copies with which the files of the catalog and of the snapshots were stored."""
     numbers, mark = set[int](), connection.link.gaps.mark
     with suppress(CapsaError):
@@ -91,7 +91,7 @@ async def _find_stored_numbers(connection: HomeConnection) -> set[int]:
     return numbers | {1}  # files that cannot be listed now may have as few
 
 
-async def rename_computer(connection: HomeConnection, name: str) -> None:
+async def rename_computer(connection: CommandContext, name: str) -> None:
     """Give this computer another name, for all members."""
     home, roster = connection.home, await connection.roster()
     if name != roster.device_name(home.node):

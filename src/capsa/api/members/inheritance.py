@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Container
 from typing import Final
 
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.home.node_status import ask_unfinished, looks
 from capsa.client.batches import abatched
 from capsa.client.copies.counts import BATCH_MAX
@@ -20,7 +20,7 @@ from capsa.core.ids import NodeId
 _SEARCH_SECONDS: Final = 600.0
 
 
-async def shed_large_backups(connection: HomeConnection, predecessors: Container[NodeId]) -> None:
+async def shed_large_backups(connection: CommandContext, predecessors: Container[NodeId]) -> None:
     """Want no local copy of their largest backups, until the rest takes at most half of the free space.
 
     Files for which a further member can take this computer's place stay as they are.

@@ -14,7 +14,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from capsa.advice import Advice
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.home.node_status import ask_peers
 from capsa.api.results import LastCopies, Loss, peer_of
 from capsa.api.targets.listing import ask_targets
@@ -24,7 +24,7 @@ from capsa.client.copies.answers import ask_holders
 from capsa.client.copies.counts import BATCH_MAX, VersionCopies
 from capsa.client.copies.forecast import Remains, forecast, prove_remains
 from capsa.client.copies.replication import ask_replication, locate_versions
-from capsa.client.link import HomeLink
+from capsa.client.link import ControlClient
 from capsa.client.needs.walk import NeededData
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.control.claims import BinHolders
@@ -80,7 +80,7 @@ class LossCount:
         return replace(Loss((), 0, 0, 0, 0, 0), names=names, silent=silent, targets=targets, **self._counts)
 
 
-async def foresee(connection: HomeConnection, nodes: Collection[NodeId]) -> Loss:
+async def foresee(connection: CommandContext, nodes: Collection[NodeId]) -> Loss:
     """Return what would be left without some nodes: of all that any computer of this owner stored, and of others'."""
     link, home = connection.link, connection.home.node
     peers, contents = await ask_peers(link), await connection.contents()
@@ -102,7 +102,7 @@ async def foresee(connection: HomeConnection, nodes: Collection[NodeId]) -> Loss
 
 
 async def _add_targets(
-    connection: HomeConnection, found: Sequence[Remains], targets: Sequence[TargetLine], going: Collection[NodeId]
+    connection: CommandContext, found: Sequence[Remains], targets: Sequence[TargetLine], going: Collection[NodeId]
 ) -> Sequence[Remains]:
     """Count these independent targets for the versions that would be left on at most one node that answers.
 
@@ -155,7 +155,7 @@ async def _count_last_metadata(
 
 
 async def try_to_foresee(
-    connection: HomeConnection, nodes: Collection[NodeId], seconds: float | None = None
+    connection: CommandContext, nodes: Collection[NodeId], seconds: float | None = None
 ) -> Loss | None:
     """As `foresee`; None if that fails or takes longer. A damaged catalog must not keep a computer in the network."""
     with suppress(CapsaError, TimeoutError):
@@ -164,7 +164,7 @@ async def try_to_foresee(
     return None
 
 
-async def foresee_emptying(connection: HomeConnection) -> Loss:
+async def foresee_emptying(connection: CommandContext) -> Loss:
     """Return what would be left of this owner's removed versions in this computer's bin, once that is emptied."""
     link, home = connection.link, connection.home.node
     count = LossCount()
@@ -187,7 +187,7 @@ async def _kept_versions(needed: NeededData) -> AsyncIterator[tuple[VersionEntry
 
 
 async def find_last_copies(
-    link: HomeLink, nodes: Collection[NodeId], owners: Sequence[bytes] = ()
+    link: ControlClient, nodes: Collection[NodeId], owners: Sequence[bytes] = ()
 ) -> tuple[tuple[LastCopies, ...], bool]:
     """Return what only these nodes have of some other owners, by default of all; and whether all was counted."""
     try:
@@ -198,7 +198,7 @@ async def find_last_copies(
     return tuple(sorted(lines, key=lambda line: (-line.size, line.name))), reply.whole
 
 
-async def rescue(link: HomeLink, nodes: Collection[NodeId], progress: Callable[[int], None]) -> tuple[int, Advice]:
+async def rescue(link: ControlClient, nodes: Collection[NodeId], progress: Callable[[int], None]) -> tuple[int, Advice]:
     """Fetch this owner's blocks that only these nodes have; return their bytes, and why some may be missing."""
     going, size, hindrance = tuple(sorted(nodes)), 0, Advice()
     for node in going:

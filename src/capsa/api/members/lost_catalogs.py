@@ -6,16 +6,16 @@ also writes them into its states on targets, from where only `recover --from` ta
 
 from __future__ import annotations
 
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.client.catalog.current import CurrentContents
-from capsa.client.copies.replication import ask_summary, glance_at_summary
+from capsa.client.copies.replication import ask_summary, cached_summary
 from capsa.client.needs.count import count_files
 from capsa.core.control.commands import Done
 from capsa.core.copies.grades import AcknowledgeCatalogs, LostCatalog, unacknowledged
 from capsa.errors import UnreachableError
 
 
-async def find_lost_catalogs(connection: HomeConnection, contents: CurrentContents | None = None) -> tuple[str, ...]:
+async def find_lost_catalogs(connection: CommandContext, contents: CurrentContents | None = None) -> tuple[str, ...]:
     """Return the names of the computers whose lost catalogs were not acknowledged.
 
     The keys must be unlocked. The catalog is read, unless its `contents` are given.
@@ -23,14 +23,14 @@ async def find_lost_catalogs(connection: HomeConnection, contents: CurrentConten
     return tuple(one.computer for one in await _find_unacknowledged(connection, contents))
 
 
-async def record_lost_catalogs(connection: HomeConnection) -> None:
+async def record_lost_catalogs(connection: CommandContext) -> None:
     """Count the files if a catalog is lost, so that the node can report the loss while the keys are locked."""
     if await _find_unacknowledged(connection):
         summary = await ask_summary(connection.link)
         await count_files(connection.link, await connection.contents(), summary, connection.clock.now())
 
 
-async def acknowledge_lost_catalogs(connection: HomeConnection) -> list[str]:
+async def acknowledge_lost_catalogs(connection: CommandContext) -> list[str]:
     """Stop reporting the catalogs that are lost now, and return the names of their computers. Nothing is deleted.
 
     Raises `UnreachableError` if none is known to be lost, but one is missing that an offline member may have.
@@ -46,10 +46,10 @@ async def acknowledge_lost_catalogs(connection: HomeConnection) -> list[str]:
 
 
 async def _find_unacknowledged(
-    connection: HomeConnection, contents: CurrentContents | None = None
+    connection: CommandContext, contents: CurrentContents | None = None
 ) -> tuple[LostCatalog, ...]:
     contents = contents or await connection.contents()
     if not contents.partial:
         return ()
-    summary = await glance_at_summary(connection.link)
+    summary = await cached_summary(connection.link)
     return unacknowledged(contents.lost_catalogs_since(summary.count), summary.acknowledged)

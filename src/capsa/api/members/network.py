@@ -11,7 +11,7 @@ from msgspec.structs import astuple
 from capsa.advice import advise
 from capsa.api.home import node_status
 from capsa.api.home.addresses import is_private
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.members.reach import INVITE_WARNINGS, Reach, widest_reach
 from capsa.api.members.roster import ask_last_stored, last_seen
 from capsa.api.members.rotation import newest_secret
@@ -33,13 +33,13 @@ from capsa.errors import RefusedError, UsageError
 _SEED_SIZE = 32
 
 
-async def ask_peers(connection: HomeConnection) -> list[Peer]:
+async def ask_peers(connection: CommandContext) -> list[Peer]:
     """Return every node that this one knows, itself first if it listens, the others by name."""
     now, stored = connection.clock.now(), await ask_last_stored(connection)
     return [last_seen(peer_of(line, now), stored) for line in await node_status.ask_peers(connection.link)]
 
 
-async def ask_balance(connection: HomeConnection) -> Balance:
+async def ask_balance(connection: CommandContext) -> Balance:
     """Return what this computer keeps for other owners, and they for it; first those with whom it shares most."""
     reply = await connection.link.ask(AskBalance(), BalanceReply)
     lines, own = reply.owners, reply.own
@@ -55,7 +55,7 @@ async def ask_balance(connection: HomeConnection) -> Balance:
     )
 
 
-async def make_contact_card(connection: HomeConnection) -> ContactCard:
+async def make_contact_card(connection: CommandContext) -> ContactCard:
     """Return the network's contact card, as this home's node knows the network now."""
     reply = await connection.link.ask(Contacts(), ContactsReply)
     # A card that is shortened for print keeps the first addresses.
@@ -65,7 +65,7 @@ async def make_contact_card(connection: HomeConnection) -> ContactCard:
     return make_card(decode_signed(reply.founding), await newest_secret(connection), contacts)
 
 
-async def use_card(connection: HomeConnection, text: str) -> list[str]:
+async def use_card(connection: CommandContext, text: str) -> list[str]:
     """Have the node dial and remember the addresses in a card or an invite; return the members that answered.
 
     Raises `UsageError` if the text has none of this network.
@@ -76,13 +76,13 @@ async def use_card(connection: HomeConnection, text: str) -> list[str]:
     return await dial_contacts(connection, card.members)
 
 
-async def dial_contacts(connection: HomeConnection, contacts: Iterable[Contact]) -> list[str]:
+async def dial_contacts(connection: CommandContext, contacts: Iterable[Contact]) -> list[str]:
     """Have the node dial and remember these nodes; return the names of the members that answered."""
     lines = tuple(ContactLine(one.node, one.owner, one.addresses) for one in contacts)
     return list((await connection.link.ask(DialContacts(lines), ContactsDialled)).reached)
 
 
-async def make_invite(connection: HomeConnection, seconds: int) -> tuple[Invitation, Reach]:
+async def make_invite(connection: CommandContext, seconds: int) -> tuple[Invitation, Reach]:
     """Sign an invite for one person, and say from where it can be used; `RefusedError` for a non-member."""
     if not connection.facts.admitted:
         raise RefusedError(
@@ -111,7 +111,7 @@ class Absence(Struct, frozen=True):
     told: int
 
 
-async def announce_absence(connection: HomeConnection, until: str = "", *, back: bool = False) -> Absence:
+async def announce_absence(connection: CommandContext, until: str = "", *, back: bool = False) -> Absence:
     """Announce an absence `until` a date such as `2027-08-15`, or for a duration such as `3w`; or that it is over.
 
     With neither, only return what is announced. Raises `UsageError` on another text, a past time, and one too far

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Final
 
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.home.create import read_invite
 from capsa.api.members.guest import ask_as_guest, direct_addresses
 from capsa.api.members.network import dial_contacts, use_card
@@ -26,7 +26,7 @@ from capsa.node.members.identity import GuestIdentity
 _ADMISSION_SECONDS: Final = 15.0
 
 
-async def join_again(connection: HomeConnection, text: str) -> None:
+async def join_again(connection: CommandContext, text: str) -> None:
     """Have a member admit this owner on the invite in a text. It stays unused if members accept this computer already.
 
     Raises `UsageError` for an invite to another network, `RefusedError` for an expired one, and `UnreachableError` if
@@ -47,11 +47,11 @@ async def join_again(connection: HomeConnection, text: str) -> None:
     await connection.link.ask(HearAll(), HeardAll)  # so that the members know of this node even if it does not run
 
 
-async def _is_in_own_roster(connection: HomeConnection) -> bool:
+async def _is_in_own_roster(connection: CommandContext) -> bool:
     return (await connection.roster()).owner_of(connection.home.node) is not None
 
 
-async def _seek_admission(connection: HomeConnection, invite: Invite) -> None:
+async def _seek_admission(connection: CommandContext, invite: Invite) -> None:
     """Ask the members as a joiner. If one admits this owner, hand the admission to the home's node."""
     credentials = await _credentials(connection, invite)
     guest = GuestIdentity(connection.home.device(), invite.card, credentials)
@@ -61,7 +61,7 @@ async def _seek_admission(connection: HomeConnection, invite: Invite) -> None:
         await publish(connection.link, map(decode_signed, answer.statements))
 
 
-async def _credentials(connection: HomeConnection, invite: Invite) -> tuple[Signed, ...]:
+async def _credentials(connection: CommandContext, invite: Invite) -> tuple[Signed, ...]:
     """Return the invite, this owner's acceptance of it, and the certificate that this computer already has."""
     home, roster = connection.home, await connection.roster()
     own = [decode_signed(blob) for blob in home.credentials().statements]

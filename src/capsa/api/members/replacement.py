@@ -12,7 +12,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from capsa.advice import advise, at_terminal
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.members.alert_urls import restore_alert_urls
 from capsa.api.members.inheritance import shed_large_backups
 from capsa.api.members.loss import try_to_foresee
@@ -58,7 +58,7 @@ class Replacement(Struct, frozen=True):
     """Sentences for the owner: about alert URLs, lost catalogs, and members whom the revocation may have locked out."""
 
 
-async def list_replaceable(connection: HomeConnection) -> list[Computer]:
+async def list_replaceable(connection: CommandContext) -> list[Computer]:
     """Return the owner's other computers that none has replaced, revoked ones too; that with the most files first."""
     await connection.link.ask(HearAll(), HeardAll)
     roster, devices = await _own_devices(connection)
@@ -75,7 +75,7 @@ async def list_replaceable(connection: HomeConnection) -> list[Computer]:
     return sorted(found, key=lambda one: -one.files)
 
 
-async def find_replaced(connection: HomeConnection, name: str) -> MemberDevice:
+async def find_replaced(connection: CommandContext, name: str) -> MemberDevice:
     """Return the computer that `replace_computer` would revoke for a name or an id; raises as that function."""
     roster, devices = await _own_devices(connection)
     home = connection.home
@@ -83,7 +83,7 @@ async def find_replaced(connection: HomeConnection, name: str) -> MemberDevice:
     return devices[_to_replace(named, home.node, roster.revoked_devices(home.owner), roster)]
 
 
-async def replace_computer(connection: HomeConnection, name: str) -> Replacement:
+async def replace_computer(connection: CommandContext, name: str) -> Replacement:
     """Revoke another computer of the owner, given by name or id, and make this one its successor; a repeat goes on.
 
     Raises `NotFoundError` for an unknown name, `UsageError` for one with several meanings, `UnreachableError` if no
@@ -132,7 +132,7 @@ async def replace_computer(connection: HomeConnection, name: str) -> Replacement
     return Replacement(lost.node, lost.name, replace(revocation, loss=loss), notes)
 
 
-async def _own_devices(connection: HomeConnection) -> tuple[Roster, dict[NodeId, MemberDevice]]:
+async def _own_devices(connection: CommandContext) -> tuple[Roster, dict[NodeId, MemberDevice]]:
     roster, me = await connection.roster(), format_id(connection.home.owner)
     own = (
         one for member in await ask_members(connection, revoked=True) if member.owner == me for one in member.devices
@@ -140,7 +140,7 @@ async def _own_devices(connection: HomeConnection) -> tuple[Roster, dict[NodeId,
     return roster, {NodeId(parse_id(one.node)): one for one in own}
 
 
-async def _newest_roster(connection: HomeConnection) -> Roster:
+async def _newest_roster(connection: CommandContext) -> Roster:
     """Return the roster with all that the members know who answer."""
     await connection.link.ask(HearAll(), HeardAll)
     return await connection.roster()

@@ -10,7 +10,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from capsa.advice import Advice, advise, at_terminal
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.home.node_status import PeerLine, ask_peers
 from capsa.api.members.loss import rescue, try_to_foresee
 from capsa.api.members.lost_catalogs import record_lost_catalogs
@@ -91,7 +91,7 @@ class Revocation(Struct, frozen=True):
 
 
 async def revoke(
-    connection: HomeConnection,
+    connection: CommandContext,
     name: str,
     *,
     with_invitees: bool = False,
@@ -182,7 +182,7 @@ def _check_not_revoked(word: str, own: Sequence[MemberEntry], peers: Mapping[byt
         )
 
 
-async def _look(connection: HomeConnection, plan: RevocationPlan, seconds: float | None = None) -> Loss | None:
+async def _look(connection: CommandContext, plan: RevocationPlan, seconds: float | None = None) -> Loss | None:
     """Return what a plan does to the files of those who stay."""
     loss = await try_to_foresee(connection, plan.nodes or {NodeId(plan.subject)}, seconds)
     return loss and replace(loss, others=tuple(one for one in loss.others if parse_id(one.owner) not in plan.leaving))
@@ -200,7 +200,7 @@ def _too_much(loss: Loss | None, hindrance: Advice) -> RefusedError:
     )
 
 
-async def rotate_after(connection: HomeConnection, device: str) -> Rotation | None:
+async def rotate_after(connection: CommandContext, device: str) -> Rotation | None:
     """Change the network's secret, unless that was done after this device, given by its id, was revoked.
 
     Raises as `rotate`.
@@ -214,7 +214,7 @@ async def rotate_after(connection: HomeConnection, device: str) -> Rotation | No
     return await rotate(connection)
 
 
-async def _find_chains(connection: HomeConnection, roster: Roster, word: str) -> list[bytes]:
+async def _find_chains(connection: CommandContext, roster: Roster, word: str) -> list[bytes]:
     """Return the ids that a word names under which other copied homes of this owner write.
 
     They run no node and are in no list, but a message names one whose catalog cannot be read.
@@ -250,7 +250,7 @@ def _ambiguous(
 
 
 async def _describe(
-    connection: HomeConnection,
+    connection: CommandContext,
     roster: Roster,
     plan: RevocationPlan,
     entries: Sequence[MemberEntry],

@@ -12,7 +12,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from capsa.advice import at_terminal
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.home.node_status import PeerLine, ask_peers
 from capsa.api.results import Peer
 from capsa.client.catalog.current import ask_heads
@@ -63,7 +63,7 @@ class Member(Struct, frozen=True):
 _Seen = TypeVar("_Seen", MemberDevice, Peer)
 
 
-async def ask_members(connection: HomeConnection, *, revoked: bool = False) -> list[Member]:
+async def ask_members(connection: CommandContext, *, revoked: bool = False) -> list[Member]:
     """Return the members, each behind its inviter; with `revoked`, past members and devices as well."""
     roster = await read_roster(connection.link, connection.home.network)
     peers = {peer.node: peer for peer in await ask_peers(connection.link)}
@@ -72,7 +72,7 @@ async def ask_members(connection: HomeConnection, *, revoked: bool = False) -> l
     return [replace(one, devices=tuple(last_seen(device, stored) for device in one.devices)) for one in members]
 
 
-async def ask_last_stored(connection: HomeConnection) -> dict[str, datetime]:
+async def ask_last_stored(connection: CommandContext) -> dict[str, datetime]:
     """Return when each computer of the owner last stored something, by its id."""
     now = connection.clock.now()
     heads = [Head.parse(head, connection.home.network) for head in await ask_heads(connection.link)]

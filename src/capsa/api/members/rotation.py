@@ -7,7 +7,7 @@ from collections.abc import Iterable
 from msgspec import Struct
 
 from capsa.advice import advise
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.results import NamedNode, named_nodes_of
 from capsa.client.members import read_statements
 from capsa.core.ids import OwnerId, format_id
@@ -45,7 +45,7 @@ class Rotation(Struct, frozen=True):
     finished: bool
 
 
-async def newest_secret(connection: HomeConnection) -> bytes:
+async def newest_secret(connection: CommandContext) -> bytes:
     """Return the network's newest secret that this home has, for contact cards."""
     try:
         return (await connection.link.ask(ChangeSecret(), SecretChanged)).secret
@@ -53,12 +53,12 @@ async def newest_secret(connection: HomeConnection) -> bytes:
         return connection.home.secret()
 
 
-async def find_outdated(connection: HomeConnection) -> tuple[NamedNode, ...]:
+async def find_outdated(connection: CommandContext) -> tuple[NamedNode, ...]:
     """Return the members' nodes that cannot take a new secret, as far as is known."""
     return named_nodes_of((await connection.link.ask(ChangeSecret(), SecretChanged)).outdated)
 
 
-async def rotate(connection: HomeConnection, *, finish: bool = False) -> Rotation:
+async def rotate(connection: CommandContext, *, finish: bool = False) -> Rotation:
     """Give the network a new secret; or `finish` an earlier change, so that older secrets let no outdated node in.
 
     Needs the owner's keys. Raises `RefusedError` for an owner who is no member, or has changed it too often.
@@ -95,7 +95,7 @@ def newest_revocations(roster: Roster, owner: OwnerId) -> tuple[bytes, ...]:
     return tuple(each.digest for each in known)
 
 
-def _check_bounds(connection: HomeConnection, roster: Roster, order: SecretOrder, statements: Iterable[Signed]) -> None:
+def _check_bounds(connection: CommandContext, roster: Roster, order: SecretOrder, statements: Iterable[Signed]) -> None:
     """Raise `RefusedError` if another change by this home's owner would not count."""
     owner = connection.home.owner
     if owner not in roster.leaders and order.changes.get(owner, 0) >= OWNER_CHANGES_MAX:

@@ -6,7 +6,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.home.folder import read_note
 from capsa.api.home.settings import settings_or_defaults
 from capsa.errors import CapsaError
@@ -23,7 +23,7 @@ def note_invite(root: Path, expires: int) -> None:
         write_file(root / _INVITED_FILE, b"%d" % max(expires, _invited_until(root)))
 
 
-async def is_standalone(connection: HomeConnection) -> bool:
+async def is_standalone(connection: CommandContext) -> bool:
     """Whether this is the network's only computer, no invite is open, and the node is not set up to serve others."""
     facts, root = connection.facts, connection.home.root
     if facts.members > 1 or not facts.admitted or connection.clock.now() < _invited_until(root):

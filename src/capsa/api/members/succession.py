@@ -7,7 +7,7 @@ from typing import Final
 from msgspec import Struct
 
 from capsa.advice import at_terminal
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.home.node_status import ask_peers
 from capsa.api.home.running_node import attempts
 from capsa.api.members.roster import ID_SHOWN, find_subjects
@@ -52,12 +52,12 @@ class Successors(Struct, frozen=True):
     waits_for: tuple[str, ...]
 
 
-async def ask_successors(connection: HomeConnection) -> Successors:
+async def ask_successors(connection: CommandContext) -> Successors:
     """Return who leads the network, and who may follow."""
     return _successors(await read_roster(connection.link, connection.home.network))
 
 
-async def name_successor(connection: HomeConnection, name: str | None) -> Successors:
+async def name_successor(connection: CommandContext, name: str | None) -> Successors:
     """Name the member who may take over from this home's owner, by name or id; None takes the name back.
 
     Raises `RefusedError` for an owner who does not lead the network, or if no third member could confirm a takeover,
@@ -85,7 +85,7 @@ async def name_successor(connection: HomeConnection, name: str | None) -> Succes
     return await ask_successors(connection)
 
 
-async def succeed(connection: HomeConnection, *, seconds: float = CONFIRM_SECONDS) -> Successors:
+async def succeed(connection: CommandContext, *, seconds: float = CONFIRM_SECONDS) -> Successors:
     """Take over from the one who leads the network; wait so long for enough witnesses' nodes to confirm it.
 
     They go on confirming afterwards, and a repeat only waits again. Raises `RefusedError` unless this home's owner is
@@ -111,7 +111,7 @@ def check_follower(roster: Roster, me: OwnerId) -> None:
     raise RefusedError(f"You cannot take over: {leader} leads the network, and has allowed {named} to take over.")
 
 
-def _takeover(connection: HomeConnection, roster: Roster) -> Signed:
+def _takeover(connection: CommandContext, roster: Roster) -> Signed:
     naming = roster.succession.naming
     assert naming is not None
     keeps = roster.leaders_revocations

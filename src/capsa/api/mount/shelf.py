@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from typing import Final
 
 from capsa.advice import advise
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.mount.stats import Scope
 from capsa.api.restore.choice import rank_backups, with_later_files
 from capsa.api.view.tree import Tree
@@ -23,7 +23,7 @@ class Shelf:
 
     def __init__(
         self,
-        connection: HomeConnection,
+        connection: CommandContext,
         snapshots: Sequence[StoredSnapshot],
         latest: Sequence[StoredSnapshot],
         names: Mapping[str, str],
@@ -42,7 +42,7 @@ class Shelf:
 
     @classmethod
     async def of(
-        cls, connection: HomeConnection, snapshots: Sequence[StoredSnapshot], names: Mapping[str, str]
+        cls, connection: CommandContext, snapshots: Sequence[StoredSnapshot], names: Mapping[str, str]
     ) -> Shelf:
         """Show these snapshots, the oldest first; some have their `names` already, by id."""
         latest, readable = [], [one for one in snapshots if not isinstance(one, UnreadableSnapshot)]

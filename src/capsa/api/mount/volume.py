@@ -16,7 +16,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.mount.shelf import Shelf
 from capsa.api.mount.spans import OpenFile, SpanCache
 from capsa.api.mount.stats import Scope, Stat, Stats, inode_of, needs_root
@@ -59,7 +59,7 @@ class _Place(Struct, frozen=True):
 
 
 @asynccontextmanager
-async def open_volume(connection: HomeConnection) -> AsyncIterator[Volume]:
+async def open_volume(connection: CommandContext) -> AsyncIterator[Volume]:
     """Give the volume of a home whose keys are open."""
     async with flat_task_group() as tasks:
         volume = Volume(connection, await connection.contents(), tasks)
@@ -79,7 +79,7 @@ def may_change(path: str) -> bool:
 class Volume:
     """Call its coroutines while the `watchdog` is watching. They raise `CapsaError` for what cannot be read."""
 
-    def __init__(self, connection: HomeConnection, contents: CurrentContents, tasks: asyncio.TaskGroup) -> None:
+    def __init__(self, connection: CommandContext, contents: CurrentContents, tasks: asyncio.TaskGroup) -> None:
         self._connection = connection
         self._time = asyncio.get_running_loop().time
         self._reader = connection.reader(listed=True, workers=connection.file_workers)

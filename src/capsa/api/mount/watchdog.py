@@ -9,7 +9,7 @@ from math import inf
 from typing import Final
 
 from capsa.advice import advise, at_terminal
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.home.node_status import ask_peers, ask_transfers
 from capsa.errors import CapsaError, DeadlineError
 from capsa.runtime import loop_time
@@ -22,7 +22,7 @@ _LOOK_SECONDS: Final = 1.0
 class Watchdog:
     """Watches while `run` runs."""
 
-    def __init__(self, connection: HomeConnection) -> None:
+    def __init__(self, connection: CommandContext) -> None:
         self._connection = connection
         self._waiting: dict[asyncio.Timeout, float] = {}
         self._some_wait = asyncio.Event()

@@ -8,8 +8,8 @@ from msgspec import Struct
 from msgspec.structs import asdict
 
 from capsa.advice import at_terminal
-from capsa.api.home.connection import HomeConnection
-from capsa.api.snapshots.notes import HomeNotes, snapshots_turn
+from capsa.api.home.connection import CommandContext
+from capsa.api.snapshots.notes import StateFiles, named_lock
 from capsa.client.listings.publications import read_publications
 from capsa.client.members import read_roster
 from capsa.client.publications.publisher import Publisher
@@ -63,7 +63,7 @@ class Album(PublishedFolder, frozen=True):
 
 
 async def publish(
-    connection: HomeConnection, prefix: str, name: str = "", *, replacing: bool = True
+    connection: CommandContext, prefix: str, name: str = "", *, replacing: bool = True
 ) -> PublishedFolder:
     """Let all members read a folder, as it is and as it will be, until `unpublish`; a repeat changes nothing.
 
@@ -79,43 +79,43 @@ async def publish(
             f"{key} is not a folder that contains stored files.", at_terminal("`capsa ls` lists all files.")
         )
     name = check_folder_name(name or last_part(key))
-    async with snapshots_turn(connection.home.root, _LOCK):
+    async with named_lock(connection.home.root, _LOCK):
         await _publisher(connection).publish(key, name, replacing=replacing)
     [folder] = [one for one in await list_published(connection) if one.name == name]
     return folder
 
 
-async def unpublish(connection: HomeConnection, name: str) -> None:
+async def unpublish(connection: CommandContext, name: str) -> None:
     """Let others read a folder no longer; what they have read, they may keep. Raises `NotFoundError`."""
-    async with snapshots_turn(connection.home.root, _LOCK):
+    async with named_lock(connection.home.root, _LOCK):
         await _publisher(connection).unpublish(name)
 
 
-async def renew_publications(connection: HomeConnection) -> None:
+async def renew_publications(connection: CommandContext) -> None:
     """Let others see what changed in the folders that this owner publishes."""
     if await read_publications(connection.link, connection.home.network, own=True):
-        async with snapshots_turn(connection.home.root, _LOCK):
+        async with named_lock(connection.home.root, _LOCK):
             await _publisher(connection).renew()
 
 
-async def follow_move(connection: HomeConnection, route: Route) -> None:
+async def follow_move(connection: CommandContext, route: Route) -> None:
     """Keep publishing the folders that move by a route."""
-    async with snapshots_turn(connection.home.root, _LOCK):
+    async with named_lock(connection.home.root, _LOCK):
         await _publisher(connection).follow(route)
 
 
-async def list_albums(connection: HomeConnection) -> list[Album]:
+async def list_albums(connection: CommandContext) -> list[Album]:
     """Return the folders that all members publish, by member and name."""
     return [Album.of(one, connection.home.owner) for one in await list_folders(connection, SIGN) or ()]
 
 
-async def list_published(connection: HomeConnection) -> list[PublishedFolder]:
+async def list_published(connection: CommandContext) -> list[PublishedFolder]:
     """Return the folders that this owner publishes."""
     folders = await list_folders(connection, SIGN) or []
     return [one for one in folders if one.owner == format_id(connection.home.owner)]
 
 
-async def list_folders(connection: HomeConnection, path: str) -> list[PublishedFolder] | None:
+async def list_folders(connection: CommandContext, path: str) -> list[PublishedFolder] | None:
     """Return all published folders for `@`, those of a member for `@Ann`, and None for a path that leads into one.
 
     Raises `NotFoundError` if no member has this name.
@@ -142,7 +142,7 @@ async def list_folders(connection: HomeConnection, path: str) -> list[PublishedF
     ]
 
 
-async def open_published(connection: HomeConnection, path: str) -> OthersContents:
+async def open_published(connection: CommandContext, path: str) -> OthersContents:
     """Return the files of the published folder that a path such as `@Ann/films/sea.mkv` leads into.
 
     Raises `NotFoundError` if there is none, and `UsageError` if two members have this name.
@@ -157,7 +157,7 @@ async def open_published(connection: HomeConnection, path: str) -> OthersContent
     return last[1]
 
 
-async def leads_into_album(connection: HomeConnection, path: str) -> bool:
+async def leads_into_album(connection: CommandContext, path: str) -> bool:
     """Whether a path names a member and a folder, as `@Ann/films` does, which need not be published."""
     if not path.startswith(SIGN):
         return False
@@ -169,12 +169,12 @@ async def leads_into_album(connection: HomeConnection, path: str) -> bool:
     return path.removesuffix(SEPARATOR) != member
 
 
-async def means_published(connection: HomeConnection, key: str) -> bool:
+async def means_published(connection: CommandContext, key: str) -> bool:
     """Whether a key is the path of something published: no file of one's own begins with it."""
     return key.startswith(SIGN) and not await (await connection.contents()).views(KeyRange.under(key), 1)
 
 
-async def _read(connection: HomeConnection, age_max: float = 0.0) -> tuple[dict[OwnerId, str], list[PublishingMember]]:
+async def _read(connection: CommandContext, age_max: float = 0.0) -> tuple[dict[OwnerId, str], list[PublishingMember]]:
     """Return the names of all members, at most `age_max` seconds old, and those who publish something now."""
     values = await read_publications(connection.link, connection.home.network)
     read_at, members = connection.catalog.members
@@ -189,5 +189,5 @@ async def _read(connection: HomeConnection, age_max: float = 0.0) -> tuple[dict[
     return members, sorted(publishers, key=lambda one: (one.name.casefold(), one.owner))
 
 
-def _publisher(connection: HomeConnection) -> Publisher:
-    return Publisher(connection.files().recorder, HomeNotes(connection.home.root))
+def _publisher(connection: CommandContext) -> Publisher:
+    return Publisher(connection.files().recorder, StateFiles(connection.home.root))

@@ -9,7 +9,7 @@ from contextlib import asynccontextmanager
 from dataclasses import replace
 from typing import Final
 
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.core.keys import OwnerKeys
 from capsa.errors import CapsaError
 
@@ -21,7 +21,7 @@ _log = logging.getLogger(__name__)
 
 
 @asynccontextmanager
-async def renewing(connection: HomeConnection) -> AsyncIterator[None]:
+async def renewing(connection: CommandContext) -> AsyncIterator[None]:
     """Let others see what changes meanwhile in the folders that the owner publishes."""
     signers: list[OwnerKeys] = []  # the keys of the last change, while others do not see it
     changed, turn = asyncio.Event(), asyncio.Lock()
@@ -56,7 +56,7 @@ async def renewing(connection: HomeConnection) -> AsyncIterator[None]:
         await asyncio.wait([running])
 
 
-async def _renew(connection: HomeConnection) -> None:
+async def _renew(connection: CommandContext) -> None:
     from capsa.api.publications.folders import renew_publications  # here, since most commands only read
 
     try:

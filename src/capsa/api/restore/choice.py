@@ -11,17 +11,17 @@ from msgspec.structs import replace
 
 from capsa.advice import Advice, advise
 from capsa.api.backup.ownership import last_backup
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.home.node_status import ask_peers, ask_status
 from capsa.api.home.settings import settings_or_defaults
 from capsa.api.snapshots.late import find_all_late_backups
 from capsa.api.snapshots.listing import Snapshot, find_snapshots, find_unreadable
-from capsa.client.catalog.contents import Contents
+from capsa.client.catalog.contents import CatalogView
 from capsa.client.catalog.versions import version_id
 from capsa.client.copies.verification import CopyVerifier, VerifiedVersion
 from capsa.client.files.blocks import block_ids, unless_unreadable
 from capsa.client.gets.order import selected
-from capsa.client.link import HomeLink
+from capsa.client.link import ControlClient
 from capsa.client.listings.patch import current_of
 from capsa.client.listings.snapshots import (
     StoredSnapshot,
@@ -55,7 +55,7 @@ class ChosenBackup(Struct):
     """The `contents` to restore. Without a `snapshot`, they are what is stored now, or what several snapshots show."""
 
     snapshot: StoredSnapshot | None
-    contents: Contents
+    contents: CatalogView
     others: Sequence[StoredSnapshot] = ()
     """The other backups, the best first."""
     newer: StoredSnapshot | None = None
@@ -69,7 +69,7 @@ class ChosenBackup(Struct):
     is_truncated: bool = False
     """Whether a part of the snapshot's list of files is lost."""
 
-    async def add_later_files(self, connection: HomeConnection, key: str, checkpoint: int) -> None:
+    async def add_later_files(self, connection: CommandContext, key: str, checkpoint: int) -> None:
         """Include the files under a key that a watched folder stored between the snapshot and a checkpoint."""
         assert self.snapshot is not None
         later = await find_later_files(connection, self.contents, self.snapshot, key, checkpoint)
@@ -77,7 +77,7 @@ class ChosenBackup(Struct):
             self.contents = open_entries(connection.link, later, self.contents)
             self.later, self.checkpoint = sum(not one.is_folder_metadata for one in later), checkpoint
 
-    async def note_left_out(self, connection: HomeConnection, key: str) -> None:
+    async def note_left_out(self, connection: CommandContext, key: str) -> None:
         """Note the files under a key that were stored after the last checkpoint, once the later files are added."""
         assert self.snapshot is not None
         now = (await connection.contents()).lamport
@@ -94,7 +94,7 @@ class ChosenBackup(Struct):
         return ""
 
 
-async def rank_backups(connection: HomeConnection, showing: Sequence[StoredSnapshot]) -> list[StoredSnapshot]:
+async def rank_backups(connection: CommandContext, showing: Sequence[StoredSnapshot]) -> list[StoredSnapshot]:
     """Sort the snapshots of one folder so that the newest backup comes first, whatever the clocks did.
 
     Those of the computer that has the key come first, or of this one if it only put files there.
@@ -109,7 +109,7 @@ async def rank_backups(connection: HomeConnection, showing: Sequence[StoredSnaps
 
 
 async def choose_backup(
-    connection: HomeConnection, key: str, showing: Sequence[StoredSnapshot], *, wait: bool = False
+    connection: CommandContext, key: str, showing: Sequence[StoredSnapshot], *, wait: bool = False
 ) -> ChosenBackup:
     """Return the newest of some backups that has a key; what is stored now if none has it.
 
@@ -144,7 +144,7 @@ async def choose_backup(
     return ChosenBackup(None, await connection.contents(), newer=next(iter(passed or unreadable[-1:]), None))
 
 
-async def find_diverged(connection: HomeConnection, chosen: StoredSnapshot) -> list[StoredSnapshot]:
+async def find_diverged(connection: CommandContext, chosen: StoredSnapshot) -> list[StoredSnapshot]:
     """Return each other computer's last backup of the same folder, if it may have changes that the `chosen` one lacks.
 
     That is so for a late backup. Of two computers that did not know of each other's backups, only the clocks tell which
@@ -174,7 +174,7 @@ def describe_diverged(key: str, snapshot: Snapshot) -> Advice:
     )
 
 
-async def _has(contents: Contents, key: str) -> bool:
+async def _has(contents: CatalogView, key: str) -> bool:
     return await anext(selected(contents, Selection(key)), None) is not None
 
 
@@ -184,8 +184,8 @@ def is_after(unreadable: StoredSnapshot, other: StoredSnapshot) -> bool:
 
 
 async def with_later_files(
-    connection: HomeConnection, contents: Contents, snapshots: Sequence[StoredSnapshot]
-) -> Contents:
+    connection: CommandContext, contents: CatalogView, snapshots: Sequence[StoredSnapshot]
+) -> CatalogView:
     """Return the contents of snapshots with the files that finished runs of watched folders have stored since."""
     later: list[VersionEntry] = []
     for snapshot in snapshots:
@@ -194,7 +194,7 @@ async def with_later_files(
     return open_entries(connection.link, later, contents) if later else contents
 
 
-async def find_checkpoint(connection: HomeConnection, snapshot: StoredSnapshot) -> int:
+async def find_checkpoint(connection: CommandContext, snapshot: StoredSnapshot) -> int:
     """Return the Lamport time up to which the runs over a snapshot's folder have finished; 0 if it is not watched.
 
     Most runs of a watched folder end with a checkpoint; one that finds a file gone makes an interim snapshot.
@@ -209,7 +209,7 @@ async def find_checkpoint(connection: HomeConnection, snapshot: StoredSnapshot) 
 
 
 async def find_later_files(
-    connection: HomeConnection, contents: Contents, snapshot: StoredSnapshot, key: str, checkpoint: int
+    connection: CommandContext, contents: CatalogView, snapshot: StoredSnapshot, key: str, checkpoint: int
 ) -> list[VersionEntry]:
     """Return the versions under a key that were current at a checkpoint, and that the snapshot's `contents` lack."""
     if not (run := snapshot.run) or checkpoint <= run.lamport:
@@ -226,7 +226,7 @@ async def find_later_files(
     return later
 
 
-async def _is_watched(connection: HomeConnection, snapshot: StoredSnapshot) -> bool:
+async def _is_watched(connection: CommandContext, snapshot: StoredSnapshot) -> bool:
     if snapshot.maker == connection.home.node:
         rules = settings_or_defaults(connection.home.root).keep or ()
         return any(rule.watch and rule.key == snapshot.prefix for rule in rules)
@@ -235,11 +235,11 @@ async def _is_watched(connection: HomeConnection, snapshot: StoredSnapshot) -> b
 
 
 async def find_readable(
-    connection: HomeConnection, key: str, snapshots: Sequence[StoredSnapshot], suspects: Collection[str]
+    connection: CommandContext, key: str, snapshots: Sequence[StoredSnapshot], suspects: Collection[str]
 ) -> StoredSnapshot | None:
     """Return the first snapshot in which all under a key can be read now. The keys of `suspects` are tried first."""
 
-    async def can_read(contents: Contents, key: str) -> bool:
+    async def can_read(contents: CatalogView, key: str) -> bool:
         results = CopyVerifier(connection.link).verify(selected(contents, Selection(key)))
         return await anext((one async for one in results if not _is_readable(one)), None) is None
 
@@ -259,7 +259,7 @@ def _is_readable(verified: VerifiedVersion) -> bool:
     return not verified.lost and verified.copies.durable > verified.copies.offline
 
 
-async def _can_fetch(link: HomeLink, version: VersionEntry) -> bool:
+async def _can_fetch(link: ControlClient, version: VersionEntry) -> bool:
     """Whether all blocks of a version can be fetched; raises `UnreachableError` if that is not known.
 
     A block that reached a holder ahead of its claim counts as no copy, but it can be fetched.
@@ -272,7 +272,7 @@ async def _can_fetch(link: HomeLink, version: VersionEntry) -> bool:
     return True
 
 
-async def _do_all_members_answer(connection: HomeConnection) -> bool:
+async def _do_all_members_answer(connection: CommandContext) -> bool:
     return (await ask_status(connection.link)).alive >= len((await connection.roster()).nodes) - 1
 
 
@@ -309,7 +309,7 @@ def describe_readable(key: str, snapshot: Snapshot) -> Advice:
     )
 
 
-async def find_unasked(connection: HomeConnection, snapshot: StoredSnapshot) -> tuple[str, ...]:
+async def find_unasked(connection: CommandContext, snapshot: StoredSnapshot) -> tuple[str, ...]:
     """Name the members that this computer has never reached, and that may have a later backup of another computer."""
     if snapshot.maker == connection.home.node:
         return ()
@@ -322,7 +322,7 @@ def describe_unasked(names: Sequence[str]) -> str:
     return f"This computer has not reached {join(names)} yet. If a later backup is found there, its status will say so."
 
 
-async def last_whole(connection: HomeConnection, snapshots: Sequence[StoredSnapshot]) -> StoredSnapshot | None:
+async def last_whole(connection: CommandContext, snapshots: Sequence[StoredSnapshot]) -> StoredSnapshot | None:
     """Return the newest snapshot whose new files can be read: a run does not wait long for their copies."""
     for snapshot, earlier in pairwise(snapshots):
         before, after = (open_snapshot(connection.link, one) for one in (earlier, snapshot))
@@ -349,7 +349,7 @@ class Later(Struct):
     certain: bool = False
 
 
-async def find_later(connection: HomeConnection, key: str, before: Contents | None, after: Contents) -> Later:
+async def find_later(connection: CommandContext, key: str, before: CatalogView | None, after: CatalogView) -> Later:
     roots = [*before.roots.values()] if before else []
     differences = Differences(roots, [*after.roots.values()], KeyRange.under(key + SEPARATOR))
     later, verifier, folders = Later(0, {}), CopyVerifier(connection.link), set[str]()

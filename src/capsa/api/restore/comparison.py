@@ -17,7 +17,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from capsa.api.files.sources import make_sources
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.restore.deletions import find_freed, without_occupied_folders
 from capsa.api.restore.kept_folders import EnclosingFolder, KeptFolders, find_kept_folders
 from capsa.api.restore.plan import RestorePlan
@@ -71,7 +71,7 @@ class Blocked(Struct, frozen=True):
 class DiskComparison:
     """What a restore would do to the disk; `run` finds out, and notes it in the plan's summary."""
 
-    def __init__(self, connection: HomeConnection, plan: RestorePlan) -> None:
+    def __init__(self, connection: CommandContext, plan: RestorePlan) -> None:
         snapshot = plan.backup.snapshot
         self._connection = connection
         self._plan = plan

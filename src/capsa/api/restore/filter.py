@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Any
 
 from capsa.api.home.places import absolute, without_links
-from capsa.client.catalog.contents import Contents
+from capsa.client.catalog.contents import CatalogView
 from capsa.client.files.blocks import unless_unreadable
 from capsa.client.files.disk_paths import part_of
 from capsa.client.gets.order import selected
@@ -17,7 +17,7 @@ from capsa.client.scan.exclusions import NO_RULES, Exclusions, with_slashes
 from capsa.core.catalog.disk_names import full_key
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.files.filenames import plain
-from capsa.core.files.names import SEPARATOR, folders_of, last_part, lies_in
+from capsa.core.files.names import SEPARATOR, folders_of, is_under, last_part
 from capsa.core.files.pages import Kind
 from capsa.core.files.restore_paths import Selection
 from capsa.core.hash_set import HashSet
@@ -52,7 +52,7 @@ class RestoreFilter:
         self._patterns: list[Exclusions] = []
         self._including = self._excluding = NO_RULES
 
-    async def locate(self, contents: Contents, path: Path, origin: str) -> None:
+    async def locate(self, contents: CatalogView, path: Path, origin: str) -> None:
         """Parse the patterns, which may begin with the `path` or with the backup's `origin`; raises `UsageError`."""
         folder, self._origin = str(absolute(path)), origin
         self._destination = without_links(path)
@@ -64,7 +64,7 @@ class RestoreFilter:
         self._including, self._excluding = (one.of(folder) for one in self._patterns)
         self._starts = [_fixed_start(one) for one in self._patterns[0].patterns_of(folder) if not one.startswith("!")]
 
-    async def survey(self, contents: Contents) -> None:
+    async def survey(self, contents: CatalogView) -> None:
         """Count what is wanted."""
         self.entries = self.files = self.size = 0
         async for version in selected(contents, Selection(self.key)):
@@ -108,8 +108,8 @@ class RestoreFilter:
 
     def may_concern(self, key: str) -> bool:
         """Whether a file or a folder with unknown content may hold something that is to be restored."""
-        if not lies_in(key, self.key):
-            return lies_in(self.key, key)
+        if not is_under(key, self.key):
+            return is_under(self.key, key)
         if key in self._unwanted_files or self._is_excluded(key, is_folder=True):
             return False
         path = plain(key[len(self.key) :]) + SEPARATOR
@@ -125,7 +125,7 @@ class RestoreFilter:
         found = [self._excluding.exclude(folder, is_folder=True) for folder in folders_of(path)]
         return self._excluding.exclude(path, is_folder=is_folder) or any(found)
 
-    async def _read(self, contents: Contents, given: str) -> list[str]:
+    async def _read(self, contents: CatalogView, given: str) -> list[str]:
         """Return a pattern, and what it means if it begins with the restored key, the origin or the destination.
 
         As in a backup, a subfolder of that name takes precedence: in `shop`, `shop/x` means `shop/shop/x` if it can.
@@ -135,7 +135,7 @@ class RestoreFilter:
         is_relative = not pattern.startswith(("/", "./", "../")) and "\0" not in pattern
         typed = [one for one in folders_of(pattern) if is_relative and without_links(Path(one)) == self._destination]
         for top in dict.fromkeys((self.key, with_slashes(self._origin), *typed[:1])):
-            if lies_in(pattern, top) and (rest := pattern[len(top) :]).strip(SEPARATOR):
+            if is_under(pattern, top) and (rest := pattern[len(top) :]).strip(SEPARATOR):
                 with unless_unreadable():
                     inner = SEPARATOR.join((self.key, *map(part_of, top.split(SEPARATOR))))
                     if is_relative and await contents.is_folder(inner):

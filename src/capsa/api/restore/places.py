@@ -8,9 +8,9 @@ from pathlib import Path
 
 from capsa.advice import at_terminal
 from capsa.api.backup.ownership import last_backup
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.home.places import doubt_about, entered, find_place, is_typed_path, local, without_links
-from capsa.client.catalog.contents import Contents
+from capsa.client.catalog.contents import CatalogView
 from capsa.client.files.blocks import unless_unreadable
 from capsa.client.files.disk_paths import decode_name, name_of, part_of, status_of
 from capsa.client.gets.order import selected
@@ -27,7 +27,7 @@ from capsa.shell import quote
 
 
 async def find_key(
-    connection: HomeConnection, what: str, snapshots: Sequence[StoredSnapshot], *, in_place: bool, at: object = None
+    connection: CommandContext, what: str, snapshots: Sequence[StoredSnapshot], *, in_place: bool, at: object = None
 ) -> tuple[str, Path | None]:
     """Return the key that a text means, and the path if it is one. A bare name is a key, if anything has that key."""
     contents = await connection.contents()
@@ -71,7 +71,7 @@ def _names_at(root: Path, path: Path, snapshots: Sequence[StoredSnapshot]) -> li
 
 
 async def _with_newest_backup(
-    connection: HomeConnection, keys: Sequence[str], snapshots: Sequence[StoredSnapshot], at: object
+    connection: CommandContext, keys: Sequence[str], snapshots: Sequence[StoredSnapshot], at: object
 ) -> str:
     """Return that key of one path which the snapshot with the id `at` shows, or else the newest backup."""
     named = [one for one in snapshots if at and one.id.startswith(str(getattr(at, "id", at)))]
@@ -84,7 +84,7 @@ async def _with_newest_backup(
     return keys[0]
 
 
-async def _spelled(contents: Contents, name: str) -> str:
+async def _spelled(contents: CatalogView, name: str) -> str:
     key = SEPARATOR.join(map(part_of, as_key(name).rstrip(SEPARATOR).split(SEPARATOR)))
     return key if len(key.encode()) > KEY_SIZE_MAX else await contents.spelling(Selection.spellings(name))
 
@@ -108,7 +108,7 @@ def made_from(typed: Path | None, showing: Sequence[StoredSnapshot]) -> Sequence
     return [one for one in showing if folder_of(one) in meant] if meant and last not in meant else showing
 
 
-async def names_on_disk(contents: Contents, key: str) -> list[str]:
+async def names_on_disk(contents: CatalogView, key: str) -> list[str]:
     """Return the exact name of each part of a key."""
     keys, names = [*map(shorten, (*folders_of(key), key))], [*map(name_of, key.split(SEPARATOR))]
     with unless_unreadable():

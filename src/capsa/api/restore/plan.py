@@ -10,22 +10,22 @@ from typing import TypedDict
 from msgspec import Struct
 
 from capsa.advice import at_terminal
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.home.places import without_links
 from capsa.api.restore.choice import NAMED_MAX, ChosenBackup, choose_backup, find_diverged, find_unasked
 from capsa.api.restore.filter import RestoreFilter
 from capsa.api.restore.places import find_key, find_origin, folder_of, made_from, names_on_disk
 from capsa.api.snapshots.listing import Snapshot, find_snapshots
-from capsa.api.snapshots.point_in_time import When, look_back
+from capsa.api.snapshots.point_in_time import When, catalog_at
 from capsa.api.snapshots.restores import UnfinishedRestore, read_unfinished
-from capsa.client.catalog.contents import Contents
+from capsa.client.catalog.contents import CatalogView
 from capsa.client.gets.order import Order, selected
 from capsa.client.listings.pages import fetch_all_pages
 from capsa.client.listings.snapshots import StoredSnapshot, open_remains, open_snapshot, read_forgotten
 from capsa.client.snapshots.series import newest_first
 from capsa.core.catalog.disk_names import full_key
 from capsa.core.files.filenames import plain
-from capsa.core.files.names import lies_in, nothing_under
+from capsa.core.files.names import is_under, nothing_under
 from capsa.core.files.pages import Kind
 from capsa.core.files.restore_paths import Selection
 from capsa.core.snapshots.listing import LISTING
@@ -166,7 +166,7 @@ class RestorePlan(Struct):
 
 
 async def plan_restore(
-    connection: HomeConnection, what: str, target: Path | None, options: RestoreArguments
+    connection: CommandContext, what: str, target: Path | None, options: RestoreArguments
 ) -> RestorePlan:
     """Plan the restore of a key or path into the folder `target`; without that or `into`, to where it came from."""
     root, into, at = connection.home.root, options.get("into"), options.get("at")
@@ -241,7 +241,7 @@ async def plan_restore(
 
 
 async def _backup_of(
-    connection: HomeConnection, begun: UnfinishedRestore, showing: Sequence[StoredSnapshot]
+    connection: CommandContext, begun: UnfinishedRestore, showing: Sequence[StoredSnapshot]
 ) -> ChosenBackup | None:
     """Return the backup that a restore began with; from the bin if another computer's keep rules have forgotten it."""
     link, ranked = connection.link, newest_first(showing)
@@ -255,11 +255,11 @@ async def _backup_of(
 
 
 async def _look_back(
-    connection: HomeConnection, at: When, showing: Sequence[StoredSnapshot], done: RestoreSummary
+    connection: CommandContext, at: When, showing: Sequence[StoredSnapshot], done: RestoreSummary
 ) -> ChosenBackup:
     found: list[Snapshot] = []
-    then = await look_back(connection, at, (done.key,), found.extend)
-    done.covered = () if any(lies_in(done.key, folder) for folder in then.covered) else then.covered
+    then = await catalog_at(connection, at, (done.key,), found.extend)
+    done.covered = () if any(is_under(done.key, folder) for folder in then.covered) else then.covered
     done.unread = tuple(key for one in found for key in one.unread)
     done.changing = tuple(key for one in found for key in one.changing)
     snapshot = next((one for one in showing if [one.id] == [each.id for each in found]), None)
@@ -267,7 +267,7 @@ async def _look_back(
 
 
 async def _survey(
-    connection: HomeConnection, backup: ChosenBackup, chosen: RestoreFilter, whole: SnapshotRecord | None
+    connection: CommandContext, backup: ChosenBackup, chosen: RestoreFilter, whole: SnapshotRecord | None
 ) -> None:
     """Count the files, and have the node fetch every page of their list. Of a damaged list, take what is left."""
     try:
@@ -304,7 +304,7 @@ def _describe(backup: ChosenBackup, chosen: RestoreFilter, done: RestoreSummary)
     done.unread, done.changing = (tuple(filter(chosen.may_concern, keys)) for keys in (done.unread, done.changing))
 
 
-async def _path_in(folder: Path, contents: Contents, key: str, name: str) -> Path:
+async def _path_in(folder: Path, contents: CatalogView, key: str, name: str) -> Path:
     """Return the folder itself for a restored folder, and a path in it for a single file."""
     first = await anext(selected(contents, Selection(key)), None)
     if first is not None and first.kind is not Kind.FOLDER and full_key(first) == key:

@@ -13,7 +13,7 @@ from pathlib import Path
 from msgspec import Struct
 
 from capsa.advice import at_terminal
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.home.places import find_place
 from capsa.api.home.settings import settings_or_defaults
 from capsa.api.restore.places import folder_of
@@ -22,7 +22,7 @@ from capsa.api.results import FailedFile
 from capsa.api.snapshots.listing import find_recorded_snapshots
 from capsa.client.files.disk_paths import name_of, status_of
 from capsa.core.catalog.entries import VersionEntry
-from capsa.core.files.names import SEPARATOR, folders_of, lies_in
+from capsa.core.files.names import SEPARATOR, folders_of, is_under
 from capsa.core.files.pages import Kind
 from capsa.errors import CapsaError, NotFoundError, RefusedError
 from capsa.runtime import Lane
@@ -34,7 +34,7 @@ class BackupFolders(Struct, frozen=True):
     paths: Mapping[str, Path]
 
     @classmethod
-    async def find(cls, connection: HomeConnection) -> BackupFolders:
+    async def find(cls, connection: CommandContext) -> BackupFolders:
         """Return them. A snapshot's path counts only if this computer has noted it: a thief may have made that."""
         root, snapshots = connection.home.root, await find_recorded_snapshots(connection)
         made = {(folder, one.prefix) for one in snapshots if one.run and one.run.owns and (folder := folder_of(one))}
@@ -64,14 +64,14 @@ class BackupFolders(Struct, frozen=True):
         """Return what is to be written: the restored files that the disk lacks, or the `asked` folders that it does."""
         lacking = set[str]()
         for key, version in restored.items():
-            named = [one for one in sorted(folders_of(key)) if any(not top or lies_in(one, top) for top in asked)]
+            named = [one for one in sorted(folders_of(key)) if any(not top or is_under(one, top) for top in asked)]
             missing = [one for one in (*named, key) if (path := self.path_of(one)) and not os.path.lexists(path)]
             lacking.update(missing[:1] or [key] * self.has_other(key, version))
         return sorted(lacking)
 
 
 async def write_to_disk(
-    connection: HomeConnection, asked: Collection[str], restored: Collection[str]
+    connection: CommandContext, asked: Collection[str], restored: Collection[str]
 ) -> AsyncIterator[Path | FailedFile]:
     """Write those `restored` keys to the disk that belong to a backup of this computer; yield the paths, or failures.
 
@@ -93,7 +93,7 @@ async def write_to_disk(
             yield path
 
 
-async def _check_mounted(connection: HomeConnection, backup: str, folder: Path, restored: Collection[str]) -> None:
+async def _check_mounted(connection: CommandContext, backup: str, folder: Path, restored: Collection[str]) -> None:
     """Raise if a backup's folder is absent, or is empty although the backup has files besides the `restored` ones."""
     if status_of(folder) is None:
         raise NotFoundError(f"The folder {folder} is not there; its disk may not be mounted.")

@@ -15,7 +15,7 @@ from msgspec.structs import replace
 
 from capsa.advice import Hint, advise, at_terminal
 from capsa.api.files.get import get_folder
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.home.places import find_place, note_place
 from capsa.api.keywords import check_keywords
 from capsa.api.restore.comparison import Blocked, DiskComparison
@@ -34,7 +34,7 @@ from capsa.api.restore.visits import (
 from capsa.api.results import FailedFile
 from capsa.api.snapshots.late import note_continued_from
 from capsa.api.snapshots.listing import find_snapshots
-from capsa.api.snapshots.notes import lock_of, postponing_compaction, snapshots_turn
+from capsa.api.snapshots.notes import lock_of, named_lock, postponing_compaction
 from capsa.api.snapshots.restores import dismiss_unfinished, note_begun, note_finished
 from capsa.client.files.disk_paths import status_of
 from capsa.client.gets.attributes import AttributeRules, Outfit
@@ -59,7 +59,7 @@ _MOVE_AWAY: Final = "Move it away, or restore to another place."
 
 
 async def restore_folder(
-    connection: HomeConnection,
+    connection: CommandContext,
     what: str,
     target: str | os.PathLike[str] | None,
     options: RestoreArguments,
@@ -97,7 +97,7 @@ async def restore_folder(
 
         async def lock() -> None:
             for name in names:
-                await locks.enter_async_context(snapshots_turn(root, name))
+                await locks.enter_async_context(named_lock(root, name))
 
         async def write_round() -> None:
             if visits.blocks.rounds:
@@ -130,7 +130,7 @@ async def restore_folder(
     return plan.summary
 
 
-async def dismiss_restore(connection: HomeConnection, what: str) -> list[str]:
+async def dismiss_restore(connection: CommandContext, what: str) -> list[str]:
     """Give up the unfinished restores of a key or path, and return where they went; `NotFoundError` without any."""
     key, _ = await find_key(connection, what, await find_snapshots(connection), in_place=False)
     if not (dismissed := dismiss_unfinished(connection.home.root, key)):
@@ -163,7 +163,7 @@ def _lock_names(root: Path, plan: RestorePlan) -> list[str]:
     return [*map(lock_of, sorted(folders))]
 
 
-async def _note_begun(connection: HomeConnection, plan: RestorePlan) -> None:
+async def _note_begun(connection: CommandContext, plan: RestorePlan) -> None:
     """Note the restore. If that fails, it may only go where no backup would take missing files for deleted."""
     root = connection.home.root
     try:
@@ -178,7 +178,7 @@ async def _note_begun(connection: HomeConnection, plan: RestorePlan) -> None:
             raise
 
 
-async def _note_restored(connection: HomeConnection, plan: RestorePlan, *, is_newest: bool) -> None:
+async def _note_restored(connection: CommandContext, plan: RestorePlan, *, is_newest: bool) -> None:
     """Note where a whole backup is now, and that this computer continues from it."""
     root, snapshot, done = connection.home.root, plan.backup.snapshot, plan.summary
     if snapshot is None or snapshot.prefix != done.key:
@@ -196,7 +196,7 @@ class _Writer:
     """Carries out a plan: `compare`, `make_way`, then `write` once for each visit of holders."""
 
     def __init__(
-        self, connection: HomeConnection, plan: RestorePlan, options: RestoreArguments, tally: RestoreTally
+        self, connection: CommandContext, plan: RestorePlan, options: RestoreArguments, tally: RestoreTally
     ) -> None:
         self._connection = with_fields(connection, view=plan.backup.contents)
         self._plan = plan

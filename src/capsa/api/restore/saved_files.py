@@ -12,7 +12,7 @@ from capsa.advice import at_terminal
 from capsa.api.copies.local_copy import wants_local_copy
 from capsa.api.files.put import put_sources
 from capsa.api.files.sources import PutSources
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.restore.plan import RestorePlan
 from capsa.api.results import StoredFile
 from capsa.client.files.disk_paths import encode_name, name_of, part_of, status_of
@@ -35,7 +35,7 @@ _READ_BACK_AT_ONCE: Final = 4
 class SavedFiles:
     """The files that one restore may replace or delete: `path in saved` says whether a file is among them."""
 
-    def __init__(self, connection: HomeConnection, plan: RestorePlan) -> None:
+    def __init__(self, connection: CommandContext, plan: RestorePlan) -> None:
         self._connection = connection
         self._plan = plan
         self._statuses: dict[Path, Status | None] = {}
@@ -118,7 +118,7 @@ def _read_statuses(paths: Collection[Path]) -> dict[Path, Status | None]:
     return {path: status_of(path, follow=False) for path in paths}
 
 
-async def _new_saved_folder(connection: HomeConnection) -> str:
+async def _new_saved_folder(connection: CommandContext) -> str:
     """Return a folder that no earlier restore has saved files in."""
     contents, second = await connection.contents(), connection.clock.now()
     while await contents.is_folder(folder := f"{SAVED}{SEPARATOR}{rfc3339(second).replace(':', '')}"):

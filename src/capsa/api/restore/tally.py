@@ -7,7 +7,7 @@ from typing import Self, TypeAlias
 
 from capsa.advice import at_terminal
 from capsa.api.files.get import FetchedDetails
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.restore.choice import describe_readable, find_readable
 from capsa.api.restore.plan import RestorePlan
 from capsa.api.results import FailedFile
@@ -22,7 +22,7 @@ UNREADABLE = (IntegrityError, NotFoundError, UnreachableError)
 class RestoreTally:
     """Fills in the summary of a plan, while it is used as a context manager."""
 
-    def __init__(self, connection: HomeConnection, plan: RestorePlan, report: Report) -> None:
+    def __init__(self, connection: CommandContext, plan: RestorePlan, report: Report) -> None:
         self._connection = connection
         self._plan = plan
         self._done = plan.summary

@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, cast
 
 from capsa.api.files.get import FetchedDetails
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.keywords import check_keywords
 from capsa.api.restore.plan import ArchiveArguments, RestoreArguments, RestorePlan, RestoreSummary, plan_restore
 from capsa.api.restore.tally import Report, RestoreTally
@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 
 
 async def restore_as_tar(
-    connection: HomeConnection,
+    connection: CommandContext,
     what: str,
     out: Writable,
     options: ArchiveArguments,

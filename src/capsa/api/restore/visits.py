@@ -11,9 +11,9 @@ from pathlib import Path
 from typing import Final, TypeAlias, TypeVar
 
 from capsa.advice import Hint, advise, at_terminal
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.client.batches import abatched
-from capsa.client.catalog.contents import Contents
+from capsa.client.catalog.contents import CatalogView
 from capsa.client.catalog.current import CurrentContents
 from capsa.client.catalog.recovery import OWN_FILES
 from capsa.client.gets.order import Wanted, selected
@@ -69,7 +69,7 @@ def ignore_prefetch(folder: Path, everything: bool) -> None:
     """Do nothing."""
 
 
-async def ask_presence(connection: HomeConnection) -> Presence:
+async def ask_presence(connection: CommandContext) -> Presence:
     """Return which nodes are online; none at all while a node of an older capsa runs."""
     with suppress(UnknownKindError):
         return await connection.link.ask(TellPresence(), Presence)
@@ -81,7 +81,7 @@ class HolderVisits:
 
     def __init__(
         self,
-        connection: HomeConnection,
+        connection: CommandContext,
         name: str,
         *,
         wait: bool,
@@ -136,7 +136,7 @@ class HolderVisits:
 
     async def write(
         self,
-        contents: Contents,
+        contents: CatalogView,
         key: str,
         write_round: Callable[[], Awaitable[None]],
         wanted: Wanted = lambda version: True,

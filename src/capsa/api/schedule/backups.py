@@ -13,8 +13,8 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from capsa.advice import Advice, at_terminal
-from capsa.api.home.connection import HomeConnection
-from capsa.api.home.folder import Home
+from capsa.api.home.connection import CommandContext
+from capsa.api.home.folder import DataDirectory
 from capsa.api.home.node_status import ask_peers
 from capsa.api.home.places import doubt_about, local
 from capsa.api.home.settings import read_settings, settings_or_defaults
@@ -31,7 +31,7 @@ from capsa.api.schedule.status import (
 from capsa.api.snapshots.file_warnings import note_warnings_elsewhere
 from capsa.api.snapshots.late import find_late_backups
 from capsa.api.snapshots.listing import backed_up_by, find_snapshots
-from capsa.api.snapshots.notes import snapshots_turn
+from capsa.api.snapshots.notes import named_lock
 from capsa.api.targets.records import list_other_targets
 from capsa.client.catalog.current import CurrentContents
 from capsa.client.listings.snapshots import StoredSnapshot
@@ -88,10 +88,10 @@ class FoundBackup(Struct, frozen=True):
         return self.shown.last.timestamp() if self.shown.last else 0.0
 
 
-async def store_settings(connection: HomeConnection, settled: Sequence[bytes] = ()) -> None:
+async def store_settings(connection: CommandContext, settled: Sequence[bytes] = ()) -> None:
     """Store what this computer backs up, unless the network has that; add marks of folders that are `settled`."""
     root, node = connection.home.root, connection.home.node
-    async with snapshots_turn(root, _SETTINGS_LOCK):
+    async with named_lock(root, _SETTINGS_LOCK):
         contents = await connection.contents()
         records = await read_settings_records(connection.link, contents, frozenset({node}))
         is_lost = not records and await find_recorded(contents, [node])
@@ -103,12 +103,12 @@ async def store_settings(connection: HomeConnection, settled: Sequence[bytes] = 
         note_settings(root, stored)
 
 
-async def list_backups(connection: HomeConnection) -> Backups:
+async def list_backups(connection: CommandContext) -> Backups:
     """Return the kept folders of all of the owner's computers, and the targets and `on_problem` of the others."""
     return (await find_backups(connection))[0]
 
 
-async def refresh_backups(connection: HomeConnection, contents: CurrentContents) -> None:
+async def refresh_backups(connection: CommandContext, contents: CurrentContents) -> None:
     """Bring `known_backups` up to date, for those who ask often.
 
     They are listed each hour, and when another computer wrote, a node went, or this one began to keep a folder.
@@ -122,7 +122,7 @@ async def refresh_backups(connection: HomeConnection, contents: CurrentContents)
         await find_backups(connection, circumstances)
 
 
-async def find_backups(connection: HomeConnection, circumstances: str = "") -> tuple[Backups, list[FoundBackup]]:
+async def find_backups(connection: CommandContext, circumstances: str = "") -> tuple[Backups, list[FoundBackup]]:
     """Return what `list_backups` does, and the records behind it. Notes the folders for `known_backups`."""
     gaps, before = connection.link.gaps, connection.link.gaps.mark
     home, contents, now = connection.home, await connection.contents(), connection.clock.now()
@@ -159,7 +159,7 @@ async def find_backups(connection: HomeConnection, circumstances: str = "") -> t
 class _Computers(Struct, frozen=True):
     """The owner's computers as this `home` sees them `now`, with their records and their snapshots without a name."""
 
-    home: Home
+    home: DataDirectory
     roster: Roster
     records: Mapping[NodeId, SettingsRecord]
     snapshots: Sequence[StoredSnapshot]

@@ -16,7 +16,7 @@ from typing import Final
 from msgspec import Struct, to_builtins
 
 from capsa.api.processes import end_process, start_python
-from capsa.core.schedule import FolderRule, Pace
+from capsa.core.schedule import BackupSettings, Pace
 from capsa.errors import CapsaError
 
 _SILENCE_S: Final = 300.0
@@ -36,7 +36,7 @@ class Notice(Struct, frozen=True):
     anew: bool = False
 
 
-async def notice_changes(rules: Sequence[FolderRule], root: Path) -> AsyncGenerator[Notice, None]:
+async def notice_changes(rules: Sequence[BackupSettings], root: Path) -> AsyncGenerator[Notice, None]:
     """Yield a notice when a folder begins to be watched, changes, or cannot be watched; it never ends or fails.
 
     Changes in the data directory `root` do not count; on Linux, neither do those in other folders that a backup by
@@ -92,7 +92,7 @@ async def _reports(order: bytes, count: int) -> AsyncGenerator[tuple[int, str, s
 
 
 async def follow(
-    rules: Sequence[FolderRule],
+    rules: Sequence[BackupSettings],
     root: Path,
     put: Callable[[float], Awaitable[bool]],
     fail: Callable[[CapsaError], None],

@@ -16,17 +16,17 @@ from msgspec.structs import replace
 from capsa.advice import at_terminal
 from capsa.api.backup.history_import import import_folder
 from capsa.api.backup.mass_changes import accept_changes
-from capsa.api.backup.order import BackupOrder, BackupSummary
 from capsa.api.backup.overlaps import check_backup_folder
 from capsa.api.backup.ownership import find_clash, taken
-from capsa.api.backup.run import back_up, update_targets_after
+from capsa.api.backup.request import BackupRequest, BackupSummary
+from capsa.api.backup.run import run_with_hooks, update_targets_after
 from capsa.api.backup.settled import check_folder
 from capsa.api.backup.sources import check_not_excluded
 from capsa.api.copies.local_copy import note_choice
 from capsa.api.files.put import make_put_options
 from capsa.api.files.put_run import PutResult
 from capsa.api.files.sources import is_folder
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.home.places import abbreviated, entered, find_place, local, without_links
 from capsa.api.home.schedule_settings import TABLE_NAMES, folder_table
 from capsa.api.home.settings import add_folder, change_folder, read_settings
@@ -39,7 +39,7 @@ from capsa.api.schedule.retention import RetentionPreview, preview_retention
 from capsa.api.schedule.run import check_first_run, run_of
 from capsa.api.schedule.status import known_backups, read_records, write_records
 from capsa.api.schedule.targets import use_target
-from capsa.api.snapshots.notes import is_taken, lock_of, snapshots_turn
+from capsa.api.snapshots.notes import is_taken, lock_of, named_lock
 from capsa.api.targets.addresses import BucketArguments
 from capsa.api.targets.tasks import AddedTarget
 from capsa.client.files.disk_paths import own_part, status_of
@@ -49,7 +49,7 @@ from capsa.client.scan.jobs import Progress, ignore_progress
 from capsa.core.backups import FolderRecord, describe_schedule
 from capsa.core.files.mirror import ALL_MAY_GO
 from capsa.core.files.names import typed_new_key
-from capsa.core.schedule import DAY, LOCAL_COPY, FolderRule, history_of, is_tag, parse_every
+from capsa.core.schedule import DAY, LOCAL_COPY, BackupSettings, history_of, is_tag, parse_every
 from capsa.core.snapshots.moments import parse_instant, parse_time_of_day
 from capsa.core.snapshots.rules import KEEP_EVERYTHING, USUAL_RULES, KeepRules, default_rules
 from capsa.core.text.quantities import parse_duration, parse_size
@@ -134,7 +134,7 @@ async def _log_forgetting(preview: RetentionPreview) -> bool:
 
 
 async def backup(
-    connection: HomeConnection,
+    connection: CommandContext,
     folder: str | os.PathLike[str],
     key: str | None,
     options: BackupArguments,
@@ -168,9 +168,9 @@ async def backup(
     flags: dict[str, Any] = {name: options.get(name, False) for name in ("dry_run", "reread", "verbose")}
     flags["meant"] = options.get("acknowledge", False) or options.get("meant", False)
     flags["exclude_files"] = exclude_files or ExcludeFiles()
-    order = BackupOrder(rule, report=report, progress=progress, begin=begin, on_copying=on_copying, **flags)
+    order = BackupRequest(rule, report=report, progress=progress, begin=begin, on_copying=on_copying, **flags)
     if "time" in options:
-        async with snapshots_turn(root, lock_of(key)):  # a put of the same keys would take its claims for stale
+        async with named_lock(root, lock_of(key)):  # a put of the same keys would take its claims for stale
             time = _past_time(options["time"], began)
             order, target_warnings = await _with_target(connection, order, options, on_target)
             done = await import_folder(connection, order, time)
@@ -206,7 +206,7 @@ async def backup(
         on_busy(key)
     if options.get("local_copy") == "auto" and not dry_run:
         note_choice(root, key, "auto")
-    done = await back_up(connection, replace(order, rule=rule))
+    done = await run_with_hooks(connection, replace(order, rule=rule))
     done.warnings += (*warnings, *target_warnings, *_warn_if_named(path, options))
     if dropped := [one for name in _EXCLUSIONS for one in getattr(kept, name, ()) if one not in getattr(rule, name)]:
         done.warnings += (f"The new exclusions of {key} replace these, which no longer apply: {', '.join(dropped)}",)
@@ -229,8 +229,8 @@ async def backup(
 
 
 async def _with_target(
-    connection: HomeConnection, order: BackupOrder, options: BackupArguments, on_target: Callable[[AddedTarget], None]
-) -> tuple[BackupOrder, tuple[str, ...]]:
+    connection: CommandContext, order: BackupRequest, options: BackupArguments, on_target: Callable[[AddedTarget], None]
+) -> tuple[BackupRequest, tuple[str, ...]]:
     """Add the target that the options name, unless this is a dry run; return the order with it, and its warnings."""
     service = cast(BucketArguments, {name: value for name, value in options.items() if name in _SERVICE})
     if "to" not in options and service:
@@ -257,12 +257,12 @@ def _check_conflicts(options: BackupArguments) -> None:
             raise UsageError(f"--{name} cannot be combined with --{other}.".replace("_", "-"), "Leave out one of them.")
 
 
-def _source_of(rule: FolderRule) -> str:
+def _source_of(rule: BackupSettings) -> str:
     """Return the path that is backed up; nothing for the output of a command, wherever that runs."""
     return "" if rule.stdin_from else rule.folder
 
 
-async def _check_key_is_free(connection: HomeConnection, rule: FolderRule, kept: FolderRule | None) -> None:
+async def _check_key_is_free(connection: CommandContext, rule: BackupSettings, kept: BackupSettings | None) -> None:
     """Raise `RefusedError` if a key belongs to another source, such as that of its schedule."""
     if kept and (kept.stdin_from or status_of(kept.folder)):
         raise taken(rule.key, f"the backup of {_source_of(kept) or 'a command'}", Path(rule.folder).parent.name)
@@ -281,12 +281,12 @@ def _past_time(time: str | datetime, now: float) -> int:
     return int(seconds)
 
 
-def kept_rules(root: Path) -> tuple[FolderRule, ...]:
+def read_schedules(root: Path) -> tuple[BackupSettings, ...]:
     """Return the folders that have a schedule on this computer, also those that are stopped."""
     return read_settings(root).keep or ()
 
 
-async def stop_backup(connection: HomeConnection, folder: str | os.PathLike[str]) -> str:
+async def stop_backup(connection: CommandContext, folder: str | os.PathLike[str]) -> str:
     """Stop the schedule of a folder, given by its path or key; return its key. Its snapshots stay."""
     _, key, kept = _find(connection.home.root, os.fspath(folder), None)
     if kept is None:
@@ -297,7 +297,7 @@ async def stop_backup(connection: HomeConnection, folder: str | os.PathLike[str]
     return key
 
 
-async def continue_backup(connection: HomeConnection, folder: str | os.PathLike[str]) -> Resumption:
+async def continue_backup(connection: CommandContext, folder: str | os.PathLike[str]) -> Resumption:
     """Have the node back up a folder again that was stopped here, or that is paused as for `resume_backup`."""
     path, key, kept = _find(connection.home.root, os.fspath(folder), None)
     if kept is None:
@@ -307,24 +307,26 @@ async def continue_backup(connection: HomeConnection, folder: str | os.PathLike[
     return Resumption(key, kept.folder, describe_schedule(FolderRecord.of(kept)), ())
 
 
-async def schedule_local_copy(connection: HomeConnection, key: str, choice: Literal["auto", "yes", "no"]) -> None:
+async def schedule_local_copy(connection: CommandContext, key: str, choice: Literal["auto", "yes", "no"]) -> None:
     """Set `local_copy` in the schedule of a key, and leave its other settings as they are."""
     await _change(connection, key, {"local_copy": choice})
 
 
-async def choose_local_copy(connection: HomeConnection, key: str, choice: Literal["auto", "yes", "no"]) -> None:
+async def choose_local_copy(connection: CommandContext, key: str, choice: Literal["auto", "yes", "no"]) -> None:
     """Have all later backups of a key follow the owner's choice of a local copy, whether scheduled or not."""
     note_choice(connection.home.root, key, choice)
     # A schedule with `auto` follows the note.
-    if any(rule.key == key and rule.local_copy not in (choice, "auto") for rule in kept_rules(connection.home.root)):
+    if any(
+        rule.key == key and rule.local_copy not in (choice, "auto") for rule in read_schedules(connection.home.root)
+    ):
         await schedule_local_copy(connection, key, choice)
 
 
-def _find(root: Path, text: str, key: str | None) -> tuple[Path, str, FolderRule | None]:
+def _find(root: Path, text: str, key: str | None) -> tuple[Path, str, BackupSettings | None]:
     """Return the folder that a path, or the key of a kept one, means; its key; and the schedule of that key."""
     if not text:  # to the file system it would be the folder that we are in
         raise UsageError("A path is empty.", "Write . for the current folder.")
-    rules, path = kept_rules(root), entered(text)
+    rules, path = read_schedules(root), entered(text)
     named = next((rule for rule in rules if rule.key == text.rstrip("/")), None)
     path = Path(named.folder) if named and not os.path.lexists(path) else path
     key = None if key is None else typed_new_key(key, folder=True)
@@ -338,14 +340,14 @@ def _find(root: Path, text: str, key: str | None) -> tuple[Path, str, FolderRule
     return path, key, next((rule for rule in rules if rule.key == key), None)
 
 
-def new_rule(path: Path, key: str) -> FolderRule:
+def new_rule(path: Path, key: str) -> BackupSettings:
     """Return the settings of a folder that is backed up for the first time."""
-    return FolderRule(str(path), key, named=True, mirror=ALL_MAY_GO, caches=False, local_copy="auto")
+    return BackupSettings(str(path), key, named=True, mirror=ALL_MAY_GO, caches=False, local_copy="auto")
 
 
 def _revised(
-    kept: FolderRule | None, path: Path, key: str, options: BackupArguments, now: float, *, is_scheduled: bool
-) -> FolderRule:
+    kept: BackupSettings | None, path: Path, key: str, options: BackupArguments, now: float, *, is_scheduled: bool
+) -> BackupSettings:
     """Return the settings of a folder with those that were given; `UsageError` if one cannot be used."""
     given: dict[str, Any] = {name: value for name, value in options.items() if name in _AS_GIVEN}
     rule = kept or new_rule(path, key)
@@ -417,7 +419,7 @@ def _warn_if_named(path: Path, options: BackupArguments) -> list[str]:
     return []
 
 
-def _check_exclusions(rule: FolderRule) -> None:
+def _check_exclusions(rule: BackupSettings) -> None:
     """Raise `CapsaError` if the exclusions of a new schedule would keep it from running."""
     paths = [str(local(one)) for one in rule.exclude_file]
     for path in filter(is_transient, paths):
@@ -427,7 +429,7 @@ def _check_exclusions(rule: FolderRule) -> None:
         ExcludeFiles().patterns_for(paths, rule.folder, lambda warning: None, for_node=True)
 
 
-async def save_schedule(connection: HomeConnection, rule: FolderRule, *, is_new: bool) -> None:
+async def save_schedule(connection: CommandContext, rule: BackupSettings, *, is_new: bool) -> None:
     """Have the node back up a folder by these settings; `NoWayError` if it would find the keys locked."""
     await check_unattended(connection)
     record = FolderRecord.of(rule, abbreviated(rule.folder))
@@ -435,20 +437,20 @@ async def save_schedule(connection: HomeConnection, rule: FolderRule, *, is_new:
     if not is_new:
         await _change(connection, rule.key, dict.fromkeys(TABLE_NAMES) | folder_table(record, more))
         return
-    async with snapshots_turn(connection.home.root, RESUME_LOCK):
+    async with named_lock(connection.home.root, RESUME_LOCK):
         add_folder(connection.home.root, record, KeepRules(), more)
         with suppress(NotFoundError, RefusedError):  # it takes the place of one that is paused
             await dismiss_backup(connection, rule.key)
     await _tell_others(connection)
 
 
-async def _change(connection: HomeConnection, key: str, changes: dict[str, object]) -> None:
-    async with snapshots_turn(connection.home.root, RESUME_LOCK):
+async def _change(connection: CommandContext, key: str, changes: dict[str, object]) -> None:
+    async with named_lock(connection.home.root, RESUME_LOCK):
         change_folder(connection.home.root, key, changes)
     await _tell_others(connection)
 
 
-async def _tell_others_and_targets(connection: HomeConnection) -> None:
+async def _tell_others_and_targets(connection: CommandContext) -> None:
     """Store changed settings after a backup, and copy them to the targets that the backup has just updated."""
     with suppress(CapsaError):  # the next backup tries again
         current = await find_current_targets(connection)
@@ -457,6 +459,6 @@ async def _tell_others_and_targets(connection: HomeConnection) -> None:
             await copy_settings(connection, sorted(behind))
 
 
-async def _tell_others(connection: HomeConnection) -> None:
+async def _tell_others(connection: CommandContext) -> None:
     with suppress(CapsaError):  # the node tries again
         await store_settings(connection)

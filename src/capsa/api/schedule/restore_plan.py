@@ -6,7 +6,7 @@ from pathlib import Path
 
 from msgspec import Struct
 
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.home.node_status import ask_peers
 from capsa.api.home.places import without_links
 from capsa.api.schedule.backups import FoundBackup, advise_naming_place, find_backups
@@ -28,7 +28,7 @@ class FolderPlan(Struct, frozen=True):
     """The folders of computers that do not seem to be lost. They are restored only if the user names them."""
 
 
-async def plan_all_folders(connection: HomeConnection) -> FolderPlan:
+async def plan_all_folders(connection: CommandContext) -> FolderPlan:
     """Plan to restore the folders of the lost computers, whether or not this computer has replaced them."""
     home, found = connection.home, (await find_backups(connection))[1]
     own = backed_up_by(one for one in await find_snapshots(connection) if one.maker == home.node)
@@ -52,7 +52,7 @@ async def plan_all_folders(connection: HomeConnection) -> FolderPlan:
     return FolderPlan(list(by_place.values()), refused, [one for one in found if one.shown.key not in keys])
 
 
-async def find_file_outside_backups(connection: HomeConnection, plan: FolderPlan) -> str:
+async def find_file_outside_backups(connection: CommandContext, plan: FolderPlan) -> str:
     """Return the key of a stored file that is in no backed-up folder, such as an upload; nothing if there is none."""
     folders = {*await find_backed_up(connection), *plan.refused, *(one.shown.key for one in plan.chosen + plan.others)}
     async for view in (await connection.contents()).scan():

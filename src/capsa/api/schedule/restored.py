@@ -14,7 +14,7 @@ from typing import Final
 import msgspec
 from msgspec import Struct
 
-from capsa.api.snapshots.notes import HomeNotes
+from capsa.api.snapshots.notes import StateFiles
 from capsa.core.backups import SettingsRecord, mark_of
 
 _PREFIX: Final = "restored-"
@@ -34,13 +34,13 @@ class _Note(Struct, frozen=True, array_like=True):
 def note_restored(root: Path, record: SettingsRecord, key: str, snapshot: str, place: Path) -> None:
     """Note that a computer's folder, whose newest snapshot has this id, was restored completely to a place."""
     note = _Note(os.fsencode(place), snapshot, record.written)
-    HomeNotes(root).write(_name_of(record.device, key), msgspec.msgpack.encode(note))
+    StateFiles(root).write(_name_of(record.device, key), msgspec.msgpack.encode(note))
 
 
 def find_restored(root: Path, record: SettingsRecord, key: str, snapshot: str) -> Path | None:
     """Return where a computer's folder was restored; None if it is gone, or if it has been backed up since."""
     with suppress(msgspec.DecodeError):
-        note = msgspec.msgpack.decode(HomeNotes(root).read(_name_of(record.device, key)), type=_Note)
+        note = msgspec.msgpack.decode(StateFiles(root).read(_name_of(record.device, key)), type=_Note)
         is_current = (note.snapshot, note.written) == (snapshot, record.written)
         if is_current and has_content(place := Path(os.fsdecode(note.path))):
             return place

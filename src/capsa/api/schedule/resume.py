@@ -19,7 +19,7 @@ from capsa.advice import Advice, Hint, advise, at_terminal
 from capsa.api.backup.overlaps import find_overlaps
 from capsa.api.backup.targets import store_targets
 from capsa.api.files.get import get_folder
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.home.places import doubt_about, local, without_links
 from capsa.api.home.schedule_settings import forget_table
 from capsa.api.home.settings import add_folder
@@ -58,7 +58,7 @@ from capsa.api.snapshots.count import count_needed
 from capsa.api.snapshots.create import make_snapshot
 from capsa.api.snapshots.late import note_continued_from
 from capsa.api.snapshots.listing import Snapshot, find_unreadable
-from capsa.api.snapshots.notes import snapshots_turn
+from capsa.api.snapshots.notes import named_lock
 from capsa.api.snapshots.restores import (
     UnfinishedRestore,
     note_begun,
@@ -68,7 +68,7 @@ from capsa.api.snapshots.restores import (
 from capsa.api.targets.listing import ask_targets
 from capsa.api.targets.tasks import update_targets
 from capsa.client.batches import abatched
-from capsa.client.catalog.contents import Contents
+from capsa.client.catalog.contents import CatalogView
 from capsa.client.files.blocks import unless_unreadable
 from capsa.client.files.disk_paths import is_unfinished, status_of
 from capsa.client.gets.order import Order, selected
@@ -106,7 +106,7 @@ class _WholeBackup(Struct, frozen=True):
 
     snapshot: StoredSnapshot | None
     """None if that is the folder as it was last stored."""
-    contents: Contents
+    contents: CatalogView
     later: Later
     """What was stored after the last snapshot or checkpoint that counts."""
     is_outdated: bool = False
@@ -114,7 +114,7 @@ class _WholeBackup(Struct, frozen=True):
 
 
 async def restore_backup(
-    connection: HomeConnection,
+    connection: CommandContext,
     key: str,
     folder: str | os.PathLike[str] | None = None,
     progress: Callable[[Restoration], None] = lambda restoration: None,
@@ -199,8 +199,8 @@ def _with_notes(result: _Result, notes: Sequence[Hint]) -> _Result:
 
 
 async def _plan_restore(
-    connection: HomeConnection, key: str, folder: str | os.PathLike[str] | None, device: str
-) -> tuple[tuple[FoundBackup, UnfinishedRestore, Contents, Restoration], Choice]:
+    connection: CommandContext, key: str, folder: str | os.PathLike[str] | None, device: str
+) -> tuple[tuple[FoundBackup, UnfinishedRestore, CatalogView, Restoration], Choice]:
     """Return the files of a paused folder that are to be restored, and their totals."""
     states = ("paused", "stopped", "elsewhere") if device else ("paused",)
     backup = (await _find(connection, key, *states, device=device))[0]
@@ -232,7 +232,7 @@ async def _plan_restore(
 
 
 async def resume_backup(
-    connection: HomeConnection, key: str, folder: str | os.PathLike[str] | None = None, *, anyway: bool = False
+    connection: CommandContext, key: str, folder: str | os.PathLike[str] | None = None, *, anyway: bool = False
 ) -> Resumption:
     """Back up a paused folder from this computer as before, by default from its old place.
 
@@ -282,7 +282,7 @@ async def resume_backup(
             )
         )
     current_targets = await find_current_targets(connection)
-    async with snapshots_turn(root, RESUME_LOCK):
+    async with named_lock(root, RESUME_LOCK):
         is_of_backup = not rule.caches or rule.local_copy != "yes"  # earlier releases had neither setting
         used = None if backup.is_unscheduled else add_folder(root, rule, rules, {"movable": is_of_backup}).forget
         await _settle(connection, found, is_taken_over=backup.is_unscheduled)
@@ -320,12 +320,12 @@ def _note_inherited_backup(root: Path, key: str, made: float, now: float) -> Non
             write_records(root, replace(records, folders={**records.folders, key: replace(history, inherited=made)}))
 
 
-async def find_current_targets(connection: HomeConnection) -> list[str]:
+async def find_current_targets(connection: CommandContext) -> list[str]:
     """Return the ids of the targets that have everything."""
     return [line.id for line in await ask_targets(connection) if line.is_current]
 
 
-async def copy_settings(connection: HomeConnection, targets: Sequence[str]) -> None:
+async def copy_settings(connection: CommandContext, targets: Sequence[str]) -> None:
     """Update the targets that lack only the changed settings, or the status would say that they lack files.
 
     Nothing is deleted on them, and those that are unplugged are skipped.
@@ -339,7 +339,7 @@ async def copy_settings(connection: HomeConnection, targets: Sequence[str]) -> N
             await count_needed(connection)
 
 
-async def find_named_backup(connection: HomeConnection, key: str, *, any_computer: bool = False) -> FoundBackup:
+async def find_named_backup(connection: CommandContext, key: str, *, any_computer: bool = False) -> FoundBackup:
     """Return the paused backup under a key, and raise as `resume_backup` does if there is none.
 
     With `any_computer`, the newest backup of a computer that this one has not replaced will do instead.
@@ -350,19 +350,19 @@ async def find_named_backup(connection: HomeConnection, key: str, *, any_compute
     return (await _find(connection, key, "paused"))[0]
 
 
-async def dismiss_backup(connection: HomeConnection, key: str) -> None:
+async def dismiss_backup(connection: CommandContext, key: str) -> None:
     """Stop offering a folder that a revoked computer backed up; its files and snapshots stay."""
     found, current_targets = await _find(connection, key, "paused", "stopped"), await find_current_targets(connection)
     await _settle(connection, found)
     await copy_settings(connection, current_targets)
 
 
-async def _list_named(connection: HomeConnection, key: str) -> list[FoundBackup]:
+async def _list_named(connection: CommandContext, key: str) -> list[FoundBackup]:
     keys = spellings(key.removesuffix(SEPARATOR))
     return [one for one in (await find_backups(connection))[1] if one.shown.key in keys]
 
 
-async def _find(connection: HomeConnection, key: str, *states: str, device: str = "") -> list[FoundBackup]:
+async def _find(connection: CommandContext, key: str, *states: str, device: str = "") -> list[FoundBackup]:
     """Return the backups under a key that are in these states, of one `device` or of all; the newest record first."""
     named = [one for one in await _list_named(connection, key) if device in ("", one.shown.device)]
     if found := [one for one in named if one.shown.state in states]:
@@ -392,7 +392,7 @@ async def _find(connection: HomeConnection, key: str, *states: str, device: str 
     raise RefusedError(f"{key} is a backup of {computer}, which this computer has not replaced.", hint)
 
 
-async def _settle(connection: HomeConnection, found: Sequence[FoundBackup], *, is_taken_over: bool = False) -> None:
+async def _settle(connection: CommandContext, found: Sequence[FoundBackup], *, is_taken_over: bool = False) -> None:
     """Stop offering the backups of one folder. If it `is_taken_over`, record it as a folder of this computer."""
     marks = [mark_of(one.record.device, one.shown.key) for one in found]
     if is_taken_over:
@@ -427,7 +427,7 @@ def _has_watch_runs(backup: FoundBackup) -> bool:
     return backup.folder.watch and any(one.run for one in backup.snapshots[:1])
 
 
-async def _choose(connection: HomeConnection, backup: FoundBackup) -> _WholeBackup:
+async def _choose(connection: CommandContext, backup: FoundBackup) -> _WholeBackup:
     """Return what is to be restored.
 
     Runs of a watched folder, and of capsa 0.2.0, finish without a snapshot: what they stored counts if none is lost.
@@ -486,7 +486,7 @@ def _listed(keys: Sequence[str], count: int) -> str:
     return ", ".join(keys[:NAMED_MAX]) + (", …" if count > NAMED_MAX else "")
 
 
-async def _drop_lost(connection: HomeConnection, later: Later) -> list[Hint]:
+async def _drop_lost(connection: CommandContext, later: Later) -> list[Hint]:
     """Remove versions that never reached another computer, since no snapshot would be whole with them; tell of them."""
     if not later.lost:
         return []
@@ -501,7 +501,7 @@ async def _drop_lost(connection: HomeConnection, later: Later) -> list[Hint]:
 
 
 async def _check_restored(
-    connection: HomeConnection, contents: Contents, backup: FoundBackup, place: Path, lost: Collection[str]
+    connection: CommandContext, contents: CatalogView, backup: FoundBackup, place: Path, lost: Collection[str]
 ) -> None:
     """Raise `RefusedError` if the folder lacks files of the `contents` that are not `lost`."""
     key, real, count, first = backup.shown.key, without_links(place), 0, ""

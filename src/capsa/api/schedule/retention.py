@@ -6,10 +6,10 @@ from typing import Final
 
 from msgspec import Struct
 
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.snapshots.forget import predict_forgotten
 from capsa.api.snapshots.listing import find_snapshots
-from capsa.core.schedule import FolderRule
+from capsa.core.schedule import BackupSettings
 from capsa.core.snapshots.rules import describe_rules
 from capsa.core.snapshots.runs import RunRecord
 from capsa.core.snapshots.selector import ID_SHOWN
@@ -28,7 +28,7 @@ class RetentionPreview(Struct, frozen=True):
     """Sentences that name the keep rules and these snapshots; empty if no snapshot would be forgotten."""
 
 
-async def preview_retention(connection: HomeConnection, rule: FolderRule) -> RetentionPreview:
+async def preview_retention(connection: CommandContext, rule: BackupSettings) -> RetentionPreview:
     """Return what a backup with these settings would forget if it ran now."""
     if not rule.forget:
         return RetentionPreview()

@@ -19,22 +19,22 @@ from typing import Final
 import msgspec
 
 from capsa.advice import advise
-from capsa.api.backup.order import SCHEDULED, WATCHED, BackupOrder, BackupSummary
-from capsa.api.backup.run import back_up
+from capsa.api.backup.request import SCHEDULED, WATCHED, BackupRequest, BackupSummary
+from capsa.api.backup.run import run_with_hooks
 from capsa.api.backup.settled import check_folder
-from capsa.api.home.connection import HomeConnection, watch_node
+from capsa.api.home.connection import CommandContext, watch_node
 from capsa.api.keystore.unattended import StaleFileError, open_unattended
 from capsa.api.publications.renewal import renewing
 from capsa.api.schedule.backups import RESUME_LOCK, list_backups, store_settings
 from capsa.api.schedule.status import as_note, escaped
-from capsa.api.snapshots.notes import is_taken, snapshots_turn
+from capsa.api.snapshots.notes import is_taken, named_lock
 from capsa.api.targets.listing import ask_targets
 from capsa.api.targets.tasks import update_targets
 from capsa.api.thumbnails.update import LOCK, update_thumbnails
 from capsa.core.catalog.branches import writer_of
 from capsa.core.files.names import SEPARATOR
 from capsa.core.health.backups import UNLOCK_FOR_BACKUPS
-from capsa.core.schedule import FolderRule, Run, RunOrder
+from capsa.core.schedule import BackupSettings, Run, RunOrder
 from capsa.errors import (
     CapsaError,
     LockedError,
@@ -79,7 +79,7 @@ async def run_once(order: RunOrder | str, *, thumbnails: bool = False) -> Run:
         return Run(problem=as_note(error.message), advice=error.advice.edited(escaped))
 
 
-async def _keep_with_thumbnails(connection: HomeConnection, order: RunOrder) -> Run:
+async def _keep_with_thumbnails(connection: CommandContext, order: RunOrder) -> Run:
     began, done = loop_time(), await keep_folder(connection, order)
     if not is_taken(connection.home.root, LOCK):
         with suppress(CapsaError):  # the backup is good without them, and the next run tries again
@@ -87,7 +87,7 @@ async def _keep_with_thumbnails(connection: HomeConnection, order: RunOrder) -> 
     return done
 
 
-async def _add_thumbnails(connection: HomeConnection, seconds: float) -> None:
+async def _add_thumbnails(connection: CommandContext, seconds: float) -> None:
     """Store thumbnails after a backup, and copy them to the targets that would otherwise be outdated by them.
 
     The thumbnails come last, so that decoding photos never delays the copies of the files themselves.
@@ -98,7 +98,7 @@ async def _add_thumbnails(connection: HomeConnection, seconds: float) -> None:
         await update_targets(connection, outdated)
 
 
-async def keep_folder(connection: HomeConnection, order: RunOrder) -> Run:
+async def keep_folder(connection: CommandContext, order: RunOrder) -> Run:
     """Carry out one run; a file that fails does not stop the others. Raises `CapsaError` if nothing can be stored."""
     with suppress(CapsaError):  # first, since the computer may be lost during this run; the node tries again
         await store_settings(connection)
@@ -108,8 +108,8 @@ async def keep_folder(connection: HomeConnection, order: RunOrder) -> Run:
     rule = msgspec.structs.replace(order.rule, forget=order.rule.forget or order.forget)
     waits: list[float] = []
     policy = SCHEDULED if order.snapshot else WATCHED
-    how = BackupOrder(rule, policy, order.quiet_s, history.files, on_wait=_show_life, on_waited=waits.append)
-    summary = await back_up(connection, how)
+    how = BackupRequest(rule, policy, order.quiet_s, history.files, on_wait=_show_life, on_waited=waits.append)
+    summary = await run_with_hooks(connection, how)
     for warning in summary.warnings if summary.snapshot else ():
         _log.warning("%s", warning)
     done = msgspec.structs.replace(run_of(summary), waited_s=sum(waits))
@@ -138,9 +138,9 @@ def _show_life(seconds: float) -> None:
         os.write(1, b"\n")
 
 
-async def check_first_run(connection: HomeConnection, rule: FolderRule) -> None:
+async def check_first_run(connection: CommandContext, rule: BackupSettings) -> None:
     """Raise if a folder would replace a paused backup, or mix with another computer's."""
-    async with snapshots_turn(connection.home.root, RESUME_LOCK):
+    async with named_lock(connection.home.root, RESUME_LOCK):
         backups = await list_backups(connection)
     if any((one.key, one.state) == (rule.key, "paused") for one in backups.folders):  # its table was written by hand
         raise RefusedError(
@@ -151,7 +151,7 @@ async def check_first_run(connection: HomeConnection, rule: FolderRule) -> None:
         await _check_own(connection, rule.key)
 
 
-async def _check_own(connection: HomeConnection, key: str) -> None:
+async def _check_own(connection: CommandContext, key: str) -> None:
     """Raise if another device of the owner has files there: the two would add versions in turn, without end."""
     contents, looked_at, home = await connection.contents(), 0, connection.home
     own = (await connection.roster()).predecessors(home.node) | {home.node}

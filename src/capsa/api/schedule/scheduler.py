@@ -14,7 +14,7 @@ from typing import Final, TypeAlias
 import msgspec
 from msgspec.structs import replace
 
-from capsa.api.home.folder import Home
+from capsa.api.home.folder import DataDirectory
 from capsa.api.home.running_node import link_to_node
 from capsa.api.keystore.unlock import ask_how_long
 from capsa.api.processes import end_process, read_result, start_python
@@ -25,8 +25,8 @@ from capsa.api.snapshots.notes import is_taken, lock_of
 from capsa.core.schedule import (
     LOOK_THROUGH_S,
     QUIET_S,
+    BackupSettings,
     FolderHistory,
-    FolderRule,
     Pace,
     Run,
     RunOrder,
@@ -53,7 +53,7 @@ _FAILED: Final = "the backup failed; the node's log says why"
 _STALLED: Final = "the backup made no progress; check the folder's disk"
 _log = logging.getLogger(__name__)
 
-KeepFolder: TypeAlias = Callable[[FolderRule, FolderHistory, float], Awaitable[Run]]
+KeepFolder: TypeAlias = Callable[[BackupSettings, FolderHistory, float], Awaitable[Run]]
 """Stores what is new in a folder; the number is `RunOrder.quiet_s`."""
 
 
@@ -63,7 +63,7 @@ class Scheduler:
     def __init__(
         self,
         root: Path,
-        rules: Sequence[FolderRule],
+        rules: Sequence[BackupSettings],
         workers: Workers,
         *,
         keep: KeepFolder | None = None,
@@ -112,7 +112,7 @@ class Scheduler:
             if is_requested(self._root, key):
                 changed.set()
 
-    async def _keep_up(self, rule: FolderRule) -> None:
+    async def _keep_up(self, rule: BackupSettings) -> None:
         """Keep one folder whenever it is due."""
         loop, key = asyncio.get_running_loop(), rule.key
         while True:
@@ -149,7 +149,7 @@ class Scheduler:
                 folders[key] = noted
         self._records = replace(self._records, folders=folders)
 
-    def _next_run(self, rule: FolderRule) -> float | None:
+    def _next_run(self, rule: BackupSettings) -> float | None:
         """Return when a folder is to be read whatever its schedule says, on the loop's clock."""
         pace = self._paces[rule.key]
         return pace.next_look() if rule.watch else pace.next_run()
@@ -164,7 +164,7 @@ class Scheduler:
             turn.callback(patience.cancel)
             yield
 
-    async def _is_wanted(self, rule: FolderRule, history: FolderHistory) -> bool:
+    async def _is_wanted(self, rule: BackupSettings, history: FolderHistory) -> bool:
         now, pace = asyncio.get_running_loop().time(), self._paces[rule.key]
         changed = self._next_run(rule)
         if is_requested(self._root, rule.key) or (changed is not None and now >= changed):
@@ -173,7 +173,7 @@ class Scheduler:
             return False
         return now >= pace.rest_until or (history.locked and await self._unlocked())
 
-    async def _keep_one(self, rule: FolderRule, history: FolderHistory) -> None:
+    async def _keep_one(self, rule: BackupSettings, history: FolderHistory) -> None:
         loop = asyncio.get_running_loop()
         began, at = loop.time(), self._clock.now()
         pace = self._paces[rule.key]
@@ -194,7 +194,7 @@ class Scheduler:
         if done.problem and done.problem != history.problem:
             _log.warning("%s is not backed up: %s", rule.folder, f"{done.problem}." + done.advice)
 
-    async def _keep_unless_paused(self, rule: FolderRule, history: FolderHistory) -> Run | None:
+    async def _keep_unless_paused(self, rule: BackupSettings, history: FolderHistory) -> Run | None:
         """Run a backup; return None if an automatic pause has interrupted it."""
         was_requested = take_request(self._root, rule.key)
         if was_requested or rule.after:  # that command may have to start a service again that `before` has stopped
@@ -224,7 +224,7 @@ class Scheduler:
             except Exception:  # noqa: BLE001 - folders are kept without records, too
                 _log.exception("the results of scheduled backups cannot be recorded")
 
-    async def _notice(self, rules: Sequence[FolderRule]) -> None:
+    async def _notice(self, rules: Sequence[BackupSettings]) -> None:
         async with aclosing(notice_changes(rules, self._root)) as notices:
             async for one in notices:
                 rule, now = rules[one.place], asyncio.get_running_loop().time()
@@ -236,7 +236,7 @@ class Scheduler:
                         _log.warning("%s: %s", rule.folder, describe_slower(one.slower))
                     await self._write(replace(self._records, slower={**self._records.slower, rule.key: one.slower}))
 
-    async def _keep_in_process(self, rule: FolderRule, history: FolderHistory, quiet_s: float) -> Run:
+    async def _keep_in_process(self, rule: BackupSettings, history: FolderHistory, quiet_s: float) -> Run:
         if (before := self._processes.get(rule.key)) is not None and before.returncode is None:
             return Run(problem=_STALLED)  # not even a signal ends it, and the next one would hang, too
         watched = sum(other.watch for other in self._rules.values())
@@ -247,7 +247,7 @@ class Scheduler:
 
 async def are_keys_open(root: Path) -> bool:
     """Whether the home's node keeps the owner's keys open."""
-    link = link_to_node(Home.open(root))
+    link = link_to_node(DataDirectory.open(root))
     try:
         return await ask_how_long(link) > 0
     except CapsaError:

@@ -28,7 +28,7 @@ from capsa.api.results import Backup, KeptFolder, OtherTarget, WatchedFolder, mo
 from capsa.core.backups import VERSION, AlertUrls, FolderRecord, SettingsRecord
 from capsa.core.health.alarms import Problem, Trouble
 from capsa.core.ids import NodeId
-from capsa.core.schedule import FolderHistory, FolderRule, history_of, next_time
+from capsa.core.schedule import BackupSettings, FolderHistory, history_of, next_time
 from capsa.core.snapshots.rules import KeepRules
 from capsa.errors import CapsaError, from_os_error
 from capsa.platform.durable_files import write_at
@@ -116,7 +116,7 @@ def _write(path: Path, value: object) -> None:
         _log.warning("%s cannot be written: %s", path.name, error.strerror)
 
 
-def kept_histories(root: Path, now: float) -> list[tuple[FolderRule, FolderHistory]]:
+def kept_histories(root: Path, now: float) -> list[tuple[BackupSettings, FolderHistory]]:
     """Return the folders that `capsa.toml` names, and what became of each."""
     from capsa.api.home.settings import (  # here: all clients load this module, few ask for it
         SETTINGS_FILE,

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Final
 
 from msgspec.structs import replace
 
-from capsa.api.home.folder import Home
+from capsa.api.home.folder import DataDirectory
 from capsa.api.home.settings import HomeSettings, read_settings
 from capsa.api.keystore.unattended import note_given
 from capsa.api.schedule.status import noted_settings, request_run, settings_record
@@ -34,7 +34,7 @@ class Supervisor:
 
     def __init__(
         self,
-        home: Home,
+        home: DataDirectory,
         settings: HomeSettings,
         workers: Workers,
         clock: Clock,

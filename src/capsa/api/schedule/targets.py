@@ -9,7 +9,7 @@ from pathlib import Path
 
 from capsa.advice import advise
 from capsa.api.backup.targets import store_targets
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.home.target_places import SystemPlaces
 from capsa.api.results import OtherTarget
 from capsa.api.schedule.backups import list_backups
@@ -25,7 +25,7 @@ from capsa.stores.targets.contents import read_descriptor
 
 
 async def use_target(
-    connection: HomeConnection,
+    connection: CommandContext,
     place: str | os.PathLike[str],
     service: BucketArguments,
     *,
@@ -49,7 +49,7 @@ async def use_target(
 
 
 async def _check_is_mounted(
-    connection: HomeConnection, place: str | os.PathLike[str], service: BucketArguments, left: Sequence[OtherTarget]
+    connection: CommandContext, place: str | os.PathLike[str], service: BucketArguments, left: Sequence[OtherTarget]
 ) -> None:
     address = await parse_address(place, service)
     expected = next((one for one in left if one.location == os.fsdecode(address.location)), None)
@@ -74,9 +74,9 @@ async def _check_is_mounted(
 
 
 async def stop_using_target(
-    connection: HomeConnection,
+    connection: CommandContext,
     name: str,
-    unlock: Callable[[], Awaitable[HomeConnection]],
+    unlock: Callable[[], Awaitable[CommandContext]],
     *,
     force: bool = False,
     progress: Progress = ignore_progress,
@@ -94,7 +94,7 @@ async def stop_using_target(
     return removed
 
 
-async def find_removable(connection: HomeConnection, name: str) -> TargetLine | OtherTarget:
+async def find_removable(connection: CommandContext, name: str) -> TargetLine | OtherTarget:
     """Return the target of this computer with a name, id or location, or else that of a revoked computer."""
     try:
         return named_target(await ask_targets(connection), name)
@@ -104,15 +104,15 @@ async def find_removable(connection: HomeConnection, name: str) -> TargetLine | 
         return other
 
 
-async def _forget(connection: HomeConnection, target: str) -> None:
+async def _forget(connection: CommandContext, target: str) -> None:
     await store_targets(connection, forget=[target])
     await list_backups(connection)  # for `status` with locked keys
 
 
-def find_left_behind(connection: HomeConnection, location: str) -> OtherTarget | None:
+def find_left_behind(connection: CommandContext, location: str) -> OtherTarget | None:
     """Return the target that a revoked computer has recorded at a location, unless it is in use again."""
     return next((one for one in _left_behind(connection) if one.location.rstrip("/") == location.rstrip("/")), None)
 
 
-def _left_behind(connection: HomeConnection) -> list[OtherTarget]:
+def _left_behind(connection: CommandContext) -> list[OtherTarget]:
     return [one for one in known_backups(connection.home.root).targets if one.is_left_behind]

@@ -25,13 +25,13 @@ from capsa.client.scan.exclude_files import ExcludeFiles
 from capsa.client.scan.exclusions import IGNORE_FILE
 from capsa.client.scan.jobs import Stored
 from capsa.client.scan.walk import walk
-from capsa.core.schedule import FolderRule
+from capsa.core.schedule import BackupSettings
 from capsa.platform.status import read_status
 from capsa.platform.watches import HAS_FOLDER_WATCHES, LIMITS, FolderWatches, open_watches, watch_tree
 
 Report: TypeAlias = tuple[str, str]
 """What happened, and why changes may go unnoticed."""
-Source: TypeAlias = Callable[[FolderRule, Path, float], Generator[Report, None, None]]
+Source: TypeAlias = Callable[[BackupSettings, Path, float], Generator[Report, None, None]]
 """Reports on the folder of a backup, without the data directory, at least every so many seconds."""
 
 BEGAN: Final = "began"
@@ -48,7 +48,7 @@ _REASON_MAX: Final = 100
 
 
 def watch_folder(
-    source: Source, rule: FolderRule, root: Path, tick_s: float = _TICK_S
+    source: Source, rule: BackupSettings, root: Path, tick_s: float = _TICK_S
 ) -> Generator[Report, None, None]:
     """Report on the folder of a backup, for ever: also on one that comes later, or takes its place."""
     folder, pause_s = rule.folder, tick_s
@@ -94,7 +94,7 @@ class _WatchedTree:
         self.watches: set[int] = set()
         self.devices: set[int] = set()
 
-    def walk(self, rule: FolderRule, root: Path) -> Iterator[None]:
+    def walk(self, rule: BackupSettings, root: Path) -> Iterator[None]:
         """Watch the folders that a backup would enter now, and no others; yields as it goes.
 
         Raises `OSError` at a limit, and `CapsaError` if the backup could not begin.
@@ -124,7 +124,7 @@ class _WatchedTree:
 
 
 def inotify_reports(
-    rule: FolderRule, root: Path, tick_s: float, mounts: Path | None = None
+    rule: BackupSettings, root: Path, tick_s: float, mounts: Path | None = None
 ) -> Generator[Report, None, None]:
     """Report on a folder on Linux. At a limit, it frees its watches for other folders and programs, and raises."""
     with closing(open_watches(mounts)) as system:
@@ -151,13 +151,13 @@ def inotify_reports(
                 time.sleep(tick_s / 10)  # the kernel merges the events of a file that is being written
 
 
-def _exclude_file_stamps(rule: FolderRule) -> list[tuple[int, int] | None]:
+def _exclude_file_stamps(rule: BackupSettings) -> list[tuple[int, int] | None]:
     """Return values that change with a backup's exclude files, which may be outside the watched folder."""
     statuses = map(status_of, map(local, rule.exclude_file))
     return [(found.st_ctime_ns, found.st_size) if found else None for found in statuses]
 
 
-def library_reports(rule: FolderRule, root: Path, tick_s: float) -> Generator[Report, None, None]:
+def library_reports(rule: BackupSettings, root: Path, tick_s: float) -> Generator[Report, None, None]:
     """Report on a folder on macOS and Windows, which watch a tree as a whole."""
     with closing(watch_tree(rule.folder, str(root), tick_s)) as changes:
         next(changes)
@@ -166,7 +166,7 @@ def library_reports(rule: FolderRule, root: Path, tick_s: float) -> Generator[Re
             yield CHANGED if has_changed else ALIVE, ""
 
 
-def _write_reports(place: int, rule: FolderRule, root: Path) -> None:
+def _write_reports(place: int, rule: BackupSettings, root: Path) -> None:
     told, last = 0.0, None
     with suppress(OSError):  # the pipe is closed
         for what, slower in watch_folder(inotify_reports if HAS_FOLDER_WATCHES else library_reports, rule, root):
@@ -185,7 +185,7 @@ def _write_heartbeats() -> None:
 def main() -> None:
     """Read the folders from stdin, and watch each."""
     order = json.loads(sys.stdin.readline())
-    for place, rule in enumerate(msgspec.convert(order["rules"], list[FolderRule])):
+    for place, rule in enumerate(msgspec.convert(order["rules"], list[BackupSettings])):
         threading.Thread(target=_write_reports, args=(place, rule, Path(order["root"])), daemon=True).start()
     threading.Thread(target=_write_heartbeats, daemon=True).start()
     os.read(0, 1)

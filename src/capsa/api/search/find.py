@@ -12,12 +12,12 @@ from msgspec.structs import replace
 
 from capsa.advice import at_terminal
 from capsa.api.catalog.listing import check_limit
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.keywords import check_keywords
 from capsa.api.publications.folders import list_albums, list_folders, means_published, open_published
 from capsa.api.results import File, Listing, file_of
-from capsa.api.snapshots.point_in_time import look_back
-from capsa.client.catalog.contents import Contents
+from capsa.api.snapshots.point_in_time import catalog_at
+from capsa.client.catalog.contents import CatalogView
 from capsa.client.catalog.current import CurrentContents
 from capsa.client.search.index import NameIndex, read_names
 from capsa.client.search.resolver import Fate, FoundLine, Resolver
@@ -81,7 +81,7 @@ class FoundFile(Struct, frozen=True):
 
 
 async def find_files(
-    connection: HomeConnection, pattern: str, options: FindArguments, *, details: bool = True, of_gone: bool = False
+    connection: CommandContext, pattern: str, options: FindArguments, *, details: bool = True, of_gone: bool = False
 ) -> AsyncIterator[FoundFile]:
     """Yield the files that fit a pattern and `options`, in the order of their keys.
 
@@ -105,15 +105,15 @@ async def find_files(
 
 
 async def _find(
-    connection: HomeConnection, pattern: str, options: FindArguments, *, details: bool
+    connection: CommandContext, pattern: str, options: FindArguments, *, details: bool
 ) -> AsyncIterator[FoundLine]:
     check_keywords(options, FindArguments.__annotations__)
-    contents: Contents = await connection.contents()
+    contents: CatalogView = await connection.contents()
     prefix = await contents.spelling(prefix_spellings(options.get("prefix", "")), prefix=True)
     query = _query(prefix, options, connection.clock.now())
     is_published, shown = await means_published(connection, prefix), contents
     if (at := options.get("at")) and not is_published:  # 'now' is the newest snapshot here
-        shown = await (await look_back(connection, "latest" if means_now(at) else at, (prefix,))).shown()
+        shown = await (await catalog_at(connection, "latest" if means_now(at) else at, (prefix,))).shown()
         prefix = await shown.spelling(prefix_spellings(options.get("prefix", "")), prefix=True)
         query = _query(prefix, options, connection.clock.now())
     if pattern := pattern or ("*" if query.type == "folder" else ""):
@@ -130,7 +130,7 @@ async def _find(
 
 
 async def _find_published(
-    connection: HomeConnection, path: str, query: Query, *, details: bool
+    connection: CommandContext, path: str, query: Query, *, details: bool
 ) -> AsyncIterator[FoundLine]:
     """Yield what fits below a path such as `@Ann/films`, `@Ann` (all that she publishes), or `@` (all members)."""
     if query.scope is not Scope.NEWEST:
@@ -146,7 +146,7 @@ async def _find_published(
                 yield found
 
 
-async def _name_in_use(connection: HomeConnection, contents: Contents, text: str, among: Query) -> Pattern | None:
+async def _name_in_use(connection: CommandContext, contents: CatalogView, text: str, among: Query) -> Pattern | None:
     """Return a literal pattern for a text that looks like a shell pattern, if a file or folder has that name."""
     if (name := parse_name(text)) is None:
         return None
@@ -172,7 +172,9 @@ def _query(prefix: str, options: FindArguments, now: float) -> Query:
     )
 
 
-async def _each_hits(connection: HomeConnection, contents: Contents, query: Query) -> AsyncGenerator[list[Hit], None]:
+async def _each_hits(
+    connection: CommandContext, contents: CatalogView, query: Query
+) -> AsyncGenerator[list[Hit], None]:
     """Yield the lines that fit a query. The index has only the catalog: snapshots and publications are read."""
     if not isinstance(contents, CurrentContents):
         parts = read_names(contents, query.keys)
@@ -184,12 +186,12 @@ async def _each_hits(connection: HomeConnection, contents: Contents, query: Quer
             yield hits
 
 
-def _resolver(connection: HomeConnection, contents: Contents) -> Resolver:
+def _resolver(connection: CommandContext, contents: CatalogView) -> Resolver:
     home, now = connection.home.node, connection.clock.now()
     return Resolver(connection.link, contents, home=home, now=now, watched=connection.facts.serving)
 
 
-async def search(connection: HomeConnection, text: str, *, after: str, limit: int) -> Listing:
+async def search(connection: CommandContext, text: str, *, after: str, limit: int) -> Listing:
     """List files and folders behind `after` whose keys have all words of a text, at least one of them in the name.
 
     Neither capitals nor accents matter.
@@ -200,7 +202,7 @@ async def search(connection: HomeConnection, text: str, *, after: str, limit: in
     return _as_listing(await _first_found(connection, await connection.contents(), query, limit + 1), limit)
 
 
-async def search_albums(connection: HomeConnection, text: str, *, after: str, limit: int) -> Listing:
+async def search_albums(connection: CommandContext, text: str, *, after: str, limit: int) -> Listing:
     """Search all that other members publish, as `search` does. An album that is damaged or lost is left out."""
     check_limit(limit)
     words, found = parse_words(text), list[FoundLine]()
@@ -212,7 +214,7 @@ async def search_albums(connection: HomeConnection, text: str, *, after: str, li
     return _as_listing(found, limit)
 
 
-async def _first_found(connection: HomeConnection, contents: Contents, query: Query, count: int) -> list[FoundLine]:
+async def _first_found(connection: CommandContext, contents: CatalogView, query: Query, count: int) -> list[FoundLine]:
     hits: list[Hit] = []
     async for some in _each_hits(connection, contents, query):
         hits += some

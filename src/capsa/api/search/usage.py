@@ -10,7 +10,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from capsa.api.copies.compaction import estimate_compactable
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.home.node_status import ask_care, ask_status
 from capsa.api.members.network import ask_balance
 from capsa.api.targets.listing import ask_targets
@@ -80,7 +80,7 @@ class DiskUsage(Struct, frozen=True):
     """The bytes that this computer has on each target, by its name, whatever the prefix."""
 
 
-async def measure(connection: HomeConnection, prefix: str = "", depth: int = 1) -> DiskUsage:
+async def measure(connection: CommandContext, prefix: str = "", depth: int = 1) -> DiskUsage:
     """Add up what is stored; `NotFoundError` if there is and was nothing under the prefix."""
     if not 0 <= depth <= DEPTH_MAX:
         raise UsageError(f"Folders cannot be listed {depth} levels deep.", f"Give 0 to {DEPTH_MAX}.")
@@ -129,7 +129,7 @@ async def measure(connection: HomeConnection, prefix: str = "", depth: int = 1) 
     return replace(found, here=balance.here, elsewhere=elsewhere, kept_by=balance.kept_by, estimated=estimated)
 
 
-async def _add_imported(connection: HomeConnection, usage: Usage, selection: Selection) -> None:
+async def _add_imported(connection: CommandContext, usage: Usage, selection: Selection) -> None:
     """Add the content that only imported snapshots have under its name: the catalog does not list it."""
     link, contents, seen = connection.link, await connection.contents(), HashSet()
     needed = await NeededData.open(

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from functools import partial
 
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.client.copies.targets import ask_borrowing_claims, end_borrowing
 from capsa.client.needs.walk import NeededData
 from capsa.client.snapshots.series import newest_first
@@ -13,7 +13,7 @@ from capsa.core.text.advice import BORROWED_HINT, BORROWED_PLACE
 from capsa.errors import DiskError
 
 
-async def is_borrowing(connection: HomeConnection, folder: str, snapshot: str | None = None) -> bool:
+async def is_borrowing(connection: CommandContext, folder: str, snapshot: str | None = None) -> bool:
     """Whether the `snapshot` with an id needs borrowed data; by default, this computer's last one of a folder."""
     if not (claims := await ask_borrowing_claims(connection.link)):
         return False
@@ -26,7 +26,7 @@ async def is_borrowing(connection: HomeConnection, folder: str, snapshot: str | 
     return any(one.id == meant for one in needed.select(snapshot_bits))
 
 
-async def require_separate_copy(connection: HomeConnection, folder: str, snapshot: str) -> None:
+async def require_separate_copy(connection: CommandContext, folder: str, snapshot: str) -> None:
     """Copy the borrowed data of a new snapshot. Raises `DiskError` if that is impossible; the snapshot stays."""
     if not await end_borrowing(
         connection.link, connection.entropy, partial(is_borrowing, connection, folder, snapshot)

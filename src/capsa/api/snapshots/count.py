@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from contextlib import suppress
 
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.snapshots.late import refresh_late_backups
 from capsa.client.copies.replication import ask_summary
 from capsa.client.needs.count import count_files
 from capsa.errors import UnknownKindError
 
 
-async def count_needed(connection: HomeConnection) -> None:
+async def count_needed(connection: CommandContext) -> None:
     """Grade all needed data: the node remembers the result, and the next backup stores lost files again."""
     await refresh_late_backups(connection)
     with suppress(UnknownKindError):

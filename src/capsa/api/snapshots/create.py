@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.snapshots.borrowed import require_separate_copy
 from capsa.api.snapshots.listing import Snapshot, check_snapshot, find_candidates, find_snapshots
-from capsa.api.snapshots.notes import HomeNotes, snapshots_turn
+from capsa.api.snapshots.notes import StateFiles, named_lock
 from capsa.client.listings.snapshots import StoredSnapshot
 from capsa.client.snapshots.maker import SnapshotService
 from capsa.core.files.caps import format_cap
@@ -21,15 +21,15 @@ from capsa.core.snapshots.selector import check_snapshot_name, means_now, select
 
 
 @asynccontextmanager
-async def snapshot_service(connection: HomeConnection) -> AsyncIterator[SnapshotService]:
+async def snapshot_service(connection: CommandContext) -> AsyncIterator[SnapshotService]:
     """Wait until no other command of this home makes or forgets snapshots; yield what does so."""
-    async with snapshots_turn(connection.home.root):
+    async with named_lock(connection.home.root):
         revoked = (await connection.roster()).revoked_devices(connection.home.owner)
-        yield SnapshotService(connection.files(), HomeNotes(connection.home.root), is_gone=revoked.__contains__)
+        yield SnapshotService(connection.files(), StateFiles(connection.home.root), is_gone=revoked.__contains__)
 
 
 async def make_snapshot(
-    connection: HomeConnection, prefix: str = "", name: str = "", *, maybe_empty: bool = False
+    connection: CommandContext, prefix: str = "", name: str = "", *, maybe_empty: bool = False
 ) -> Snapshot:
     """Make a snapshot of all that is stored under a key, or of everything; return once it is whole.
 
@@ -47,7 +47,7 @@ async def make_snapshot(
         return await check_snapshot(connection, Snapshot.of(made))
 
 
-async def find_own_pins(connection: HomeConnection, key: str) -> list[StoredSnapshot]:
+async def find_own_pins(connection: CommandContext, key: str) -> list[StoredSnapshot]:
     """Return the snapshots that this computer has pinned of a folder and of those in it; without a key, all."""
     pinned = [
         one for one in await find_snapshots(connection) if (one.name, one.device) == (PINNED, connection.home.node)
@@ -55,14 +55,14 @@ async def find_own_pins(connection: HomeConnection, key: str) -> list[StoredSnap
     return [one for one in pinned if not key or f"{one.prefix}/".startswith(f"{key}/")]
 
 
-async def unpin(connection: HomeConnection, key: str) -> None:
+async def unpin(connection: CommandContext, key: str) -> None:
     """Let the keep rules forget the snapshots that `find_own_pins` returns."""
     if pinned := await find_own_pins(connection, key):
         async with snapshot_service(connection) as service:
             await service.rename(pinned, "")
 
 
-async def share_folder(connection: HomeConnection, key: str, when: str | None = None) -> str:
+async def share_folder(connection: CommandContext, key: str, when: str | None = None) -> str:
     """Return a cap of all that is stored under a key, or was at some time: for as long as its snapshot is kept.
 
     That snapshot shows only this folder, and has a name, so that rules do not forget it.

@@ -9,17 +9,17 @@ from typing import Final
 
 from msgspec import Struct
 
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.snapshots.count import count_needed
 from capsa.api.snapshots.create import snapshot_service
 from capsa.api.snapshots.given_up import note_given_up
 from capsa.api.snapshots.late import find_all_late_backups, find_late_backups
 from capsa.api.snapshots.listing import Snapshot, find_snapshots, find_unreadable
-from capsa.api.snapshots.notes import HomeNotes
+from capsa.api.snapshots.notes import StateFiles
 from capsa.api.snapshots.restores import read_all_unfinished
 from capsa.api.targets.listing import ask_targets
-from capsa.client.copies.replication import glance_at_summary, wait_for_census
-from capsa.client.link import HomeLink
+from capsa.client.copies.replication import cached_summary, wait_for_census
+from capsa.client.link import ControlClient
 from capsa.client.listings.pages import ListingPages, fetch_all_pages
 from capsa.client.listings.snapshots import StoredSnapshot, UnreadableSnapshot, open_snapshot, read_snapshots
 from capsa.client.needs.count import grade_snapshots
@@ -71,7 +71,7 @@ class ForgetResult(Struct, frozen=True):
 
 
 async def forget_snapshots(
-    connection: HomeConnection,
+    connection: CommandContext,
     choice: SnapshotChoice,
     keep: KeepRules | None = None,
     *,
@@ -110,7 +110,7 @@ async def forget_snapshots(
 
 
 async def predict_forgotten(
-    connection: HomeConnection, key: str, keep: KeepRules, run: RunRecord
+    connection: CommandContext, key: str, keep: KeepRules, run: RunRecord
 ) -> list[StoredSnapshot]:
     """Return the snapshots of a folder that the keep rules would forget once a `run` has added its snapshot.
 
@@ -143,7 +143,7 @@ def _bind_rules(
 
 
 async def _judge(
-    connection: HomeConnection,
+    connection: CommandContext,
     keep: KeepRules,
     chosen: Sequence[StoredSnapshot],
     found: Sequence[StoredSnapshot],
@@ -169,7 +169,7 @@ async def _judge(
 
 
 async def _find_unreplaced(
-    connection: HomeConnection,
+    connection: CommandContext,
     judged: Sequence[KeptSnapshot[StoredSnapshot]],
     computer: Callable[[StoredSnapshot], bytes],
 ) -> list[str]:
@@ -186,7 +186,7 @@ async def _find_unreplaced(
 
 
 async def _estimate_copies(
-    connection: HomeConnection, judged: Sequence[KeptSnapshot[StoredSnapshot]]
+    connection: CommandContext, judged: Sequence[KeptSnapshot[StoredSnapshot]]
 ) -> list[Mapping[str, int]]:
     """Return the copies of snapshots as the node counts them; where it cannot be sure, also as their makers did.
 
@@ -198,7 +198,7 @@ async def _estimate_copies(
         await wait_for_census(link)
     elif (
         not is_lowered
-        and (await glance_at_summary(link)).is_all_replicated
+        and (await cached_summary(link)).is_all_replicated
         and not any(one.record.lacking for one in snapshots)
         and await _can_list_newest(link, [one.snapshot for one in judged if one.reasons])
     ):
@@ -209,7 +209,7 @@ async def _estimate_copies(
     return [*counted] if grading.is_exact else [*counted, recorded]
 
 
-async def _can_list_newest(link: HomeLink, kept: Sequence[StoredSnapshot]) -> bool:
+async def _can_list_newest(link: ControlClient, kept: Sequence[StoredSnapshot]) -> bool:
     """Whether the newest kept snapshots of each folder have whole listings: rot may be unnoticed so far."""
     newest = {(one.prefix, one.displaces): one for one in kept}
     return all([await fetch_all_pages(link, one.record.listing) for one in newest.values()])
@@ -225,7 +225,7 @@ def _choose(choice: SnapshotChoice, found: list[StoredSnapshot], now: float) -> 
     return list({one.entry.key: one for one in named or found}.values())
 
 
-async def _forget(connection: HomeConnection, ids: Set[str], *, by_rules: bool, with_versions: bool) -> None:
+async def _forget(connection: CommandContext, ids: Set[str], *, by_rules: bool, with_versions: bool) -> None:
     """Look the snapshots up again with the lock: a compaction or a repair may have rewritten them meanwhile."""
     async with snapshot_service(connection) as service:
         contents = await connection.contents()
@@ -234,18 +234,18 @@ async def _forget(connection: HomeConnection, ids: Set[str], *, by_rules: bool, 
         going = [one for one in found if one.id in ids]
         if with_versions:  # first, so that a repeat goes on
             staying = await NeededData.open(connection.link, contents, [one for one in found if one.id not in ids])
-            earlier = EarlierVersions(connection.files().recorder, HomeNotes(connection.home.root), staying)
+            earlier = EarlierVersions(connection.files().recorder, StateFiles(connection.home.root), staying)
             versions = await find_shown_only_by(going, staying)
             for folder in set[str]() if by_rules else {one.prefix for one in going}:
                 note_given_up(connection.home.root, folder, versions)
             await earlier.remove(versions, by_rules=by_rules)
         await service.forget(going)
-    if (count := (await glance_at_summary(connection.link)).count) and not ids.isdisjoint(count.damaged):
+    if (count := (await cached_summary(connection.link)).count) and not ids.isdisjoint(count.damaged):
         await count_needed(connection)
 
 
 async def _size_to_free(
-    connection: HomeConnection, going: Sequence[StoredSnapshot], staying: Sequence[StoredSnapshot]
+    connection: CommandContext, going: Sequence[StoredSnapshot], staying: Sequence[StoredSnapshot]
 ) -> int:
     """Return at most how many bytes forgetting these snapshots frees in each copy: files may share blocks."""
     contents, now = await connection.contents(), connection.clock.now()
@@ -270,7 +270,7 @@ class ShownKeys(Struct, frozen=True):
     others: list[StoredSnapshot]
 
 
-async def find_showing(connection: HomeConnection, ranges: Sequence[KeyRange]) -> ShownKeys:
+async def find_showing(connection: CommandContext, ranges: Sequence[KeyRange]) -> ShownKeys:
     """Return the snapshots that show any file in these ranges."""
     pages: dict[BlockId, Page] = {}
     found, snapshots = ShownKeys([], []), await find_snapshots(connection)
@@ -286,14 +286,14 @@ async def find_showing(connection: HomeConnection, ranges: Sequence[KeyRange]) -
     return found
 
 
-async def _remains_may_show(connection: HomeConnection, snapshot: StoredSnapshot, ranges: Sequence[KeyRange]) -> bool:
+async def _remains_may_show(connection: CommandContext, snapshot: StoredSnapshot, ranges: Sequence[KeyRange]) -> bool:
     """Whether the pages that are left of a damaged snapshot may show a file in these ranges."""
     pages = await ListingPages.read(connection.link, [snapshot.record.listing])
     async with aclosing(pages.versions(ranges)) as versions:
         return await anext(versions, None) is not None or pages.is_awaited
 
 
-async def check_all_searched(connection: HomeConnection) -> None:
+async def check_all_searched(connection: CommandContext) -> None:
     """Raise `UnreachableError` if `find_showing` passes over a snapshot of this computer that is only out of reach."""
     for one in await find_unreadable(connection):
         if isinstance(one, UnreadableSnapshot) and not one.lost:
@@ -303,7 +303,7 @@ async def check_all_searched(connection: HomeConnection) -> None:
             )
 
 
-async def take_out(connection: HomeConnection, ranges: Sequence[KeyRange]) -> ShownKeys:
+async def take_out(connection: CommandContext, ranges: Sequence[KeyRange]) -> ShownKeys:
     """Remove files from the snapshots of this computer and of revoked ones, and return what showed them."""
     async with snapshot_service(connection) as service:
         showing = await find_showing(connection, ranges)

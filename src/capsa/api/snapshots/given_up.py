@@ -13,9 +13,9 @@ from typing import Final
 
 from blake3 import blake3
 
-from capsa.api.snapshots.notes import HomeNotes
+from capsa.api.snapshots.notes import StateFiles
 from capsa.core.catalog.entries import VersionEntry
-from capsa.core.files.names import folders_of, lies_in
+from capsa.core.files.names import folders_of, is_under
 from capsa.errors import CapsaError
 
 _NOTES: Final = "given up "
@@ -28,15 +28,15 @@ def note_given_up(root: Path, folder: str, versions: Sequence[VersionEntry]) -> 
     One Lamport time stands for all of them, so the note does not grow: an older version that is still current was
     current when those snapshots were made.
     """
-    newest = max((one.lamport for one in versions if not folder or lies_in(one.key, folder)), default=0)
+    newest = max((one.lamport for one in versions if not folder or is_under(one.key, folder)), default=0)
     if newest > given_up_until(root, folder):
         with suppress(CapsaError):  # a full disk must not keep the owner from forgetting
-            HomeNotes(root).write_durably(_name_of(folder), newest.to_bytes(_SIZE, "big"))
+            StateFiles(root).write_durably(_name_of(folder), newest.to_bytes(_SIZE, "big"))
 
 
 def given_up_until(root: Path, folder: str) -> int:
     """Return the Lamport time up to which the versions in a folder need no further snapshot; 0 if there is none."""
-    notes = (HomeNotes(root).read(_name_of(one)) for one in ("", *folders_of(folder), folder))
+    notes = (StateFiles(root).read(_name_of(one)) for one in ("", *folders_of(folder), folder))
     return max((int.from_bytes(note, "big") for note in notes if len(note) == _SIZE), default=0)
 
 

@@ -18,7 +18,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from capsa.advice import advise
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.snapshots.listing import find_recorded_snapshots
 from capsa.client.listings.snapshots import StoredSnapshot
 from capsa.core.health.diagnosis.findings import Finding, Level
@@ -88,7 +88,7 @@ class _Series(Struct, frozen=True):
 
 
 async def find_late_backups(
-    connection: HomeConnection, snapshots: Sequence[StoredSnapshot], *, must_note: bool = False
+    connection: CommandContext, snapshots: Sequence[StoredSnapshot], *, must_note: bool = False
 ) -> list[StoredSnapshot]:
     """Return this computer's late backups among all `snapshots`, and note them for `check_late_backups`.
 
@@ -117,7 +117,7 @@ async def find_late_backups(
     return late
 
 
-async def refresh_late_backups(connection: HomeConnection) -> None:
+async def refresh_late_backups(connection: CommandContext) -> None:
     """Note the late backups while the keys are unlocked, if the catalog can be read."""
     with suppress(CapsaError):
         if (await connection.roster()).predecessors(connection.home.node):
@@ -125,7 +125,7 @@ async def refresh_late_backups(connection: HomeConnection) -> None:
 
 
 async def find_all_late_backups(
-    connection: HomeConnection, snapshots: Sequence[StoredSnapshot]
+    connection: CommandContext, snapshots: Sequence[StoredSnapshot]
 ) -> list[StoredSnapshot]:
     """Return what `find_late_backups` does, and the late backups of the owner's other computers.
 
@@ -138,7 +138,7 @@ async def find_all_late_backups(
 
 
 async def find_continued(
-    connection: HomeConnection, key: str, snapshots: Sequence[StoredSnapshot]
+    connection: CommandContext, key: str, snapshots: Sequence[StoredSnapshot]
 ) -> tuple[RunMark, ...]:
     """Return the version vector that a run over a folder records in its snapshot."""
     roster = await connection.roster()
@@ -146,7 +146,7 @@ async def find_continued(
     return marks_of(series.vector(roster, _notes_in(LINEAGE.read(connection.home.root), snapshots).get(_name_of(key))))
 
 
-async def note_continued_from(connection: HomeConnection, snapshot: StoredSnapshot, *, is_restored: bool) -> None:
+async def note_continued_from(connection: CommandContext, snapshot: StoredSnapshot, *, is_restored: bool) -> None:
     """Note that a folder on this computer continues from another computer's snapshot, so that later ones are late.
 
     If the snapshot is late itself, that acknowledges it only if it `is_restored` completely, and if this computer has
@@ -166,7 +166,7 @@ async def note_continued_from(connection: HomeConnection, snapshot: StoredSnapsh
     await find_late_backups(connection, snapshots)
 
 
-async def acknowledge_late_backups(connection: HomeConnection, key: str, snapshots: Sequence[StoredSnapshot]) -> None:
+async def acknowledge_late_backups(connection: CommandContext, key: str, snapshots: Sequence[StoredSnapshot]) -> None:
     """Let a folder count as continuing its late backups. Raises `CapsaError` if the disk does not take that."""
     root, roster = connection.home.root, await connection.roster()
     folders, series = _notes_in(LINEAGE.read(root), snapshots), _own_series(connection, key, snapshots, roster)
@@ -211,7 +211,7 @@ def _group(snapshots: Sequence[StoredSnapshot], roster: Roster) -> dict[tuple[No
     return {(computer, prefix): _Series(computer, backups) for (computer, prefix), backups in groups.items()}
 
 
-def _own_series(connection: HomeConnection, key: str, snapshots: Sequence[StoredSnapshot], roster: Roster) -> _Series:
+def _own_series(connection: CommandContext, key: str, snapshots: Sequence[StoredSnapshot], roster: Roster) -> _Series:
     here = connection.home.node
     return _group(snapshots, roster).get((here, key), _Series(here, ()))
 

@@ -9,10 +9,10 @@ from datetime import datetime
 from msgspec import Struct
 from msgspec.structs import replace
 
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.home.settings import settings_or_defaults
 from capsa.api.targets.listing import ask_targets
-from capsa.client.copies.replication import ask_replication, ask_summary, glance_at_summary
+from capsa.client.copies.replication import ask_replication, ask_summary, cached_summary
 from capsa.client.listings.snapshots import StoredSnapshot, UnreadableSnapshot, read_snapshots, recount
 from capsa.client.needs.count import Grading, grade_snapshots
 from capsa.core.copies.grades import TargetCoverage
@@ -90,23 +90,23 @@ class Snapshot(Struct, frozen=True):
         )
 
 
-async def find_snapshots(connection: HomeConnection) -> list[StoredSnapshot]:
+async def find_snapshots(connection: CommandContext) -> list[StoredSnapshot]:
     """Return all snapshots whose files this home can read, the oldest first, with the copies that they lack now."""
     return await recount(connection.link, await find_recorded_snapshots(connection), connection.home.node)
 
 
-async def find_recorded_snapshots(connection: HomeConnection) -> list[StoredSnapshot]:
+async def find_recorded_snapshots(connection: CommandContext) -> list[StoredSnapshot]:
     """Return all readable snapshots without reading their listings: `lacking` is as recorded, and may be outdated."""
     return [one for one in await _read_all(connection) if not isinstance(one, UnreadableSnapshot)]
 
 
-async def find_unreadable(connection: HomeConnection) -> list[StoredSnapshot]:
+async def find_unreadable(connection: CommandContext) -> list[StoredSnapshot]:
     """Return the other snapshots, but for those of other computers that are out of reach: these are gaps."""
     unreadable = [one for one in await _read_all(connection) if isinstance(one, UnreadableSnapshot)]
     return [one for one in unreadable if one.lost or one.device == connection.home.node]
 
 
-async def find_backed_up(connection: HomeConnection) -> frozenset[str]:
+async def find_backed_up(connection: CommandContext) -> frozenset[str]:
     """Return the folders that have a schedule on this computer and, if the keys are unlocked, a backup's snapshot."""
     scheduled = frozenset(rule.key for rule in settings_or_defaults(connection.home.root).keep or ())
     return scheduled | backed_up_by(await _read_all(connection)) if connection.opened else scheduled
@@ -117,7 +117,7 @@ def backed_up_by(snapshots: Iterable[StoredSnapshot]) -> frozenset[str]:
     return frozenset(one.prefix for one in snapshots if one.run and one.run.owns)
 
 
-async def _read_all(connection: HomeConnection) -> list[StoredSnapshot]:
+async def _read_all(connection: CommandContext) -> list[StoredSnapshot]:
     contents = await connection.contents()
     state = frozenset[object](contents.roots.items())
     found = connection.snapshots.get(state)
@@ -129,7 +129,7 @@ async def _read_all(connection: HomeConnection) -> list[StoredSnapshot]:
     return found
 
 
-async def find_candidates(connection: HomeConnection, when: str) -> list[StoredSnapshot]:
+async def find_candidates(connection: CommandContext, when: str) -> list[StoredSnapshot]:
     """Return the snapshots among which a name or time selects.
 
     An imported snapshot is `latest` only if its folder has no other kind of snapshot, whatever its date is.
@@ -148,7 +148,7 @@ async def find_candidates(connection: HomeConnection, when: str) -> list[StoredS
     return [one for one in snapshots if one.id in real or one.prefix not in folders]
 
 
-async def list_snapshots(connection: HomeConnection, folder: Spellings = ()) -> list[Snapshot]:
+async def list_snapshots(connection: CommandContext, folder: Spellings = ()) -> list[Snapshot]:
     """Return all snapshots, or those that may show a `folder`, the oldest first."""
     link, without_listing = connection.link, set[str]()
     found = [*await find_snapshots(connection), *await find_unreadable(connection)]
@@ -166,7 +166,7 @@ async def list_snapshots(connection: HomeConnection, folder: Spellings = ()) -> 
 
 
 async def _apply_grades(
-    connection: HomeConnection, snapshots: Sequence[Snapshot], grading: Grading, coverage: TargetCoverage
+    connection: CommandContext, snapshots: Sequence[Snapshot], grading: Grading, coverage: TargetCoverage
 ) -> list[Snapshot]:
     """Return these snapshots with what a grading has found.
 
@@ -188,7 +188,7 @@ async def _apply_grades(
 
 
 async def allow_for_targets(
-    connection: HomeConnection, snapshots: Sequence[Snapshot], without_listing: Collection[str] = ()
+    connection: CommandContext, snapshots: Sequence[Snapshot], without_listing: Collection[str] = ()
 ) -> list[Snapshot]:
     """Return these snapshots; a damaged one is `unchecked` instead while a target may have what it lacks.
 
@@ -205,9 +205,9 @@ async def allow_for_targets(
     return [judge(one) for one in snapshots]
 
 
-async def check_snapshot(connection: HomeConnection, made: Snapshot) -> Snapshot:
+async def check_snapshot(connection: CommandContext, made: Snapshot) -> Snapshot:
     """Return a snapshot that was just made with what the node knows of the claims that it took over from others."""
-    summary = await glance_at_summary(connection.link)
+    summary = await cached_summary(connection.link)
     if summary.is_all_replicated or (made.lacking and not summary.suspects_loss):
         return made
     stored = [one for one in await _read_all(connection) if one.id == made.id]
@@ -217,7 +217,7 @@ async def check_snapshot(connection: HomeConnection, made: Snapshot) -> Snapshot
     return replace(made, lacking=made.lacking or int(copies != COMPLETE), damaged=copies == DAMAGED)
 
 
-async def is_on_enough_targets(connection: HomeConnection, made: Snapshot | None, coverage: TargetCoverage) -> bool:
+async def is_on_enough_targets(connection: CommandContext, made: Snapshot | None, coverage: TargetCoverage) -> bool:
     """Whether the targets, which take the place of members, are enough for a snapshot; without one, for everything."""
     if coverage.has_enough or not coverage.has_catalog or made is None:
         return coverage.has_enough

@@ -29,7 +29,7 @@ _PACKS_LOCK: Final = "packs"
 """The lock that restores share while they read packs, and that a compaction holds alone while it rewrites them."""
 
 
-class HomeNotes:
+class StateFiles:
     """Notes in files of the data directory. A missing note reads as empty."""
 
     def __init__(self, root: Path) -> None:
@@ -72,11 +72,11 @@ class HomeNotes:
 
 def last_reconciled(root: Path) -> int | None:
     """Return the Unix time at which the home's claims were last reconciled with its needed data."""
-    return int.from_bytes(HomeNotes(root).read(_RECONCILED), "big") or None
+    return int.from_bytes(StateFiles(root).read(_RECONCILED), "big") or None
 
 
 def note_reconciled(root: Path, now: float) -> None:
-    HomeNotes(root).write(_RECONCILED, int(now).to_bytes(8, "big"))
+    StateFiles(root).write(_RECONCILED, int(now).to_bytes(8, "big"))
 
 
 def is_reconciliation_due(root: Path, now: float) -> bool:
@@ -85,9 +85,7 @@ def is_reconciliation_due(root: Path, now: float) -> bool:
 
 
 @asynccontextmanager
-async def snapshots_turn(
-    root: Path, name: str = "lock", *, shared: bool = False, wait: bool = True
-) -> AsyncIterator[None]:
+async def named_lock(root: Path, name: str = "lock", *, shared: bool = False, wait: bool = True) -> AsyncIterator[None]:
     """Wait for the data directory's lock `name`, and hold it. The default lock guards changes to snapshots.
 
     Several commands can have a `shared` lock at once. Without `wait`, a lock that is taken raises `BlockingIOError`.
@@ -125,7 +123,7 @@ async def postponing_compaction(root: Path) -> AsyncIterator[None]:
     """Wait for a running compaction, and let none begin: a restore reads files where they were when it was planned."""
     async with AsyncExitStack() as stack:
         with suppress(DiskError):  # a full or failing disk must not prevent a restore
-            await stack.enter_async_context(snapshots_turn(root, _PACKS_LOCK, shared=True))
+            await stack.enter_async_context(named_lock(root, _PACKS_LOCK, shared=True))
         yield
 
 
@@ -134,7 +132,7 @@ async def compaction_turn(root: Path) -> AsyncIterator[None]:
     """Keep restores waiting while packs are rewritten. Raises `RefusedError` if a restore is already running."""
     async with AsyncExitStack() as stack:
         try:
-            await stack.enter_async_context(snapshots_turn(root, _PACKS_LOCK, wait=False))
+            await stack.enter_async_context(named_lock(root, _PACKS_LOCK, wait=False))
         except BlockingIOError:
             raise RefusedError(
                 "Nothing can be compacted while a restore is running.", "Try again afterwards."

@@ -11,12 +11,12 @@ from typing import Literal, TypeAlias
 from msgspec import Struct
 
 from capsa.advice import Advice, at_terminal
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.results import StoredFile, stored_file_of
 from capsa.api.snapshots.listing import Snapshot, allow_for_targets, find_candidates, find_snapshots, find_unreadable
 from capsa.client.batches import abatched
 from capsa.client.bin.restorer import RESTORED_MAX, RestoreRequest
-from capsa.client.catalog.contents import Contents
+from capsa.client.catalog.contents import CatalogView
 from capsa.client.listings.snapshots import open_snapshots
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.notes import attributes_of
@@ -58,12 +58,12 @@ class Change(Struct, frozen=True):
     metadata_only: bool = False
 
 
-async def look_back(
-    connection: HomeConnection,
+async def catalog_at(
+    connection: CommandContext,
     at: When | None,
     key: str | Spellings,
     on_found: Callable[[Sequence[Snapshot]], None] = lambda snapshots: None,
-) -> HomeConnection:
+) -> CommandContext:
     """Return a connection that shows files as they were at a time, by the snapshots that cover `key`.
 
     `on_found` gets these, the oldest first. Raises `NotFoundError` if there is none.
@@ -84,7 +84,7 @@ async def look_back(
     return replace(connection, view=contents, covered=covered)
 
 
-async def advise_on_imports(connection: HomeConnection, path: str) -> Advice:
+async def advise_on_imports(connection: CommandContext, path: str) -> Advice:
     """Say how to read a path from the newest imported snapshot that has it; return empty advice if none does."""
     key = path.removesuffix("/")
     with suppress(CapsaError):  # the caller is reporting another error
@@ -98,7 +98,7 @@ async def advise_on_imports(connection: HomeConnection, path: str) -> Advice:
     return Advice()
 
 
-async def _check_readable(connection: HomeConnection, text: str) -> None:
+async def _check_readable(connection: CommandContext, text: str) -> None:
     """Raise if a text is the id of a snapshot that is listed, but whose record cannot be read."""
     beginning = text.strip()[:ID_SHOWN]  # the rest of its id is in the record
     unreadable = [Snapshot.of(one) for one in with_id(beginning, await find_unreadable(connection))]
@@ -125,7 +125,7 @@ def check_alone(at: When | None, what: str, version: object) -> None:
 
 
 async def list_changes(
-    before: HomeConnection, after: HomeConnection, prefix: str, start_after: str = ""
+    before: CommandContext, after: CommandContext, prefix: str, start_after: str = ""
 ) -> AsyncIterator[Change]:
     """Yield the files below a prefix, behind `start_after`, that differ between what two connections show.
 
@@ -143,7 +143,7 @@ async def list_changes(
         yield Change(found.key, what, _then(found.before), _then(found.after), is_same)
 
 
-def _covers(connection: HomeConnection, key: str) -> bool:
+def _covers(connection: CommandContext, key: str) -> bool:
     return not connection.covered or f"{key}/".startswith(tuple(f"{prefix}/" for prefix in connection.covered))
 
 
@@ -155,12 +155,12 @@ def _look_alike(one: VersionEntry, other: VersionEntry) -> bool:
     return one.mtime_ns == other.mtime_ns and look_alike(attributes_of(one), attributes_of(other))
 
 
-async def bring_back(connection: HomeConnection, key: str, at: When) -> list[StoredFile]:
+async def bring_back(connection: CommandContext, key: str, at: When) -> list[StoredFile]:
     """Store a file, or all that was in a folder, as it was at a time: as new versions, where they differ from today's.
 
     What came later stays. Raises the first error after the rest is done.
     """
-    past = await (await look_back(connection, at, key)).shown()
+    past = await (await catalog_at(connection, at, key)).shown()
     selection = Selection(await past.spelling(Selection.spellings(key)))
     if selection.key and not ((await past.look_up(selection.key)).versions or await past.is_folder(selection.key)):
         raise NotFoundError(f"{selection.key} was not stored then.", at_terminal("`capsa snapshots` lists the days."))
@@ -176,7 +176,7 @@ async def bring_back(connection: HomeConnection, key: str, at: When) -> list[Sto
 
 
 async def _compare(
-    before: Contents, after: Contents, keys: KeyRange, look: Callable[[VersionEntry], object] = content_of
+    before: CatalogView, after: CatalogView, keys: KeyRange, look: Callable[[VersionEntry], object] = content_of
 ) -> AsyncIterator[Difference]:
     """Yield the keys in a range that differ, in order; pages that both sides share are not read."""
     differences = Differences([*before.roots.values()], [*after.roots.values()], keys, look=look)

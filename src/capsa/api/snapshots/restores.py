@@ -17,7 +17,7 @@ from msgspec.structs import replace
 
 from capsa.advice import advise
 from capsa.api.home.places import without_links
-from capsa.core.files.names import lies_in, overlap
+from capsa.core.files.names import is_under, overlap
 from capsa.core.files.restore_paths import PART_SUFFIX
 from capsa.core.health.diagnosis.findings import Finding, Level
 from capsa.errors import CapsaError
@@ -103,13 +103,13 @@ def note_finished(root: Path, restore: UnfinishedRestore) -> None:
     with suppress(CapsaError):  # the files are restored, and the health status names a record that is left
         RESTORES.put(root, None, _name_of(restore))
         for one in () if restore.patterns else read_unfinished(root):
-            if lies_in(one.key, restore.key) and one.path.is_relative_to(restore.path):
+            if is_under(one.key, restore.key) and one.path.is_relative_to(restore.path):
                 RESTORES.put(root, None, _name_of(one))
 
 
 def dismiss_unfinished(root: Path, key: str) -> list[UnfinishedRestore]:
     """Forget the restores of a key and of all in it, and return them. What they have written stays."""
-    dismissed = {name: one for name, one in RESTORES.read(root).records.items() if lies_in(one.key, key)}
+    dismissed = {name: one for name, one in RESTORES.read(root).records.items() if is_under(one.key, key)}
     for name in dismissed:
         RESTORES.put(root, None, name)
     return list(dismissed.values())

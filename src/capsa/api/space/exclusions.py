@@ -11,7 +11,7 @@ from capsa.api.home.places import local
 from capsa.api.home.settings import read_settings
 from capsa.client.files.disk_paths import name_of, status_of
 from capsa.client.scan.exclusions import Rules
-from capsa.client.scan.mounts import CACHE_TAG, Borders
+from capsa.client.scan.mounts import CACHE_TAG, ScanLimits
 from capsa.client.scan.walk import find_tag, open_folder
 from capsa.core.files.filenames import plain
 from capsa.core.files.names import SEPARATOR, folders_of
@@ -22,7 +22,7 @@ from capsa.errors import CapsaError, NotFoundError
 class SourceFolder:
     """A folder that this computer backs up, with its exclusions. Its methods take stored paths relative to it."""
 
-    def __init__(self, path: Path, rules: Rules | None, borders: Borders) -> None:
+    def __init__(self, path: Path, rules: Rules | None, borders: ScanLimits) -> None:
         """Without `rules`, the exclusions are unknown, and nothing counts as excluded."""
         self._path = path
         self._rules = rules
@@ -39,11 +39,11 @@ class SourceFolder:
                     sources = sources_of(root, rule, ExcludeFiles())
                     return cls(Path(rule.folder), sources.exclusions.of(rule.folder), sources.borders)
         except CapsaError:
-            return cls(path, None, Borders())
+            return cls(path, None, ScanLimits())
         rules = Rules.of(decode_texts(last_run.exclude))
         if filters is None:
-            return cls(path, rules if last_run.knows_exclusions else None, Borders(tags=(CACHE_TAG,)))
-        borders = Borders(tags=(CACHE_TAG, *map(os.fsdecode, filters.tags)), size_max=filters.size_max)
+            return cls(path, rules if last_run.knows_exclusions else None, ScanLimits(tags=(CACHE_TAG,)))
+        borders = ScanLimits(tags=(CACHE_TAG, *map(os.fsdecode, filters.tags)), size_max=filters.size_max)
         return cls(path, rules.with_listed(decode_texts(filters.listed), os.fsdecode(filters.top)), borders)
 
     def has_file(self, within: str) -> bool:

@@ -8,13 +8,13 @@ from msgspec import Struct
 
 from capsa.advice import advise
 from capsa.api.backup.targets import is_calm
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.home.node_status import ask_status
 from capsa.api.snapshots.count import count_needed
 from capsa.api.snapshots.create import snapshot_service
 from capsa.api.snapshots.forget import SnapshotChoice, forget_snapshots
 from capsa.api.snapshots.listing import find_recorded_snapshots
-from capsa.api.snapshots.notes import HomeNotes, lock_of, snapshots_turn
+from capsa.api.snapshots.notes import StateFiles, lock_of, named_lock
 from capsa.api.space.survey import SpaceSurvey, SurveyedFolder, VersionGroup
 from capsa.client.catalog.versions import version_id
 from capsa.client.needs.walk import NeededData
@@ -46,12 +46,12 @@ class Reclamation(Struct, frozen=True):
     """Whether the `snapshots` are forgotten instead of rewritten. If so, `versions` includes all that only they had."""
 
 
-async def find_folder(connection: HomeConnection, typed: str) -> SurveyedFolder:
+async def find_folder(connection: CommandContext, typed: str) -> SurveyedFolder:
     """Return the folder with a typed name; `NotFoundError` unless it is a backup or a top-level folder."""
     return (await _survey(connection, typed))[1]
 
 
-async def _survey(connection: HomeConnection, typed: str) -> tuple[SpaceSurvey, SurveyedFolder]:
+async def _survey(connection: CommandContext, typed: str) -> tuple[SpaceSurvey, SurveyedFolder]:
     Selection.check_named(typed)
     survey = await SpaceSurvey.take(connection)
     for key in Selection.spellings(typed):
@@ -60,7 +60,7 @@ async def _survey(connection: HomeConnection, typed: str) -> tuple[SpaceSurvey, 
     raise NotFoundError(f"{typed} is neither a backup nor a top-level folder.", SEE_USAGE)
 
 
-async def plan_reclamation(connection: HomeConnection, use: Use, typed: str) -> Reclamation:
+async def plan_reclamation(connection: CommandContext, use: Use, typed: str) -> Reclamation:
     """Return what `reclaim` would remove from a folder, and change nothing.
 
     Raises `RefusedError` during a mass change that is not acknowledged, and while the catalog is incomplete.
@@ -71,7 +71,7 @@ async def plan_reclamation(connection: HomeConnection, use: Use, typed: str) -> 
     return await _plan(*await _survey(connection, typed), use, forgets=forgets)
 
 
-async def _check_calm(connection: HomeConnection) -> None:
+async def _check_calm(connection: CommandContext) -> None:
     if not await is_calm(connection):
         raise RefusedError(
             "Nothing was removed, because a mass change has not been acknowledged, or your catalog is incomplete. "
@@ -101,12 +101,12 @@ async def _plan(survey: SpaceSurvey, folder: SurveyedFolder, use: Use, *, forget
     )
 
 
-async def reclaim(connection: HomeConnection, plan: Reclamation) -> int:
+async def reclaim(connection: CommandContext, plan: Reclamation) -> int:
     """Carry out a plan, and return how many of its versions had to stay. A repeat continues an interrupted run.
 
     Raises `ChangedError`, with nothing removed, if the plan is out of date.
     """
-    async with snapshots_turn(connection.home.root, lock_of(plan.key)):  # no backup of the folder runs meanwhile
+    async with named_lock(connection.home.root, lock_of(plan.key)):  # no backup of the folder runs meanwhile
         await _check_calm(connection)
         survey, folder = await _survey(connection, plan.key)
         if await _plan(survey, folder, plan.use, forgets=plan.forgets) != plan:
@@ -119,7 +119,7 @@ async def reclaim(connection: HomeConnection, plan: Reclamation) -> int:
     return await _count_remaining(connection, plan.versions)
 
 
-async def _remove_from_snapshots(connection: HomeConnection, plan: Reclamation) -> None:
+async def _remove_from_snapshots(connection: CommandContext, plan: Reclamation) -> None:
     if not plan.snapshots:
         return
     if plan.forgets:  # by a keep rule, which spares a snapshot as long as the newer ones have fewer intact copies
@@ -131,7 +131,7 @@ async def _remove_from_snapshots(connection: HomeConnection, plan: Reclamation) 
         await service.take_out(_ranges_of(plan.versions), showing)
 
 
-async def _remove_from_catalog(connection: HomeConnection, use: Use, versions: Sequence[VersionEntry]) -> None:
+async def _remove_from_catalog(connection: CommandContext, use: Use, versions: Sequence[VersionEntry]) -> None:
     """Remove versions from the catalog, unless a snapshot still shows them or their file has changed meanwhile."""
     async with snapshot_service(connection):
         needed, ranges = await NeededData.open(connection.link, await connection.contents()), _ranges_of(versions)
@@ -140,7 +140,7 @@ async def _remove_from_catalog(connection: HomeConnection, use: Use, versions: S
         views = await needed.contents.look_up_all(sorted({key for key, _ in going}))
         listed = [one for view in views.values() for one in view.versions if (one.key, one.digest) in going]
         if use is Use.OLDER:
-            earlier = EarlierVersions(connection.files().recorder, HomeNotes(connection.home.root), needed)
+            earlier = EarlierVersions(connection.files().recorder, StateFiles(connection.home.root), needed)
             await earlier.remove(sorted(listed, key=lambda one: one.key), by_rules=True)
         elif use is Use.EXCLUDED:
             keys, ids = sorted({one.key for one in listed}), {version_id(one) for one in versions}
@@ -149,7 +149,7 @@ async def _remove_from_catalog(connection: HomeConnection, use: Use, versions: S
                     raise removed.error
 
 
-async def _count_remaining(connection: HomeConnection, versions: Sequence[VersionEntry]) -> int:
+async def _count_remaining(connection: CommandContext, versions: Sequence[VersionEntry]) -> int:
     needed = await NeededData.open(connection.link, await connection.contents())
     remaining = {(one.key, one.digest) async for one, _ in needed.versions(_ranges_of(versions))}
     return sum((one.key, one.digest) in remaining for one in versions)

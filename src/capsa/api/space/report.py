@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from capsa.api.copies.compaction import estimate_compactable
 from capsa.api.copies.local_copy import find_other_places, keeps_local_copy
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.home.node_status import ask_status
 from capsa.api.members.network import ask_balance
 from capsa.api.results import Balance
@@ -29,7 +29,7 @@ _IN_CATALOG: Final = (Use.CURRENT, Use.OLDER, Use.EXCLUDED)
 """The versions that leave this computer when a backup drops its local copy."""
 
 
-async def rank_space(connection: HomeConnection, *, is_disk_full: bool = False) -> list[Ranking]:
+async def rank_space(connection: CommandContext, *, is_disk_full: bool = False) -> list[Ranking]:
     """Return a ranking for each place that is short of space; if none is, one ranking of all that can be freed.
 
     `is_disk_full` says that this computer has just refused some data, whatever its free space. Needs unlocked keys.
@@ -46,20 +46,20 @@ async def rank_space(connection: HomeConnection, *, is_disk_full: bool = False) 
     return [rank(uses, place, status.shortest_bin or BIN_DAYS) for place in places]
 
 
-async def measure_excluded(connection: HomeConnection, key: str) -> int:
+async def measure_excluded(connection: CommandContext, key: str) -> int:
     """Return the bytes of the files that a backup excludes, but that are still stored."""
     folder = (await SpaceSurvey.take(connection)).folders.get(key)
     return folder.excluded_size if folder else 0
 
 
-def _is_disk_tight(connection: HomeConnection) -> bool:
+def _is_disk_tight(connection: CommandContext) -> bool:
     with suppress(OSError):
         space = available_space(connection.home.root)
         return space.size > 0 and space.free <= Margin.TIGHT.size_on(space.size)
     return False
 
 
-async def _find_uses(connection: HomeConnection) -> list[SpaceUse]:
+async def _find_uses(connection: CommandContext) -> list[SpaceUse]:
     """Return all that takes space, except for the bins of targets."""
     balance, shares = await ask_balance(connection), tuple[BinShare, ...]()
     with suppress(UnknownKindError):
@@ -96,7 +96,7 @@ def _uses_of_members(balance: Balance) -> Iterator[SpaceUse]:
         yield SpaceUse(Use.MEMBER, one.kept_for, name, local_size=one.kept_for)
 
 
-async def _measure_bins(connection: HomeConnection, targets: Sequence[TargetLine]) -> list[SpaceUse]:
+async def _measure_bins(connection: CommandContext, targets: Sequence[TargetLine]) -> list[SpaceUse]:
     """Return the bins of those targets that can be read now."""
     uses = []
     for line in targets:

@@ -11,7 +11,7 @@ from collections.abc import Collection, Iterable
 
 from msgspec import Struct
 
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.snapshots.late import find_all_late_backups
 from capsa.api.snapshots.restores import read_all_unfinished
 from capsa.api.space.exclusions import SourceFolder
@@ -97,7 +97,7 @@ class _History(Struct):
 class SpaceSurvey:
     """The stored folders, with their versions in groups. Begin with `take`."""
 
-    def __init__(self, connection: HomeConnection, needed: NeededData, own: Collection[NodeId]) -> None:
+    def __init__(self, connection: CommandContext, needed: NeededData, own: Collection[NodeId]) -> None:
         """Create an empty survey. `own` has the ids of this computer and of the computers that it replaces."""
         self._connection = connection
         self._own = own
@@ -111,7 +111,7 @@ class SpaceSurvey:
         """The stored paths of the files that are on the disk again, but that only earlier snapshots have."""
 
     @classmethod
-    async def take(cls, connection: HomeConnection) -> SpaceSurvey:
+    async def take(cls, connection: CommandContext) -> SpaceSurvey:
         """Read the catalog and the snapshots. Needs unlocked keys, and changes nothing."""
         needed, here = await NeededData.open(connection.link, await connection.contents()), connection.home.node
         survey = cls(connection, needed, (await connection.roster()).predecessors(here) | {here})

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Final
 
 from capsa.advice import advise, at_terminal
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.targets.listing import ask_targets
 from capsa.core.control.commands import Done
 from capsa.core.control.targets import AcknowledgeCorrections, SeenCorrections, TargetAddress, TargetLine
@@ -24,7 +24,7 @@ from capsa.stores.targets.directory import in_own_thread
 _ANSWER_SECONDS: Final = 20.0
 
 
-async def check_parity_choice(connection: HomeConnection, address: TargetAddress, parity: object) -> None:
+async def check_parity_choice(connection: CommandContext, address: TargetAddress, parity: object) -> None:
     """Raise unless the node can switch parity on or off for the target at an address. None stands for no choice."""
     if parity is None:
         return
@@ -55,7 +55,7 @@ async def warn_of_file_system(line: TargetLine, stored: int) -> tuple[str, ...]:
     return ()
 
 
-async def acknowledge_bad_sectors(connection: HomeConnection) -> list[str]:
+async def acknowledge_bad_sectors(connection: CommandContext) -> list[str]:
     """End the warnings about the sectors that were corrected so far, and return the names of their targets."""
     if lines := [line for line in await ask_targets(connection) if check_corrections([line])]:
         counts = tuple(SeenCorrections(line.id, line.parity.corrected) for line in lines)

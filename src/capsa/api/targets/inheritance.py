@@ -6,9 +6,9 @@ import asyncio
 from contextlib import suppress
 from typing import Final
 
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.client.copies.counts import wait_for_inheritance
-from capsa.client.copies.replication import ask_summary, glance_at_summary
+from capsa.client.copies.replication import ask_summary, cached_summary
 from capsa.client.needs.count import count_files
 from capsa.client.needs.unneeded import disregard_unnamed
 from capsa.errors import CapsaError
@@ -16,7 +16,7 @@ from capsa.errors import CapsaError
 _SEARCH_SECONDS: Final = 60.0
 
 
-async def count_inherited(connection: HomeConnection) -> bool:
+async def count_inherited(connection: CommandContext) -> bool:
     """Count the needed data if the node's last count leaves doubts.
 
     Returns False, and does nothing, if the keys are locked, or if no computer is revoked.
@@ -37,7 +37,7 @@ async def count_inherited(connection: HomeConnection) -> bool:
     return True
 
 
-async def count_carried(connection: HomeConnection) -> None:
+async def count_carried(connection: CommandContext) -> None:
     """Count the needed data if a shared target has brought a catalog that no other node can vouch for.
 
     Without that count, a status with locked keys could not tell whether the files of that catalog are all there.
@@ -45,6 +45,6 @@ async def count_carried(connection: HomeConnection) -> None:
     link = connection.link
     if connection.opened is not None and connection.facts.members < 2:
         with suppress(CapsaError):  # then the status asks for a count
-            if (await glance_at_summary(link)).unchecked:
+            if (await cached_summary(link)).unchecked:
                 summary = await ask_summary(link)
                 await count_files(link, await connection.contents(), summary, connection.clock.now())

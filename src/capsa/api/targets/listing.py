@@ -11,10 +11,10 @@ from typing import TYPE_CHECKING, Final, TypeVar
 from msgspec import Struct
 
 from capsa.advice import advise
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.home.settings import settings_or_defaults
 from capsa.api.results import OtherTarget, moment_if
-from capsa.client.copies.replication import glance_at_summary
+from capsa.client.copies.replication import cached_summary
 from capsa.core.control.targets import Condition, ListTargetKinds, ListTargets, TargetKinds, TargetLine, Targets
 from capsa.core.copies.grades import GradeSummary, TargetCoverage
 from capsa.core.health.parity import advise_on_missing_parity, warn_of_corrections
@@ -100,14 +100,14 @@ class Target(Struct, frozen=True):
         )
 
 
-async def ask_targets(connection: HomeConnection, *, look: bool = False) -> tuple[TargetLine, ...]:
+async def ask_targets(connection: CommandContext, *, look: bool = False) -> tuple[TargetLine, ...]:
     """Return what the node knows of the targets; a running node of an earlier release knows none."""
     with suppress(UnknownKindError):
         return (await connection.link.ask(ListTargets(look), Targets)).lines
     return ()
 
 
-async def check_node_knows(connection: HomeConnection, kind: TargetKind) -> None:
+async def check_node_knows(connection: CommandContext, kind: TargetKind) -> None:
     """Raise `RefusedError` if the running node is too old for a kind. It might take the location for a folder."""
     with suppress(UnknownKindError):
         if kind in ORIGINAL_KINDS or kind.name in (await connection.link.ask(ListTargetKinds(), TargetKinds)).names:
@@ -118,26 +118,26 @@ async def check_node_knows(connection: HomeConnection, kind: TargetKind) -> None
     )
 
 
-async def ask_coverage(connection: HomeConnection) -> TargetCoverage:
+async def ask_coverage(connection: CommandContext) -> TargetCoverage:
     """Return what the targets have of the owner's claims, and whether they take the place of members."""
-    return (await glance_at_summary(connection.link)).targets if await ask_targets(connection) else TargetCoverage()
+    return (await cached_summary(connection.link)).targets if await ask_targets(connection) else TargetCoverage()
 
 
-async def find_recovery_targets(connection: HomeConnection) -> list[TargetLine]:
+async def find_recovery_targets(connection: CommandContext) -> list[TargetLine]:
     """Return the targets that a new computer would recover from, because there is no member to recover from."""
     return protecting(await ask_targets(connection)) if (await ask_coverage(connection)).replace_members else []
 
 
-async def list_targets(connection: HomeConnection) -> list[Target]:
+async def list_targets(connection: CommandContext) -> list[Target]:
     """Return the targets, after a look at which disks are plugged in."""
     return await describe_targets(connection, await ask_targets(connection, look=True))
 
 
 async def describe_targets(
-    connection: HomeConnection, lines: Sequence[TargetLine], summary: GradeSummary | None = None
+    connection: CommandContext, lines: Sequence[TargetLine], summary: GradeSummary | None = None
 ) -> list[Target]:
     """Return what the node says of targets as programs see it. A caller who has the node's `summary` may pass it."""
-    places = find_places(lines, summary or await glance_at_summary(connection.link)) if lines else ()
+    places = find_places(lines, summary or await cached_summary(connection.link)) if lines else ()
     snapshots: Sequence[StoredSnapshot] | None = None
     if connection.opened is not None and not all(line.is_current for line in lines):
         from capsa.client.listings.snapshots import read_snapshots  # here, since most homes have no target
@@ -181,7 +181,7 @@ async def describe_targets(
 
 
 async def lacking_snapshots(
-    connection: HomeConnection, line: TargetLine, snapshots: Sequence[StoredSnapshot]
+    connection: CommandContext, line: TargetLine, snapshots: Sequence[StoredSnapshot]
 ) -> tuple[str, ...]:
     """Return the ids of those snapshots that a target lacks: mostly those that were made after its last update."""
     if line.is_current:
@@ -199,14 +199,14 @@ async def lacking_snapshots(
     return tuple(dict.fromkeys((*line.lacks, *new.values())))
 
 
-async def warn_of_overdue_targets(connection: HomeConnection) -> list[str]:
+async def warn_of_overdue_targets(connection: CommandContext) -> list[str]:
     """Return a warning with advice for each target that is overdue."""
     now, days = moment(connection.clock.now()).astimezone(), overdue_days(connection)
     findings = (check_overdue(line, now, days) for line in await ask_targets(connection))
     return [f"{finding.message} {finding.remedy}" for finding in findings if finding]
 
 
-async def warn_of_bad_sectors(connection: HomeConnection) -> tuple[str, ...]:
+async def warn_of_bad_sectors(connection: CommandContext) -> tuple[str, ...]:
     """Return a warning with advice for each target whose corrected sectors are not acknowledged.
 
     Without an answer from the node there are none, so that a command which has done its work does not fail here.
@@ -216,7 +216,7 @@ async def warn_of_bad_sectors(connection: HomeConnection) -> tuple[str, ...]:
     return ()
 
 
-def overdue_days(connection: HomeConnection) -> int:
+def overdue_days(connection: CommandContext) -> int:
     """Return after how many days without an update a target is overdue."""
     return settings_or_defaults(connection.home.root).target_days or OVERDUE_DAYS
 

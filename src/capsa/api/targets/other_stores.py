@@ -10,9 +10,9 @@ from pathlib import Path
 from typing import Final
 
 from capsa.advice import at_terminal
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.home.create import SourceReport
-from capsa.api.home.folder import Home
+from capsa.api.home.folder import DataDirectory
 from capsa.api.home.target_places import SystemPlaces
 from capsa.api.runtime import SystemClock, SystemEntropy
 from capsa.api.targets.tasks import run_task
@@ -45,7 +45,7 @@ class OtherStore:
     card: ContactCard
     progress: Progress = ignore_progress
 
-    async def read_into(self, connection: HomeConnection) -> SourceReport:
+    async def read_into(self, connection: CommandContext) -> SourceReport:
         place = os.fsdecode(self.address.location)
         if os.path.realpath(connection.home.root) == place:  # noqa: ASYNC240
             raise UsageError(
@@ -62,7 +62,7 @@ class OtherStore:
         return SourceReport([*notes, *describe_skipped(done, place)])
 
 
-async def _count_missing_beginnings(connection: HomeConnection) -> int:
+async def _count_missing_beginnings(connection: CommandContext) -> int:
     """Count the needed files and pages whose first block is not here: a holder has no claims for most of these.
 
     It is a lower bound, so once some were found, it does not wait long for members that are off.
@@ -110,9 +110,9 @@ async def _has_bucket_store(address: TargetAddress) -> bool:
 
 
 def _has_home(root: Path, card: ContactCard | None) -> bool:
-    if not Home.exists(root):
+    if not DataDirectory.exists(root):
         return False
-    home = Home.open(root)
+    home = DataDirectory.open(root)
     if card is not None and card.network != home.network:
         raise RefusedError(f"The card and {root} belong to different networks.", "Use the kit of that network.")
     if home.is_held():

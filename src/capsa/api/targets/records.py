@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from capsa.advice import Advice
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.results import OtherTarget
 from capsa.api.targets.listing import ask_targets
 from capsa.client.snapshots.settings import read_targets_records
@@ -11,7 +11,7 @@ from capsa.core.ids import NodeId, format_id
 from capsa.core.targets.record import advise_on_target, find_other_targets
 
 
-async def list_other_targets(connection: HomeConnection, devices: frozenset[NodeId]) -> tuple[OtherTarget, ...]:
+async def list_other_targets(connection: CommandContext, devices: frozenset[NodeId]) -> tuple[OtherTarget, ...]:
     """Return the targets of these computers of the owner that this computer does not use."""
     records = await read_targets_records(connection.link, await connection.contents(), devices)
     if not records:

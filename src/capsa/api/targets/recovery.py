@@ -10,7 +10,7 @@ from typing import Final
 import msgspec
 
 from capsa.advice import Hint, advise
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.home.create import SourceReport
 from capsa.api.home.target_places import SystemPlaces
 from capsa.api.runtime import SystemClock, SystemEntropy
@@ -52,7 +52,7 @@ class TargetSource:
     card: ContactCard
     progress: Progress = ignore_progress
 
-    async def read_into(self, connection: HomeConnection) -> SourceReport:
+    async def read_into(self, connection: CommandContext) -> SourceReport:
         await check_node_knows(connection, self.address.kind)
         shares_disk = await is_on_same_disk(self.address, connection.home.root)
         request = AddTarget(self.address, state_key(connection.keys), shares_disk=shares_disk)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from contextlib import suppress
 from typing import Final
 
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.client.copies.targets import ask_sole_claims
 from capsa.client.needs.walk import NeededData
 from capsa.core.control.targets import TargetLine
@@ -16,7 +16,7 @@ from capsa.errors import CapsaError
 _NAMED_MAX: Final = 3
 
 
-async def describe_sole_copies(connection: HomeConnection, target: TargetLine) -> str:
+async def describe_sole_copies(connection: CommandContext, target: TargetLine) -> str:
     """Return a sentence on what would be lost without a target; empty if nothing would.
 
     Files and snapshots are named only if the keys are unlocked and the catalog can be read.
@@ -30,7 +30,7 @@ async def describe_sole_copies(connection: HomeConnection, target: TargetLine) -
     return f"Only {target.name} has some of your data."
 
 
-async def _name_needs(connection: HomeConnection, claims: set[bytes]) -> str:
+async def _name_needs(connection: CommandContext, claims: set[bytes]) -> str:
     """Return `2 files (a and b) and data of 1 snapshot (1a2b3c4d)` for the needed data under these claims."""
     needed = await NeededData.open(connection.link, await connection.contents())
     paths, files, earlier_versions, snapshot_bits = list[str](), 0, 0, 0

@@ -16,7 +16,7 @@ from contextlib import suppress
 
 from msgspec import Struct
 
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.client.batches import abatched
 from capsa.client.catalog.current import CurrentContents
 from capsa.client.needs.walk import Need, NeededData
@@ -30,7 +30,7 @@ from capsa.core.messages import LIST_MAX
 from capsa.errors import UnknownKindError, UnreachableError
 
 
-async def offer_releases(connection: HomeConnection, target: str, *, drop_removed: bool) -> None:
+async def offer_releases(connection: CommandContext, target: str, *, drop_removed: bool) -> None:
     """Give the node the releases that its next collection may write to a full target. Needs unlocked keys.
 
     With `drop_removed`, these include the current files of the target's state whose paths no longer exist.
@@ -42,12 +42,12 @@ async def offer_releases(connection: HomeConnection, target: str, *, drop_remove
         await connection.link.ask(ReleaseOnTarget(target, note.signed), Done)
 
 
-async def find_last_backups(connection: HomeConnection, target: str) -> list[str]:
+async def find_last_backups(connection: CommandContext, target: str) -> list[str]:
     """Return the paths of the files that a full target gives up only with `drop_removed`, in order."""
     return sorted((await _sort_held_back(connection, target)).removed_paths)
 
 
-async def choose_collection(connection: HomeConnection, target: str, *, drop_removed: bool) -> Task:
+async def choose_collection(connection: CommandContext, target: str, *, drop_removed: bool) -> Task:
     """Return the task that frees space on a full target. A node of capsa 0.4.0 can only wait for the bin's period."""
     if drop_removed:
         with suppress(UnknownKindError):
@@ -67,7 +67,7 @@ class _SortedClaims(Struct):
     """The paths of those files."""
 
 
-async def _sort_held_back(connection: HomeConnection, target: str) -> _SortedClaims:
+async def _sort_held_back(connection: CommandContext, target: str) -> _SortedClaims:
     released, catalogs, after = set[ClaimId](), set[tuple[bytes, ...]](), b""
     while True:
         held = await connection.link.ask(ListHeldBack(target, after), HeldBack)
@@ -78,7 +78,7 @@ async def _sort_held_back(connection: HomeConnection, target: str) -> _SortedCla
 
 
 async def _sort(
-    connection: HomeConnection, catalogs: Collection[Sequence[bytes]], released: Set[ClaimId]
+    connection: CommandContext, catalogs: Collection[Sequence[bytes]], released: Set[ClaimId]
 ) -> _SortedClaims:
     """Sort `released` claims by what the states with these `catalogs` need them for.
 
@@ -112,7 +112,7 @@ async def _sort(
     return _SortedClaims(set(released) - kept - of_removed_files, of_removed_files, paths)
 
 
-async def _walk(connection: HomeConnection, contents: CurrentContents) -> AsyncIterator[Need]:
+async def _walk(connection: CommandContext, contents: CurrentContents) -> AsyncIterator[Need]:
     """Yield all that a catalog needs; raises `UnreachableError` if a snapshot that is not lost cannot be read."""
     needed = await NeededData.open(connection.link, contents)
     async for need in needed.everything():

@@ -13,7 +13,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from capsa.advice import Advice, advise, at_terminal
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.targets.addresses import (
     BucketArguments,
     advise_on_missing_folder,
@@ -140,7 +140,7 @@ class ImportedTarget(Struct, frozen=True):
 
 
 async def add_target(
-    connection: HomeConnection,
+    connection: CommandContext,
     place: str | os.PathLike[str],
     service: BucketArguments,
     *,
@@ -233,7 +233,7 @@ def advise_on_empty_server(name: str) -> Advice:
 
 
 async def update_targets(
-    connection: HomeConnection,
+    connection: CommandContext,
     names: Sequence[str] = (),
     *,
     check: bool = False,
@@ -269,7 +269,7 @@ async def update_targets(
 
 
 async def _update(
-    connection: HomeConnection,
+    connection: CommandContext,
     line: TargetLine,
     task: Task,
     may_delete: MayDelete | None,
@@ -347,7 +347,7 @@ async def _update(
     return outcome("current", done.copied, done.repaired, freed, lacks_other_computers=line.lacks_other_computers)
 
 
-async def _ask_parity_advice(connection: HomeConnection, target: str) -> str:
+async def _ask_parity_advice(connection: CommandContext, target: str) -> str:
     """Return the advice on a target's missing parity. This never raises, so it cannot hide why an update failed."""
     with suppress(CapsaError):
         return advise_on_missing_parity(named_target(await ask_targets(connection), target)).text
@@ -385,7 +385,7 @@ def _warn_of_findings(name: str, done: TargetWork) -> tuple[str, ...]:
     return tuple(warnings)
 
 
-async def _run_update(connection: HomeConnection, task: Task, target: str, progress: Progress) -> TargetWork:
+async def _run_update(connection: CommandContext, task: Task, target: str, progress: Progress) -> TargetWork:
     """Update a target; if it lacks data, count and update again: it may have brought claims of revoked computers."""
     first = await run_task(connection, task, target, progress=progress)
     if first.lacking <= first.elsewhere or not await count_inherited(connection):
@@ -397,7 +397,7 @@ async def _run_update(connection: HomeConnection, task: Task, target: str, progr
     )
 
 
-async def note_shared_disks(connection: HomeConnection, source: Path) -> list[str]:
+async def note_shared_disks(connection: CommandContext, source: Path) -> list[str]:
     """Note which targets turn out to be on the disk of a folder that is backed up; return their names."""
     names = []
     for line in await ask_targets(connection):
@@ -407,7 +407,7 @@ async def note_shared_disks(connection: HomeConnection, source: Path) -> list[st
     return names
 
 
-async def note_shared_disk(connection: HomeConnection, line: TargetLine, path: Path) -> TargetLine:
+async def note_shared_disk(connection: CommandContext, line: TargetLine, path: Path) -> TargetLine:
     """Tell the node if a connected target turns out to be on the disk of `path`; return the target's current line."""
     if line.is_present and not line.shares_disk and await is_on_same_disk(line.address, path, line.id):
         request = AddTarget(line.address, state_key(connection.keys), shares_disk=True)
@@ -416,7 +416,7 @@ async def note_shared_disk(connection: HomeConnection, line: TargetLine, path: P
 
 
 async def remove_target(
-    connection: HomeConnection,
+    connection: CommandContext,
     name: str,
     *,
     force: bool = False,
@@ -444,7 +444,7 @@ async def remove_target(
 
 
 async def import_target(
-    connection: HomeConnection,
+    connection: CommandContext,
     place: str | os.PathLike[str],
     service: BucketArguments,
     progress: Progress = ignore_progress,
@@ -460,7 +460,7 @@ async def import_target(
 
 
 async def run_task(
-    connection: HomeConnection,
+    connection: CommandContext,
     task: Task,
     target: str = "",
     *,

@@ -11,7 +11,7 @@ from blake3 import blake3
 from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.files.caps import format_cap
 from capsa.core.keys import Label, derive
@@ -27,7 +27,7 @@ _NONCE_SIZE: Final = 12
 class ThumbnailCache:
     """Encrypted files, named by the photos' caps: an album could claim the digest of any other photo. Methods block."""
 
-    def __init__(self, connection: HomeConnection) -> None:
+    def __init__(self, connection: CommandContext) -> None:
         self._connection = connection
         self._folder = connection.home.root / _FOLDER
 

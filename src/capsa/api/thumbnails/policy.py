@@ -8,7 +8,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from capsa.client.catalog.contents import Contents
+from capsa.client.catalog.contents import CatalogView
 from capsa.client.catalog.current import CurrentContents
 from capsa.client.publications.reader import OthersContents
 from capsa.client.thumbnails.foreign import find_foreign
@@ -33,7 +33,7 @@ def has_heic_decoder() -> bool:
     return find_spec("pillow_heif") is not None
 
 
-async def refusal_to_decode(catalog: CurrentContents, photo: VersionEntry, listed_in: Contents) -> Refusal | None:
+async def refusal_to_decode(catalog: CurrentContents, photo: VersionEntry, listed_in: CatalogView) -> Refusal | None:
     """Return why a photo must not go to the decoder; None if it may. Every user of a `Renderer` asks this first."""
     if isinstance(listed_in, OthersContents) and not listed_in.is_own:
         return Refusal(_FOREIGN)

@@ -9,7 +9,7 @@ from contextlib import aclosing
 from typing import Final
 
 from capsa.api.files.open_file import AsyncStoredFile
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.processes import end_process, start_python
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.ids import Buffer
@@ -32,7 +32,7 @@ class Renderer:
         self._idle_seconds = idle_seconds
         self._timer: asyncio.TimerHandle | None = None
 
-    async def render_stored(self, connection: HomeConnection, photo: VersionEntry, *, large: bool = False) -> bytes:
+    async def render_stored(self, connection: CommandContext, photo: VersionEntry, *, large: bool = False) -> bytes:
         """Return a picture of a stored photo, as `render`; also raises what reading that does."""
         reader = connection.reader(listed=True, workers=connection.file_workers)
         root = await reader.open(photo.cap)

@@ -10,10 +10,10 @@ from typing import Final
 
 from blake3 import blake3
 
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.home.settings import settings_or_defaults
 from capsa.api.publications.folders import list_published
-from capsa.api.snapshots.notes import HomeNotes, snapshots_turn
+from capsa.api.snapshots.notes import StateFiles, named_lock
 from capsa.api.thumbnails.cache import ThumbnailCache
 from capsa.api.thumbnails.policy import has_heic_decoder, refusal_to_decode
 from capsa.api.thumbnails.renderer import Renderer
@@ -23,7 +23,7 @@ from capsa.client.thumbnails.writer import IndexWriter
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.files.caps import Cap
 from capsa.core.files.names import SEPARATOR
-from capsa.core.schedule import FolderRule
+from capsa.core.schedule import BackupSettings
 from capsa.core.thumbnails.pictures import open_thumbnail
 from capsa.errors import BusyError, IntegrityError, LostConnectionError, NoSpaceError, NotFoundError, UnreachableError
 from capsa.runtime import Lane, loop_time
@@ -36,7 +36,7 @@ _STOPS_MAX: Final = 3
 
 
 async def update_thumbnails(
-    connection: HomeConnection,
+    connection: CommandContext,
     prefix: str = "",
     *,
     seconds: float = inf,
@@ -48,10 +48,10 @@ async def update_thumbnails(
     `begin` is told how many lack one, if any do.
     """
     home = connection.home
-    async with snapshots_turn(home.root, LOCK):
+    async with named_lock(home.root, LOCK):
         devices = [node for node, owner in (await connection.roster()).nodes.items() if owner == home.owner]
         recorder = connection.files().recorder
-        writer = IndexWriter(recorder, HomeNotes(home.root), devices, decodes_heic=has_heic_decoder())
+        writer = IndexWriter(recorder, StateFiles(home.root), devices, decodes_heic=has_heic_decoder())
         catalog = await recorder.contents()
         update = _Update(connection, catalog, writer, prefix, loop_time() + seconds)
         photos = await writer.compare(catalog)
@@ -70,7 +70,7 @@ async def update_thumbnails(
 
 class _Update:
     def __init__(
-        self, connection: HomeConnection, catalog: CurrentContents, writer: IndexWriter, prefix: str, deadline: float
+        self, connection: CommandContext, catalog: CurrentContents, writer: IndexWriter, prefix: str, deadline: float
     ) -> None:
         self._connection = connection
         self._catalog = catalog
@@ -136,7 +136,7 @@ class _Update:
         return picture
 
 
-def _read_source(rules: Sequence[FolderRule], photo: VersionEntry) -> bytes | None:
+def _read_source(rules: Sequence[BackupSettings], photo: VersionEntry) -> bytes | None:
     """Return a photo from the folder that is backed up, if it is unchanged there: the home may keep no copy."""
     for rule in (one for one in rules if photo.key.startswith(one.key + SEPARATOR)):
         path = Path(rule.folder, *map(name_of, photo.key[len(rule.key) + 1 :].split(SEPARATOR)))

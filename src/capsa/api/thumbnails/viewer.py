@@ -8,7 +8,7 @@ from collections.abc import Awaitable, Callable
 from typing import Final, TypeAlias
 
 from capsa.api.catalog.lookup import find_version, view_now
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.thumbnails.cache import ThumbnailCache
 from capsa.api.thumbnails.policy import refusal_to_decode
 from capsa.api.thumbnails.renderer import Renderer
@@ -40,7 +40,7 @@ class Viewer:
         self.close = self._renderer.close
 
     async def picture(
-        self, connection: HomeConnection, key: str, version: str | None, *, large: bool, abandoned: Abandoned
+        self, connection: CommandContext, key: str, version: str | None, *, large: bool, abandoned: Abandoned
     ) -> bytes:
         """Return a WebP picture; `NotFoundError` if none can be made. Raises as reading the photo does."""
         showing = await view_now(connection, spellings(key))
@@ -59,7 +59,7 @@ class Viewer:
             return picture
         raise _no_picture(photo)
 
-    async def _find(self, connection: HomeConnection, photo: VersionEntry) -> Cap | None:
+    async def _find(self, connection: CommandContext, photo: VersionEntry) -> Cap | None:
         catalog = await connection.contents()
         if (last := connection.catalog.thumbnails) is None or last[0] is not catalog:
             last = connection.catalog.thumbnails = catalog, await open_indexes(connection.link, catalog)
@@ -67,7 +67,7 @@ class Viewer:
         return (await find_thumbnails(last[1], [photo]) or {}).get(photo.digest)
 
     async def _make(
-        self, connection: HomeConnection, photo: VersionEntry, *, large: bool, abandoned: Abandoned
+        self, connection: CommandContext, photo: VersionEntry, *, large: bool, abandoned: Abandoned
     ) -> bytes:
         cache, attempt = ThumbnailCache(connection), (photo.page_id, photo.size, large)
 

@@ -15,7 +15,7 @@ import msgspec
 from capsa.advice import at_terminal
 from capsa.api.backup.overlaps import check_new_access_key
 from capsa.api.home.access_file import FILE, read_access_keys
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.core.access import AccessKey, Right, is_reserved
 from capsa.core.files.names import typed_new_key
 from capsa.core.ids import to_base32
@@ -91,7 +91,7 @@ class AccessKeys:
         return self._keys
 
 
-async def add_access_key(connection: HomeConnection, key: AccessKey) -> list[str]:
+async def add_access_key(connection: CommandContext, key: AccessKey) -> list[str]:
     """Save a new key, and return warnings about it; `RefusedError` if it overlaps a backup, or its name is taken."""
     warnings = await check_new_access_key(connection, key)
     await asyncio.to_thread(AccessKeys(connection.home.root).add, key)

@@ -8,13 +8,13 @@ from functools import cached_property
 from pathlib import Path
 from typing import TypeAlias
 
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.home.settings import SETTINGS_FILE, settings_or_defaults
 from capsa.api.snapshots.listing import backed_up_by
 from capsa.api.view.access_keys import AccessKeys
 from capsa.client.catalog.current import CurrentContents
 from capsa.client.listings.snapshots import FOLDER, read_snapshots
-from capsa.client.puts.file_writer import Files
+from capsa.client.puts.file_writer import FileWriter
 from capsa.core.access import AccessKey, DeniedError, Right
 from capsa.core.catalog.labels import FolderRules, labels_of
 from capsa.core.catalog.scan import KeyRange, count_entries
@@ -27,14 +27,14 @@ from capsa.runtime import Clock
 class Sight:
     """A connection with open keys, and the catalog at one moment. Requests share it until that changes."""
 
-    def __init__(self, connection: HomeConnection, contents: CurrentContents) -> None:
+    def __init__(self, connection: CommandContext, contents: CurrentContents) -> None:
         self.connection = connection
         self.contents = contents
         self.rules: dict[str, FolderRules] = {}
         """Those of the top-level folders that were found."""
 
     @cached_property
-    def files(self) -> Files:
+    def files(self) -> FileWriter:
         """Return what writes the catalog."""
         return self.connection.files()
 
@@ -89,7 +89,7 @@ class BackedUpFolders:
                 return folder
         return None
 
-    async def check_upload(self, connection: HomeConnection, key: str) -> None:
+    async def check_upload(self, connection: CommandContext, key: str) -> None:
         """Raise `RefusedError` if the owner uploads into a backup: no snapshot, and no restore, would have the file."""
         if folder := await self.find_around(Sight(connection, await connection.contents()), as_key(key)):
             raise RefusedError(

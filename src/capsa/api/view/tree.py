@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from msgspec import Struct
 
-from capsa.client.catalog.contents import Contents
+from capsa.client.catalog.contents import CatalogView
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.labels import listed_name
 from capsa.core.catalog.pages import Steps
@@ -41,7 +41,7 @@ class Children(Struct, frozen=True):
 class Tree:
     """Where two computers made a file and a folder of one name at the same time, it has the file."""
 
-    def __init__(self, contents: Contents) -> None:
+    def __init__(self, contents: CatalogView) -> None:
         self._contents = contents
 
     async def key_of(self, path: bytes) -> str:

@@ -18,7 +18,7 @@ from typing import Final
 from blake3 import blake3
 from msgspec import Struct
 
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.view.objects import Condition, ObjectView
 from capsa.client.encode.intake import Content, Destination, Observer
 from capsa.client.files.media import HEAD_SIZE
@@ -226,13 +226,13 @@ class Uploads:
             await self._end(connection, identifier)
         return [one for one in found if one not in expired]
 
-    async def _end(self, connection: HomeConnection, identifier: str) -> None:
+    async def _end(self, connection: CommandContext, identifier: str) -> None:
         await connection.workers.run(Lane.DISK, _remove, self._folder / identifier)
         self._progress.pop(identifier, None)
         await connection.files().recorder.signer.give_up([ClaimId(bytes.fromhex(identifier))])
 
     async def _write(
-        self, connection: HomeConnection, identifier: str, name: str, record: UploadRecord | PartRecord
+        self, connection: CommandContext, identifier: str, name: str, record: UploadRecord | PartRecord
     ) -> None:
         folder = self._folder / identifier
         sealed = seal_record(connection.keys, f"{identifier}/{name}", record, connection.entropy.take(NONCE_SIZE))
@@ -251,7 +251,7 @@ class Uploads:
         except OSError as error:
             raise from_os_error(error, "The record of an upload cannot be written") from None
 
-    async def _read(self, connection: HomeConnection, identifier: str, names: Sequence[str], kind: type[R]) -> list[R]:
+    async def _read(self, connection: CommandContext, identifier: str, names: Sequence[str], kind: type[R]) -> list[R]:
         def read() -> list[R]:
             records = []
             for place in (f"{identifier}/{name}" for name in names):
@@ -265,7 +265,7 @@ class Uploads:
             raise from_os_error(error, "The record of an upload cannot be read") from None
 
 
-async def _content(connection: HomeConnection, progress: _Progress, parts: Sequence[PartRecord]) -> Content:
+async def _content(connection: CommandContext, progress: _Progress, parts: Sequence[PartRecord]) -> Content:
     chunks = [chunk for part in parts for chunk in part.chunks]
     if sum(chunk.length for chunk in chunks) <= INLINE_SIZE_MAX:
         inline = bytearray()
@@ -278,7 +278,7 @@ async def _content(connection: HomeConnection, progress: _Progress, parts: Seque
     return Content(chunks=chunks, digest=progress.hasher.digest(), head=progress.head)
 
 
-async def _hash(connection: HomeConnection, progress: _Progress, part: PartRecord) -> None:
+async def _hash(connection: CommandContext, progress: _Progress, part: PartRecord) -> None:
     hasher = progress.hasher.copy()  # a part counts whole, or not at all
 
     def take(plain: Buffer) -> None:
@@ -291,7 +291,7 @@ async def _hash(connection: HomeConnection, progress: _Progress, part: PartRecor
     progress.hashed.append(_mark(part))
 
 
-async def _read_back(connection: HomeConnection, chunks: Sequence[BlockRef], take: Observer) -> None:
+async def _read_back(connection: CommandContext, chunks: Sequence[BlockRef], take: Observer) -> None:
     buffer = memoryview(bytearray(padme(CHUNK_SIZE)))
 
     def open_all(some: Sequence[BlockRef], blocks: Sequence[Buffer]) -> None:

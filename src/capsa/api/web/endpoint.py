@@ -19,7 +19,7 @@ from typing import Final
 from urllib.parse import urlsplit
 
 from capsa.api.home.addresses import HTTP_PORT, HttpAddress
-from capsa.api.home.folder import Home
+from capsa.api.home.folder import DataDirectory
 from capsa.api.home.running_node import START_SECONDS, has_node
 from capsa.api.runtime import SystemEntropy
 from capsa.errors import CapsaError, RefusedError, UnreachableError, from_os_error
@@ -96,7 +96,7 @@ def save_address(root: Path, url: str, door: str = "http") -> None:
 
 async def find_address(root: Path) -> str | None:
     """Return the URL at which the home's running node answers HTTP, empty if it does not; None if no node runs."""
-    return saved_address(root) if await has_node(Home.open(root)) else None
+    return saved_address(root) if await has_node(DataDirectory.open(root)) else None
 
 
 def read_token(root: Path) -> str:

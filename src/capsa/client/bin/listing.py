@@ -14,7 +14,7 @@ from capsa.client.batches import abatched
 from capsa.client.catalog.current import CurrentContents
 from capsa.client.catalog.versions import Numbered, number_removed, number_versions
 from capsa.client.files.blocks import block_ids
-from capsa.client.link import HomeLink
+from capsa.client.link import ControlClient
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.view import KeyView
 from capsa.core.control.claims import Whereabouts, WhereaboutsReply
@@ -143,7 +143,7 @@ def _recorded(version: VersionEntry, view: KeyView, contents: CurrentContents) -
 
 
 async def list_binned(
-    link: HomeLink,
+    link: ControlClient,
     contents: CurrentContents,
     prefix: str = "",
     *,
@@ -169,7 +169,7 @@ async def list_binned(
 
 
 async def examine(
-    link: HomeLink, removed: Sequence[RemovedVersion], *, now: float, shape: Shape = DEFAULT_SHAPE
+    link: ControlClient, removed: Sequence[RemovedVersion], *, now: float, shape: Shape = DEFAULT_SHAPE
 ) -> list[BinnedVersion]:
     """Find out which blocks of up to 1,024 removed versions there are: first their roots together, then their trees.
 
@@ -197,7 +197,7 @@ def _as_binned(one: RemovedVersion, blocks: BlockCounts, now: float) -> BinnedVe
     return BinnedVersion(one, blocks, at, until)
 
 
-async def _walk(link: HomeLink, version: VersionEntry, shape: Shape) -> BlockCounts:
+async def _walk(link: ControlClient, version: VersionEntry, shape: Shape) -> BlockCounts:
     blocks = BlockCounts()
     batch: list[BlockId] = []
     try:
@@ -213,11 +213,11 @@ async def _walk(link: HomeLink, version: VersionEntry, shape: Shape) -> BlockCou
     return blocks.plus(await _ask(link, batch)) if batch else blocks
 
 
-async def _ask(link: HomeLink, blocks: Sequence[BlockId]) -> BlockCounts:
+async def _ask(link: ControlClient, blocks: Sequence[BlockId]) -> BlockCounts:
     return reduce(BlockCounts.plus, await ask_blocks(link, blocks), BlockCounts())
 
 
-async def ask_blocks(link: HomeLink, blocks: Sequence[BlockId]) -> list[BlockCounts]:
+async def ask_blocks(link: ControlClient, blocks: Sequence[BlockId]) -> list[BlockCounts]:
     """Return where each of up to `LIST_MAX` blocks is."""
     reply = await link.ask(Whereabouts(tuple(blocks)), WhereaboutsReply)
     here, elsewhere = set(reply.here), set(reply.elsewhere)

@@ -29,7 +29,7 @@ from capsa.core.catalog.lookup import KeyStatus
 from capsa.core.catalog.moves import is_shared
 from capsa.core.catalog.notes import as_another, with_packing
 from capsa.core.catalog.view import KeyView
-from capsa.core.control.claims import TAKEN_BACK_MAX, TakeBack, TakenBack
+from capsa.core.control.claims import TAKEN_BACK_MAX, RestoreBlocks, TakenBack
 from capsa.core.files.pages import DEFAULT_SHAPE, Shape
 from capsa.core.ids import BlockId, ClaimId, format_block_id
 from capsa.errors import CapsaError, ChangedError, IntegrityError, NotFoundError, RefusedError, UnreachableError
@@ -281,7 +281,7 @@ class BinRestorer:
         self, claim: ClaimId, infos: Sequence[BlockInfo], restoring: Sequence[PendingRestore]
     ) -> TakenBack:
         """Have the home's node keep blocks; `restoring` has the version of each."""
-        reply = await self._link.ask(TakeBack(claim, tuple(info.block for info in infos)), TakenBack)
+        reply = await self._link.ask(RestoreBlocks(claim, tuple(info.block for info in infos)), TakenBack)
         lost, fetched = set(reply.lost), set(reply.fetched)
         for index, (info, one, size) in enumerate(zip(infos, restoring, reply.sizes, strict=True)):
             if not size:

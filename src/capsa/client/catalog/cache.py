@@ -7,10 +7,10 @@ from collections.abc import Sequence
 from math import inf
 from typing import Final
 
-from capsa.client.catalog.contents import Contents, LastingPages
+from capsa.client.catalog.contents import CatalogView, LastingPages
 from capsa.client.catalog.current import CurrentContents, Owner
 from capsa.client.catalog.spent import SpentIndex
-from capsa.client.link import HomeLink
+from capsa.client.link import ControlClient
 from capsa.core.ids import OwnerId
 
 IDLE_SECONDS: Final = 60.0
@@ -24,18 +24,18 @@ class CatalogCache:
         self.pages = LastingPages()
         self.companion: object = None
         """What a reader has made of the last catalog, and wants dropped with it."""
-        self.album: tuple[object, Contents] | None = None
+        self.album: tuple[object, CatalogView] | None = None
         """The published folder that was read last, with its pages."""
         self.members: tuple[float, dict[OwnerId, str]] = -inf, {}
         """When the names of the members were read for that, and these."""
-        self.thumbnails: tuple[Contents, Contents] | None = None
+        self.thumbnails: tuple[CatalogView, CatalogView] | None = None
         """A catalog, and the indexes of thumbnails that it points to."""
         self._spent = spent
         self._last: tuple[Sequence[bytes], CurrentContents] | None = None
         self._timer: asyncio.TimerHandle | None = None
         self._used = False
 
-    async def read(self, link: HomeLink, owner: Owner, heads: Sequence[bytes]) -> CurrentContents:
+    async def read(self, link: ControlClient, owner: Owner, heads: Sequence[bytes]) -> CurrentContents:
         """Return the catalog according to these heads."""
         self._used = True
         if self._timer is None:

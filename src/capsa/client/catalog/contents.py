@@ -6,7 +6,7 @@ from collections import OrderedDict
 from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
 from typing import Final, TypeVar
 
-from capsa.client.link import HomeLink
+from capsa.client.link import ControlClient
 from capsa.core.batches import batched
 from capsa.core.catalog.live import LiveCursor
 from capsa.core.catalog.lookup import KeyStatus, survey
@@ -61,12 +61,12 @@ class LastingPages:
             self._items -= len(page.items)
 
 
-class Contents:
+class CatalogView:
     """What the union of some trees of entries holds. Pages that were read are cached."""
 
     def __init__(
         self,
-        link: HomeLink,
+        link: ControlClient,
         roots: Mapping[NodeId, PageRef | None],
         pages: dict[BlockId, Page] | None = None,
         lasting: LastingPages | None = None,

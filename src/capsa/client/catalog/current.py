@@ -17,8 +17,8 @@ from typing import Final
 from msgspec import Struct
 
 from capsa.advice import advise
-from capsa.client.catalog.contents import Contents, LastingPages
-from capsa.client.link import HomeLink
+from capsa.client.catalog.contents import CatalogView, LastingPages
+from capsa.client.link import ControlClient
 from capsa.core.batches import batched
 from capsa.core.catalog.branches import lacks
 from capsa.core.catalog.gaps import Gap, incomplete, matters, prune
@@ -86,17 +86,17 @@ class Owner(Struct, frozen=True):
         return self.copies if claimed in self.lowered else claimed
 
 
-class CurrentContents(Contents):
+class CurrentContents(CatalogView):
     """The catalog according to these heads."""
 
     def __init__(
         self,
-        link: HomeLink,
+        link: ControlClient,
         owner: Owner,
         heads: Iterable[bytes],
         lasting: LastingPages | None = None,
     ) -> None:
-        """Read these heads; pages are cached as for `Contents`."""
+        """Read these heads; pages are cached as for `CatalogView`."""
         self.copies = owner.copies
         self.heads = [head for one in heads if _is_usable(head := Head.parse(one, owner.network), owner)]
         self.owner = owner
@@ -319,7 +319,7 @@ def _is_usable(head: Head, owner: Owner) -> bool:
     return False
 
 
-async def ask_heads(link: HomeLink, last: bytes = b"") -> list[bytes]:
+async def ask_heads(link: ControlClient, last: bytes = b"") -> list[bytes]:
     """Return the newest heads of the owner's devices behind the device `last`, in as many requests as necessary."""
     heads: list[bytes] = []
     while True:
@@ -331,7 +331,7 @@ async def ask_heads(link: HomeLink, last: bytes = b"") -> list[bytes]:
         last = reply.last
 
 
-async def find_missing_roots(link: HomeLink, network: NetworkId, home: NodeId) -> None:
+async def find_missing_roots(link: ControlClient, network: NetworkId, home: NodeId) -> None:
     """Note a gap for each device, unless revoked, whose first page cannot be had: that takes no keys."""
     heads = newest(Head.parse(head, network) for head in await ask_heads(link)).values()
     devices = {head.root_id: head.device for head in heads if head.root_id is not None and head.device != home}
@@ -342,6 +342,6 @@ async def find_missing_roots(link: HomeLink, network: NetworkId, home: NodeId) -
                 link.gaps.note(Gap(device, reply.name))
 
 
-async def read_contents(link: HomeLink, owner: Owner, lasting: LastingPages | None = None) -> CurrentContents:
+async def read_contents(link: ControlClient, owner: Owner, lasting: LastingPages | None = None) -> CurrentContents:
     """Return the catalog as it is now; `lasting` is the cache to use."""
     return await CurrentContents(link, owner, await ask_heads(link), lasting).read()

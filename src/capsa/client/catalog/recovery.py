@@ -9,7 +9,7 @@ from msgspec import Struct
 
 from capsa.client.catalog.contents import LastingPages
 from capsa.client.catalog.current import CurrentContents, Owner
-from capsa.client.link import HomeLink
+from capsa.client.link import ControlClient
 from capsa.core.batches import batched
 from capsa.core.catalog.heads import Head
 from capsa.core.control.catalog import Gather, Gathered, HearAll, HeardAll, HeardElsewhere, HearElsewhere
@@ -46,7 +46,7 @@ class Recovered(Struct, frozen=True):
     """The names of the owner's other computers that did not."""
 
 
-async def recover(link: HomeLink, owner: Owner, pages: LastingPages | None = None) -> Recovered:
+async def recover(link: ControlClient, owner: Owner, pages: LastingPages | None = None) -> Recovered:
     """Ask all members that can be reached, and read the newest catalogs, or the ones before if these are unavailable.
 
     A repeat asks again, and may find more. This home's own catalog is never read from an earlier head, since its next
@@ -79,7 +79,7 @@ async def recover(link: HomeLink, owner: Owner, pages: LastingPages | None = Non
     )
 
 
-async def _can_read(link: HomeLink, owner: Owner, head: Head, pages: LastingPages) -> bool:
+async def _can_read(link: ControlClient, owner: Owner, head: Head, pages: LastingPages) -> bool:
     """Whether all pages of a catalog are available."""
     try:
         await _count_keys(CurrentContents(link, owner, [head.signed], pages))
@@ -96,7 +96,7 @@ async def _count_keys(contents: CurrentContents) -> int:
 
 
 async def hear_elsewhere(
-    link: HomeLink, network: NetworkId, question: Callable[[bytes], Message] = HearElsewhere
+    link: ControlClient, network: NetworkId, question: Callable[[bytes], Message] = HearElsewhere
 ) -> tuple[HeardElsewhere, list[Head]]:
     """Have the other nodes send the owner's heads, as to a new computer; return who answered, and the heads.
 

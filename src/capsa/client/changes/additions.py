@@ -14,7 +14,7 @@ from capsa.client.catalog.current import CurrentContents
 from capsa.core.catalog.entries import Dot
 from capsa.core.catalog.pages import PageRef, Place, fetch
 from capsa.core.catalog.scan import KeyRange, count_entries
-from capsa.core.files.names import lies_in
+from capsa.core.files.names import is_under
 from capsa.core.snapshots.listing import pages_of
 
 _NAME_SIZE: Final = 8
@@ -62,7 +62,7 @@ async def find_added(contents: CurrentContents, folder: str, since: FolderState,
         missing = await _count(contents, root, folder) - before.entries
         for leaf in await _leaves(contents, root, folder) if missing else ():
             for entry in () if _name(leaf) in before.leaves else (await contents.drive(fetch(leaf))).items:
-                if entry.dot.device == device and entry.dot.sequence > before.sequence and lies_in(entry.key, folder):
+                if entry.dot.device == device and entry.dot.sequence > before.sequence and is_under(entry.key, folder):
                     keys.add(entry.key)
                     missing -= 1
             if len(keys) > limit:

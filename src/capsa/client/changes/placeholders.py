@@ -6,7 +6,7 @@ import unicodedata
 from itertools import product
 from typing import Final
 
-from capsa.client.catalog.contents import Contents
+from capsa.client.catalog.contents import CatalogView
 from capsa.client.scan.walk import Placeholder
 from capsa.core.catalog.disk_names import is_within
 from capsa.core.catalog.entries import VersionEntry
@@ -44,7 +44,7 @@ class Placeholders:
     def add(self, placeholder: Placeholder) -> None:
         self.found[shorten(placeholder.key)] = placeholder
 
-    async def compare(self, contents: Contents) -> None:
+    async def compare(self, contents: CatalogView) -> None:
         """Find the placeholders that differ from their stored versions, or have none."""
         self.not_backed_up = set(self.found)
         async for views in contents.views_of(self.found):

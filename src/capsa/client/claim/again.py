@@ -11,10 +11,10 @@ from capsa.client.batches import abatched
 from capsa.client.claim.signer import OpenClaim, PartBuilder, Signer
 from capsa.client.copies.replication import tell_blocks
 from capsa.client.files.blocks import blocks_of
-from capsa.client.link import HomeLink
+from capsa.client.link import ControlClient
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.claims import PART_BLOCKS_MAX
-from capsa.core.control.claims import TakeBack, TakenBack
+from capsa.core.control.claims import RestoreBlocks, TakenBack
 from capsa.core.files.pages import Shape
 from capsa.core.ids import BlockId, ClaimId
 from capsa.errors import IntegrityError, NotFoundError, UnreachableError
@@ -40,7 +40,7 @@ class ClaimResult(Struct, frozen=True):
 class Claimer:
     """Finds the blocks of versions in the claims that the home knows, or else in their pages."""
 
-    def __init__(self, link: HomeLink, signer: Signer, shape: Shape, goal: Callable[[int], int]) -> None:
+    def __init__(self, link: ControlClient, signer: Signer, shape: Shape, goal: Callable[[int], int]) -> None:
         """`goal` returns how many copies are enough for a claim with a given number."""
         self._goal = goal
         self._link = link
@@ -71,7 +71,7 @@ class Claimer:
         """Add the blocks of a version of another device, and keep its pages here; return whether all were found."""
 
         async def fetch(block: BlockId) -> memoryview:
-            taken = await self._link.ask(TakeBack(claim.id, (block,)), TakenBack)
+            taken = await self._link.ask(RestoreBlocks(claim.id, (block,)), TakenBack)
             if not taken.sizes[0]:
                 raise NotFoundError("A block of this version is lost, or no node that answers has it.")
             return await self._link.fetch(block)

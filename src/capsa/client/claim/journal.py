@@ -14,7 +14,7 @@ from blake3 import blake3
 from msgspec import Struct
 from msgspec.structs import replace
 
-from capsa.client.link import HomeLink
+from capsa.client.link import ControlClient
 from capsa.client.scan.jobs import Job
 from capsa.client.scan.sources import Fingerprint
 from capsa.core.batches import batched
@@ -76,7 +76,7 @@ _Line: TypeAlias = tuple[bytes, bytes]
 class Journal:
     """Reads and writes the journal through the home's node. Lists have at most 1,024 items."""
 
-    def __init__(self, link: HomeLink, keys: OwnerKeys, entropy: Entropy) -> None:
+    def __init__(self, link: ControlClient, keys: OwnerKeys, entropy: Entropy) -> None:
         self._link = link
         self._keys = keys
         self._entropy = entropy

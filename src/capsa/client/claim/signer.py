@@ -10,7 +10,7 @@ from msgspec import Struct
 
 from capsa.client.batches import abatched
 from capsa.client.files.blocks import BlockInfo
-from capsa.client.link import HomeLink
+from capsa.client.link import ControlClient
 from capsa.core.batches import BlockBatch, batched, pack
 from capsa.core.catalog.pages import NewPage
 from capsa.core.claims import PART_BLOCKS_MAX, RELEASE_CLAIMS_MAX, ClaimItem, make_part, make_release
@@ -20,13 +20,13 @@ from capsa.core.control.commands import (
     Committed,
     Done,
     EndClaims,
-    Keep,
     Kept,
     PutsStale,
     Route,
     Stage,
     Staged,
     StalePuts,
+    StoreBlocks,
 )
 from capsa.core.copies.redundancy import Redundancy
 from capsa.core.files.tree import SealedPage
@@ -83,7 +83,7 @@ class OpenClaim:
 class Signer:
     """Signs claim parts for a home and has its node collect the receipts."""
 
-    def __init__(self, link: HomeLink, key: SigningKey, network: NetworkId, home: NodeId) -> None:
+    def __init__(self, link: ControlClient, key: SigningKey, network: NetworkId, home: NodeId) -> None:
         self._link = link
         self._key = key
         self._network = network
@@ -188,7 +188,7 @@ class PartBuilder:
 
 
 async def keep_small(
-    link: HomeLink,
+    link: ControlClient,
     claim: ClaimId,
     copies: int,
     blocks: Iterable[Block],
@@ -204,7 +204,7 @@ async def keep_small(
     new: set[BlockId] = set()
     for batch in in_messages(blocks, LIST_MAX):
         ids, sizes, payload = pack(batch)
-        kept = await link.ask(Keep(claim, copies, ids, sizes, spread, record, route), Kept, payload)
+        kept = await link.ask(StoreBlocks(claim, copies, ids, sizes, spread, record, route), Kept, payload)
         new.update(ids[index] for index in kept.new)
     return new
 

@@ -9,7 +9,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from capsa.advice import advise, at_terminal
-from capsa.client.catalog.contents import Contents
+from capsa.client.catalog.contents import CatalogView
 from capsa.client.claim.signer import Block, OpenClaim
 from capsa.client.commit.folders import folders_around, forget_folders
 from capsa.client.commit.holders import NoHolderError, is_alone, require_target
@@ -164,7 +164,7 @@ class ChangeSet:
         return None
 
 
-async def _look_up(contents: Contents, changes: Sequence[Change]) -> dict[str, KeyStatus]:
+async def _look_up(contents: CatalogView, changes: Sequence[Change]) -> dict[str, KeyStatus]:
     """Return the status of each key. What lies above and below is read only if a version may come to light."""
     views = await contents.look_up_all(change.key for change in changes if not change.arrival)
     statuses = await contents.survey(one.key for one in changes if one.arrival or views[one.key].markers)

@@ -6,7 +6,7 @@ from bisect import bisect_left
 from collections.abc import Collection, Iterable, Sequence
 from typing import Final
 
-from capsa.client.catalog.contents import Contents
+from capsa.client.catalog.contents import CatalogView
 from capsa.client.commit.recorder import CatalogTransaction
 from capsa.core.catalog.entries import REMOVES_MAX
 from capsa.core.catalog.scan import KeyRange
@@ -32,7 +32,7 @@ async def forget_folders(
             transaction.remove(key, going)
 
 
-async def _keeps_files(contents: Contents, folder: str, removed: Collection[str], in_order: Sequence[str]) -> bool:
+async def _keeps_files(contents: CatalogView, folder: str, removed: Collection[str], in_order: Sequence[str]) -> bool:
     """Whether a folder has files besides those in `removed`, which `in_order` has sorted.
 
     Large folders are removed in order, some files with each head: so look right behind the removed ones first.

@@ -11,7 +11,7 @@ from typing import Final
 
 from capsa.advice import Hint, at_terminal
 from capsa.client.claim.signer import OpenClaim
-from capsa.client.link import HomeLink
+from capsa.client.link import ControlClient
 from capsa.core.batches import batched
 from capsa.core.control.target_writes import HeldOnTarget, HoldOnTarget
 from capsa.core.messages import LIST_MAX
@@ -42,12 +42,12 @@ def is_alone(others_wanted: int, durable: int) -> bool:
     return others_wanted > 0 and durable < 2
 
 
-async def require_target(link: HomeLink, key: str) -> None:
+async def require_target(link: ControlClient, key: str) -> None:
     """Raise `NoHolderError` unless a target is there that can hold a file which `is_alone`."""
     await _ask(link, key, HoldOnTarget())
 
 
-async def stage_on_target(link: HomeLink, key: str, claim: OpenClaim) -> None:
+async def stage_on_target(link: ControlClient, key: str, claim: OpenClaim) -> None:
     """Do as `require_target`, and copy most of a large file to that target before its blocks are claimed.
 
     The update that completes a write holds up all other writes, so little must be left for it to copy.
@@ -57,12 +57,12 @@ async def stage_on_target(link: HomeLink, key: str, claim: OpenClaim) -> None:
         await _ask(link, key, HoldOnTarget(claim.id, tuple(block for block, _ in batch)))
 
 
-async def update_target(link: HomeLink, key: str) -> None:
+async def update_target(link: ControlClient, key: str) -> None:
     """Raise `NoHolderError` unless a target gets the present catalog and its files, for a write without a head."""
     await _ask(link, key, HoldOnTarget(update=True))
 
 
-async def _ask(link: HomeLink, key: str, request: HoldOnTarget) -> None:
+async def _ask(link: ControlClient, key: str, request: HoldOnTarget) -> None:
     held = HeldOnTarget(is_held=False)
     with suppress(UnknownKindError):  # a node of an older capsa still runs
         held = await link.ask(request, HeldOnTarget)

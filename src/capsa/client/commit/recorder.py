@@ -18,7 +18,7 @@ from capsa.client.commit.folds import TakenOver, fewer, take_over
 from capsa.client.commit.holders import NoHolderError, is_alone, require_target
 from capsa.client.commit.salvage import Salvage
 from capsa.client.copies.replication import find_irreplaceable
-from capsa.client.link import HomeLink
+from capsa.client.link import ControlClient
 from capsa.client.members import ask_forms
 from capsa.core.batches import batched
 from capsa.core.catalog.chains import ChainReply, ChangeChain, TellChain, closing_heads, new_chain
@@ -33,17 +33,17 @@ from capsa.core.claims import RELEASE_CLAIMS_MAX, make_release, page_claim
 from capsa.core.conflicts import as_tracked, is_tracked, note_for_write
 from capsa.core.control.commands import (
     RELEASES_MAX,
+    CancelRelease,
     Done,
     EndClaims,
     FreeHeadLock,
     HeadLockTaken,
     HeadPublished,
     PublishHead,
-    Reprieve,
-    Retire,
+    ScheduleRelease,
     TakeHeadLock,
 )
-from capsa.core.control.packs import Forms
+from capsa.core.control.packs import AllowedFormats
 from capsa.core.copies.redundancy import Redundancy
 from capsa.core.ids import CLAIM_ID_SIZE, ClaimId, NodeId
 from capsa.core.keys import ENTROPY_SIZE
@@ -113,7 +113,7 @@ class Recorder:
 
     def __init__(
         self,
-        link: HomeLink,
+        link: ControlClient,
         owner: Owner,
         signer: Signer,
         *,
@@ -123,7 +123,7 @@ class Recorder:
         pages: LastingPages | None = None,
     ) -> None:
         """Without `packs`, only forms are written that every capsa reads. `pages` may be shared with readers."""
-        self._forms = None if packs else Forms()
+        self._forms = None if packs else AllowedFormats()
         self.link = link
         self.owner = owner
         self.signer = signer
@@ -135,7 +135,7 @@ class Recorder:
         """Return the catalog as it is now."""
         return await read_contents(self.link, self.owner, self._pages)
 
-    async def forms(self) -> Forms:
+    async def forms(self) -> AllowedFormats:
         """Return for whom packs and compact pages may be written."""
         if self._forms is None:
             self._forms = await ask_forms(self.link)
@@ -240,12 +240,12 @@ class Recorder:
         """Have the home's node release claims once those that replace them have all their copies."""
         for batch in batched(replaced, RELEASE_CLAIMS_MAX):
             claims, successors = tuple(one.claim for one in batch), tuple(one.successor for one in batch)
-            await self.link.ask(Retire(claims, successors), Done)
+            await self.link.ask(ScheduleRelease(claims, successors), Done)
 
     async def reprieve(self, claims: Sequence[ClaimId]) -> None:
         """Have the home's node keep claims that it took for stale."""
         for batch in batched(claims, RELEASE_CLAIMS_MAX):
-            await self.link.ask(Reprieve(tuple(batch)), Done)
+            await self.link.ask(CancelRelease(tuple(batch)), Done)
 
     def new_claim(self) -> ClaimId:
         """Return a new random claim id."""

@@ -14,7 +14,7 @@ from msgspec import Struct
 
 from capsa.advice import at_terminal
 from capsa.client.batches import abatched
-from capsa.client.catalog.contents import Contents
+from capsa.client.catalog.contents import CatalogView
 from capsa.client.catalog.versions import Expected, pick, version_id
 from capsa.client.claim.journal import Journal
 from capsa.client.commit.changes import VERSIONS_MAX, Change, ChangeSet
@@ -159,7 +159,7 @@ class Remover:
             for view in views:
                 yield await self._preview(contents, view, None)
 
-    async def _preview(self, contents: Contents, view: KeyView, version: str | None) -> Removed:
+    async def _preview(self, contents: CatalogView, view: KeyView, version: str | None) -> Removed:
         try:
             chosen = _choose(view, version, self._recorder.clock.now())
         except CapsaError as error:
@@ -176,7 +176,7 @@ def _choose(view: KeyView, wanted: str | None, now: float) -> tuple[VersionEntry
     return chosen
 
 
-async def _failed(contents: Contents, key: str, error: CapsaError) -> Removed:
+async def _failed(contents: CatalogView, key: str, error: CapsaError) -> Removed:
     if isinstance(error, NotFoundError) and await contents.is_folder(key):
         error = NotFoundError(
             f"{key} is a folder, not a file.", at_terminal("`capsa rm -r {key}` removes everything in it.", key=key)

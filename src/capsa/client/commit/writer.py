@@ -17,7 +17,7 @@ from capsa.client.commit.changes import Arrival, Change, ChangeSet
 from capsa.client.commit.recorder import CatalogTransaction, Recorder
 from capsa.client.copies.counts import VersionCopies, ask_copies
 from capsa.client.copies.forecast import prove_remains
-from capsa.client.copies.replication import ask_replication, do_all_answer, glance_at_summary
+from capsa.client.copies.replication import ask_replication, cached_summary, do_all_answer
 from capsa.client.copies.verification import prove_each
 from capsa.client.scan.jobs import Stored
 from capsa.core.batches import batched
@@ -106,7 +106,7 @@ class Catalog:
 
     async def find_lost(self, versions: Sequence[VersionEntry]) -> set[str]:
         """Return the keys of those versions that the node knows to be lost or released. No member is asked."""
-        if not versions or not (await glance_at_summary(self._link)).suspects_loss:
+        if not versions or not (await cached_summary(self._link)).suspects_loss:
             return set()
         known = await ask_replication(self._link, (version.claim for version in versions))
         return {one.key for one in versions if known[one.claim].is_lost_at_nodes or known[one.claim].released}

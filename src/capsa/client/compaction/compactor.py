@@ -25,7 +25,7 @@ from capsa.client.encode.outbox import Outbox, PackClaim
 from capsa.client.encode.piece_index import PieceIndex
 from capsa.client.files.blocks import entries_of
 from capsa.client.needs.offload import ask_room
-from capsa.client.puts.file_writer import Files
+from capsa.client.puts.file_writer import FileWriter
 from capsa.client.scan.jobs import Progress
 from capsa.client.snapshots.maker import SnapshotService
 from capsa.core.batches import batched
@@ -60,7 +60,7 @@ class _Move(Struct, frozen=True):
 class Compactor:
     """Carries out one `Rewrite`. The caller lets only one command of a home do so, or change snapshots, at a time."""
 
-    def __init__(self, files: Files, snapshots: SnapshotService, rewrite: Rewrite, progress: Progress) -> None:
+    def __init__(self, files: FileWriter, snapshots: SnapshotService, rewrite: Rewrite, progress: Progress) -> None:
         self._recorder = files.recorder
         self._link = files.recorder.link
         self._files = files

@@ -10,17 +10,17 @@ from collections.abc import Sequence
 from functools import partial
 
 from capsa.client.bin.restorer import RESTORED_MAX, RestoreRequest
-from capsa.client.catalog.contents import Contents
+from capsa.client.catalog.contents import CatalogView
 from capsa.client.commit.recorder import CatalogTransaction
 from capsa.client.commit.removal import KEYS_MAX
-from capsa.client.puts.file_writer import Files
+from capsa.client.puts.file_writer import FileWriter
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.moves import displaced_shares, is_shared
 from capsa.core.catalog.view import KeyView
 
 
-async def resolve_conflicts(files: Files) -> list[str]:
+async def resolve_conflicts(files: FileWriter) -> list[str]:
     """Resolve all conflicts; return the paths of files whose shared caps are invalid until they are shared again.
 
     Does nothing while the catalog has gaps.
@@ -58,7 +58,7 @@ async def _record_removals(keys: Sequence[str], transaction: CatalogTransaction)
     await transaction.publish()
 
 
-async def _find_invalid_caps(contents: Contents) -> list[str]:
+async def _find_invalid_caps(contents: CatalogView) -> list[str]:
     """Return the present paths of displaced versions that were not shared again. They may have been renamed."""
     paths, renamed = set[str](), set[tuple[bytes, int]]()
     async for view in contents.scan_all():

@@ -13,7 +13,7 @@ from capsa.client.catalog.current import CurrentContents
 from capsa.client.copies.counts import BATCH_MAX, ask_copies, is_own
 from capsa.client.copies.replication import tell_blocks
 from capsa.client.files.blocks import entries_of, unless_unreadable
-from capsa.client.link import HomeLink
+from capsa.client.link import ControlClient
 from capsa.client.listings.snapshots import StoredSnapshot
 from capsa.client.needs.walk import NeededData
 from capsa.core.catalog.entries import VersionEntry
@@ -69,7 +69,7 @@ class Survey:
     """One look at the catalog and all snapshots."""
 
     def __init__(
-        self, link: HomeLink, contents: CurrentContents, rules: Rules, shape: Shape, earlier: Survey | None = None
+        self, link: ControlClient, contents: CurrentContents, rules: Rules, shape: Shape, earlier: Survey | None = None
     ) -> None:
         """Pages that an `earlier` survey fetched from other nodes are not fetched again."""
         self._fetched: dict[tuple[BlockId, int], list[_Piece]] = earlier._fetched if earlier else {}

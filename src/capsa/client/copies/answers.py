@@ -7,7 +7,7 @@ from enum import Enum, auto
 
 from msgspec import Struct
 
-from capsa.client.link import HomeLink
+from capsa.client.link import ControlClient
 from capsa.core.control.status import HoldersReply, Peers, PeersReply
 from capsa.core.ids import format_id
 from capsa.core.messages import Message
@@ -46,7 +46,7 @@ class Answers(Struct, frozen=True):
         return {name or format_id(node)[:8] for node, name in self.silent.items() if node not in without}
 
 
-async def ask_holders(link: HomeLink, request: Message) -> Answers:
+async def ask_holders(link: ControlClient, request: Message) -> Answers:
     """Send a request whose reply is a `HoldersReply`."""
     reply = await link.ask(request, HoldersReply)
     silent = {line.node: line.name for line in reply.silent or ()}

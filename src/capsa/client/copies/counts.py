@@ -16,8 +16,8 @@ from msgspec import Struct, field
 from msgspec.structs import replace
 
 from capsa.client.batches import abatched
-from capsa.client.catalog.contents import Contents
-from capsa.client.link import HomeLink
+from capsa.client.catalog.contents import CatalogView
+from capsa.client.link import ControlClient
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.view import KeyView
@@ -76,14 +76,14 @@ class VersionCopies(Struct, frozen=True):
         return self.durable - self.offline
 
 
-async def is_own(link: HomeLink, device: NodeId, *, home: NodeId) -> bool:
+async def is_own(link: ControlClient, device: NodeId, *, home: NodeId) -> bool:
     """Whether this `home` is to keep a copy of what a device stored: it is that device, or the owner revoked that."""
     with suppress(UnknownKindError):  # a node of an older capsa still runs
         return device == home or (await link.ask(TellDevice(device), DeviceReport)).revoked
     return False
 
 
-async def wait_for_inheritance(link: HomeLink) -> None:
+async def wait_for_inheritance(link: ControlClient) -> None:
     """Wait until the node has asked the members that answer for the claims of revoked computers."""
     while True:
         if not (await link.ask(Unfinished(), UnfinishedReply)).inheriting:
@@ -92,7 +92,7 @@ async def wait_for_inheritance(link: HomeLink) -> None:
 
 
 async def ask_copies(
-    link: HomeLink,
+    link: ControlClient,
     versions: Sequence[VersionEntry],
     *,
     home: NodeId,
@@ -124,7 +124,7 @@ async def ask_copies(
 
 
 async def ask_watched(
-    link: HomeLink, versions: Sequence[VersionEntry], *, home: NodeId
+    link: ControlClient, versions: Sequence[VersionEntry], *, home: NodeId
 ) -> dict[ClaimId, VersionCopies]:
     """Return the copies of those versions that other computers than `home` stored, and that its node knows in full."""
     found: dict[ClaimId, VersionCopies] = {}
@@ -158,7 +158,7 @@ def _read_reply(reply: CopiesReply, versions: Sequence[VersionEntry], *, counted
     }
 
 
-async def ask_copy_rule(link: HomeLink) -> CopyRule:
+async def ask_copy_rule(link: ControlClient) -> CopyRule:
     """Return the owner's rule for the number of copies."""
     return (await link.ask(Greet(), Greeted)).copy_rule
 
@@ -179,8 +179,8 @@ def count_proven(
 
 
 async def each_copies(
-    link: HomeLink,
-    contents: Contents,
+    link: ControlClient,
+    contents: CatalogView,
     prefix: str = "",
     *,
     home: NodeId,
@@ -218,7 +218,7 @@ class Holdings(Struct):
     silent: dict[bytes, str] = field(default_factory=dict)
     """The names of the nodes that did not answer."""
 
-    async def ask(self, link: HomeLink, blocks: Sequence[BlockId], *, here_only: bool = False) -> list[int]:
+    async def ask(self, link: ControlClient, blocks: Sequence[BlockId], *, here_only: bool = False) -> list[int]:
         """Ask all members for proof of 1 to `LIST_MAX` more blocks; return the copies of each.
 
         With `here_only`, ask the home's node alone.

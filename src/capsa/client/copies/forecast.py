@@ -12,7 +12,7 @@ from capsa.client.copies.answers import Presence, ask_holders
 from capsa.client.copies.counts import VersionCopies, ask_copies, ask_copy_rule, ask_watched, count_proven
 from capsa.client.copies.replication import ask_replication
 from capsa.client.files.blocks import block_ids
-from capsa.client.link import HomeLink
+from capsa.client.link import ControlClient
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.control.status import Holders
 from capsa.core.ids import BlockId, ClaimId, NodeId
@@ -58,7 +58,7 @@ class _Proof(Struct):
 
 
 async def forecast(
-    link: HomeLink, versions: Sequence[VersionEntry], *, home: NodeId, without: Collection[NodeId]
+    link: ControlClient, versions: Sequence[VersionEntry], *, home: NodeId, without: Collection[NodeId]
 ) -> list[Remains]:
     """Return what would be left of each version, in order.
 
@@ -79,7 +79,7 @@ async def forecast(
     return found
 
 
-async def _find_fully_counted(link: HomeLink, own: Sequence[VersionEntry], home: NodeId) -> set[ClaimId]:
+async def _find_fully_counted(link: ControlClient, own: Sequence[VersionEntry], home: NodeId) -> set[ClaimId]:
     """Return the claims of those versions whose receipts all count. Those of a long-absent holder do not."""
     receipts = await ask_replication(link, (version.claim for version in own))
     return {
@@ -90,7 +90,7 @@ async def _find_fully_counted(link: HomeLink, own: Sequence[VersionEntry], home:
 
 
 async def prove_remains(
-    link: HomeLink,
+    link: ControlClient,
     versions: Sequence[VersionEntry],
     *,
     home: NodeId,

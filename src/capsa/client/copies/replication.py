@@ -11,7 +11,7 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
-from capsa.client.link import HomeLink
+from capsa.client.link import ControlClient
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.control.catalog import FindReleased, ReleasedFound
@@ -38,12 +38,12 @@ _CENSUS_LOOKS: Final = 30
 _CENSUS_PAUSE_SECONDS: Final = 1.0
 
 
-async def ask_summary(link: HomeLink) -> GradeSummary:
+async def ask_summary(link: ControlClient) -> GradeSummary:
     """Return what the home's node knows of the owner's claims; `UnknownKindError` if it is too old for that."""
     return await _with_coverage(link, await link.ask(SummarizeGrades(), GradeSummary))
 
 
-async def wait_for_census(link: HomeLink) -> None:
+async def wait_for_census(link: ControlClient) -> None:
     """Wait, for a bounded time, until the node has asked the members for the claims of the owner's other computers."""
     with suppress(UnknownKindError):
         for _ in range(_CENSUS_LOOKS):
@@ -52,14 +52,14 @@ async def wait_for_census(link: HomeLink) -> None:
             await asyncio.sleep(_CENSUS_PAUSE_SECONDS)
 
 
-async def glance_at_summary(link: HomeLink) -> GradeSummary:
+async def cached_summary(link: ControlClient) -> GradeSummary:
     """Return the summary without waiting for members. Of a node that is too old for it, assume that copies lack."""
     with suppress(UnknownKindError):
         return await _with_coverage(link, await link.ask(SummarizeGrades(at_once=True), GradeSummary))
     return GradeSummary(Grade.SHORT)
 
 
-async def _with_coverage(link: HomeLink, summary: GradeSummary) -> GradeSummary:
+async def _with_coverage(link: ControlClient, summary: GradeSummary) -> GradeSummary:
     """Complete the summary of a running node of capsa 0.4.0, which knows only whether a target is up to date."""
     lines: Sequence[TargetLine] = ()
     with suppress(UnknownKindError):
@@ -76,7 +76,7 @@ async def _with_coverage(link: HomeLink, summary: GradeSummary) -> GradeSummary:
 
 
 async def ask_replication(
-    link: HomeLink, claims: Iterable[ClaimId], blocks: Mapping[ClaimId, int] | None = None
+    link: ControlClient, claims: Iterable[ClaimId], blocks: Mapping[ClaimId, int] | None = None
 ) -> dict[ClaimId, Replication]:
     """Return how claims are replicated. One of which the node knows fewer than its `blocks` counts as missing."""
     found: dict[ClaimId, Replication] = {}
@@ -88,7 +88,7 @@ async def ask_replication(
     return found
 
 
-async def locate_versions(link: HomeLink, versions: Sequence[VersionEntry], *, home: NodeId) -> list[Replication]:
+async def locate_versions(link: ControlClient, versions: Sequence[VersionEntry], *, home: NodeId) -> list[Replication]:
     """Return where each version is kept, in order. For those of other computers than `home`, the node looks first."""
     if any(version.dot.device != home for version in versions):
         await wait_for_census(link)
@@ -97,7 +97,7 @@ async def locate_versions(link: HomeLink, versions: Sequence[VersionEntry], *, h
     return [found[version.claim] for version in versions]
 
 
-async def _estimate(link: HomeLink, claims: Sequence[ClaimId], grades: Sequence[Grade]) -> list[Replication]:
+async def _estimate(link: ControlClient, claims: Sequence[ClaimId], grades: Sequence[Grade]) -> list[Replication]:
     """Return what a running node of an earlier release can tell. Its counts leave out holders that are long absent."""
     reply, found = await link.ask(Copies(tuple(claims)), CopiesReply), []
     released = (await link.ask(FindReleased(tuple(claims)), ReleasedFound)).indexes if grades else ()
@@ -115,7 +115,7 @@ async def _estimate(link: HomeLink, claims: Sequence[ClaimId], grades: Sequence[
     return found
 
 
-async def find_irreplaceable(link: HomeLink, changes: Collection[Sequence[ClaimId]]) -> set[ClaimId]:
+async def find_irreplaceable(link: ControlClient, changes: Collection[Sequence[ClaimId]]) -> set[ClaimId]:
     """Return the old claims that must stay. Each change is an old claim, then those that are to keep its data.
 
     This is the check before every automatic release. An old claim may go only if, in each of its changes, one of the
@@ -125,7 +125,7 @@ async def find_irreplaceable(link: HomeLink, changes: Collection[Sequence[ClaimI
     return {old for old, *others in changes if not any(found[new].can_replace(found[old]) for new in others)}
 
 
-async def do_all_answer(link: HomeLink) -> bool:
+async def do_all_answer(link: ControlClient) -> bool:
     """Whether all other nodes answer, so that a block which none of them has is lost."""
     status = await link.ask(Status(), StatusReply)
     return not status.suspect and not status.gone
@@ -140,7 +140,7 @@ class ToldBlocks(Struct, frozen=True):
     is_damaged: bool = False
 
 
-async def tell_blocks(link: HomeLink, claims: Sequence[ClaimId]) -> AsyncIterator[ToldBlocks]:
+async def tell_blocks(link: ControlClient, claims: Sequence[ClaimId]) -> AsyncIterator[ToldBlocks]:
     """Yield the blocks of up to `LIST_MAX` claims, as far as the home's node has their parts."""
     part = first = 0
     while True:

@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 
-from capsa.client.link import HomeLink
+from capsa.client.link import ControlClient
 from capsa.core.control.targets import ListSoleClaims, ListTargets, SoleClaims, Targets, TargetWork, Task, WorkOnTarget
 from capsa.core.ids import CLAIM_ID_SIZE
 from capsa.errors import CapsaError, UnknownKindError
 from capsa.runtime import Entropy
 
 
-async def finish_task(link: HomeLink, request: WorkOnTarget, progress: Callable[[int], None]) -> TargetWork:
+async def finish_task(link: ControlClient, request: WorkOnTarget, progress: Callable[[int], None]) -> TargetWork:
     """Have the node carry out a task, and wait for its end; a node that restarts begins it again."""
     told = 0
     while True:
@@ -23,7 +23,7 @@ async def finish_task(link: HomeLink, request: WorkOnTarget, progress: Callable[
             return work
 
 
-async def ask_sole_claims(link: HomeLink, target: str) -> set[bytes]:
+async def ask_sole_claims(link: ControlClient, target: str) -> set[bytes]:
     """Return the claims that would be lost without a target."""
     found, after = set[bytes](), b""
     with suppress(UnknownKindError):  # a node of an earlier release still runs
@@ -33,12 +33,12 @@ async def ask_sole_claims(link: HomeLink, target: str) -> set[bytes]:
     return found
 
 
-async def ask_borrowing_claims(link: HomeLink) -> set[bytes]:
+async def ask_borrowing_claims(link: ControlClient) -> set[bytes]:
     """Return this computer's claims that would be lost if another computer deleted its data from a shared target."""
     return await ask_sole_claims(link, "")
 
 
-async def end_borrowing(link: HomeLink, entropy: Entropy, is_borrowing: Callable[[], Awaitable[bool]]) -> bool:
+async def end_borrowing(link: ControlClient, entropy: Entropy, is_borrowing: Callable[[], Awaitable[bool]]) -> bool:
     """Update one target after another for as long as something `is_borrowing`; return whether it no longer is."""
     if not await is_borrowing():
         return True

@@ -22,7 +22,7 @@ from capsa.client.copies.counts import (
 )
 from capsa.client.copies.replication import locate_versions
 from capsa.client.files.blocks import block_ids
-from capsa.client.link import HomeLink
+from capsa.client.link import ControlClient
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.control.copies import DEEP_MAX, Finding, Verified, Verify, VerifyBlocks
@@ -46,9 +46,9 @@ R = TypeVar("R")
 
 
 async def find_holdings(
-    link: HomeLink, file: Cap | VersionEntry, *, shape: Shape = DEFAULT_SHAPE, here_only: bool = False
+    link: ControlClient, file: Cap | VersionEntry, *, shape: Shape = DEFAULT_SHAPE, here_only: bool = False
 ) -> Holdings:
-    """Ask the members for proof of all blocks of a file, in batches. Raises as `HomeLink.ask`.
+    """Ask the members for proof of all blocks of a file, in batches. Raises as `ControlClient.ask`.
 
     With `here_only`, the home alone is asked for the blocks, though the tree may come from others.
     """
@@ -58,7 +58,9 @@ async def find_holdings(
     return holdings
 
 
-async def count_holdings(link: HomeLink, version: VersionEntry, holdings: Holdings, *, home: NodeId) -> VersionCopies:
+async def count_holdings(
+    link: ControlClient, version: VersionEntry, holdings: Holdings, *, home: NodeId
+) -> VersionCopies:
     """Return the copies of a version, given what `find_holdings` found."""
     for known in await ask_copies(link, [version], home=home, prove=False) if holdings.sheds else ():
         if known.offloaded:  # only the node knows whether a copy in place of the home's is wanted
@@ -68,7 +70,7 @@ async def count_holdings(link: HomeLink, version: VersionEntry, holdings: Holdin
 
 
 async def prove_each(
-    link: HomeLink, versions: Sequence[VersionEntry], *, home: NodeId, shape: Shape = DEFAULT_SHAPE
+    link: ControlClient, versions: Sequence[VersionEntry], *, home: NodeId, shape: Shape = DEFAULT_SHAPE
 ) -> list[VersionCopies]:
     """Prove the copies of those versions that this home lacks, or that another device put.
 
@@ -96,7 +98,7 @@ async def prove_each(
 
 
 async def _count_on_targets(
-    link: HomeLink, unread: Mapping[VersionEntry, DiskError], *, home: NodeId
+    link: ControlClient, unread: Mapping[VersionEntry, DiskError], *, home: NodeId
 ) -> list[VersionCopies]:
     """Do as `prove_each` by the node's records. Raises the error of a version that is neither on a target nor lost."""
     counted = []
@@ -120,7 +122,7 @@ async def _once_a_pack(work: Callable[[VersionEntry], Awaitable[R]], versions: S
     return [results[kind] for kind in kinds]
 
 
-async def find_copies(link: HomeLink, versions: Sequence[VersionEntry], *, home: NodeId) -> list[VersionCopies]:
+async def find_copies(link: ControlClient, versions: Sequence[VersionEntry], *, home: NodeId) -> list[VersionCopies]:
     """Return the copies of versions, in order: by the node's records; other devices' without any by proof."""
     found = await ask_copies(link, versions, home=home, prove=False)
     unknown = [copies.version for copies in found if not copies.counted]
@@ -165,7 +167,7 @@ class CopyVerifier:
 
     def __init__(
         self,
-        link: HomeLink,
+        link: ControlClient,
         *,
         deep: bool = False,
         repair: bool = False,

@@ -8,7 +8,7 @@ from typing import NoReturn, TypeAlias, TypeVar, cast
 
 from msgspec.structs import replace
 
-from capsa.client.link import HomeLink
+from capsa.client.link import ControlClient
 from capsa.core.catalog.heads import Head, keep
 from capsa.core.control.catalog import DeviceReport, FetchElsewhere, FetchFromTarget, Gather, Gathered, TellDevice
 from capsa.core.control.commands import Heads
@@ -22,7 +22,7 @@ Turn: TypeAlias = Callable[[], AbstractAsyncContextManager[object]]
 """Is entered for each fetch from the others, and may hold it up."""
 
 
-class DrillLink(HomeLink):
+class DrillLink(ControlClient):
     """Stands for the node of a new computer. It passes on only questions that change nothing.
 
     A block counts once it has come from another node, and is added to `proven`. After that, the home's copy will do,
@@ -32,7 +32,7 @@ class DrillLink(HomeLink):
 
     def __init__(
         self,
-        link: HomeLink,
+        link: ControlClient,
         proven: set[bytes] | None = None,
         turn: Turn = nullcontext,
         *,

@@ -23,7 +23,7 @@ from capsa.client.copies.replication import locate_versions
 from capsa.client.copies.verification import CopyVerifier
 from capsa.client.drill.link import DrillLink, Turn
 from capsa.client.gets.reader import Discard, FileReader
-from capsa.client.link import HomeLink
+from capsa.client.link import ControlClient
 from capsa.client.listings.snapshots import FOLDER
 from capsa.client.needs.walk import NeededData
 from capsa.client.scan.jobs import Progress, ignore_progress
@@ -72,9 +72,9 @@ class Trial:
 
     def __init__(
         self,
-        link: HomeLink,
+        link: ControlClient,
         owner: Owner,
-        reader_on: Callable[[HomeLink], FileReader],
+        reader_on: Callable[[ControlClient], FileReader],
         order: DrillOrder,
         target: TargetLine | None = None,
     ) -> None:

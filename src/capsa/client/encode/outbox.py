@@ -9,10 +9,10 @@ from typing import Final
 
 from capsa.client.claim.signer import Block, OpenClaim, Signer, SizedBlocks, keep_small
 from capsa.client.encode.piece_index import PieceIndex, Row
-from capsa.client.link import HomeLink
+from capsa.client.link import ControlClient
 from capsa.core.batches import batched
 from capsa.core.claims import PART_BLOCKS_MAX
-from capsa.core.control.claims import TakeBack, TakenBack
+from capsa.core.control.claims import RestoreBlocks, TakenBack
 from capsa.core.control.commands import Offer, Route, Wanted
 from capsa.core.files.packer import Pack, PackedTree, Packer, Piece
 from capsa.core.ids import BlockId, ClaimId
@@ -29,7 +29,13 @@ class Outbox:
     """The packs of one batch of files on their way. Sends are `tasks`: once these have ended, the home has all."""
 
     def __init__(
-        self, link: HomeLink, index: PieceIndex, tasks: asyncio.TaskGroup, *, spread: bool, route: Route = Route.HOME
+        self,
+        link: ControlClient,
+        index: PieceIndex,
+        tasks: asyncio.TaskGroup,
+        *,
+        spread: bool,
+        route: Route = Route.HOME,
     ) -> None:
         """Without `spread`, only the home gets packs for now."""
         self._link = link
@@ -85,7 +91,7 @@ class Outbox:
             for taken in batched([some[index] for index in wanted.indexes], _TAKEN_TOGETHER):
                 self._usable |= dict.fromkeys(taken, False)
                 with suppress(DiskError):  # they are on a target that is unplugged, so their content is packed again
-                    reply = await self._link.ask(TakeBack(unknown[taken[0]], tuple(taken)), TakenBack)
+                    reply = await self._link.ask(RestoreBlocks(unknown[taken[0]], tuple(taken)), TakenBack)
                     self._usable |= {pack: size > 0 for pack, size in zip(taken, reply.sizes, strict=True)}
 
     def is_usable(self, pack: BlockId) -> bool:

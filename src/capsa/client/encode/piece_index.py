@@ -16,10 +16,10 @@ from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
 from capsa.client.batches import abatched
-from capsa.client.catalog.contents import Contents
+from capsa.client.catalog.contents import CatalogView
 from capsa.client.catalog.current import Owner
 from capsa.client.files.blocks import entries_of, unless_unreadable
-from capsa.client.link import HomeLink
+from capsa.client.link import ControlClient
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import RemovalEntry, VersionEntry
 from capsa.core.catalog.pages import Inner, Leaf, PageRef, fetch_root
@@ -51,7 +51,7 @@ Row: TypeAlias = tuple[bytes, Piece]
 class PieceIndex:
     """Reads and writes the index through the home's node."""
 
-    def __init__(self, link: HomeLink, owner: Owner, entropy: Entropy, shape: Shape) -> None:
+    def __init__(self, link: ControlClient, owner: Owner, entropy: Entropy, shape: Shape) -> None:
         self._link = link
         self._device = owner.device
         self._entropy = entropy
@@ -144,7 +144,7 @@ class PieceIndex:
                 await self.note((self.chunk_name(piece.digest), piece) for piece in pieces)
             await self.note([done])
 
-    async def learn(self, contents: Contents) -> None:
+    async def learn(self, contents: CatalogView) -> None:
         """Add the versions that other computers stored since the last call; this one's, too, if the index is new.
 
         The chunks of the others' files are learnt only when a file seems related: their pages may have to be fetched.
@@ -158,7 +158,7 @@ class PieceIndex:
         await self.note([*self._learnt, *(() if has_own else [(own, _NOTHING)])])
         self._learnt.clear()
 
-    async def _learn_pages(self, contents: Contents, refs: Sequence[PageRef]) -> None:
+    async def _learn_pages(self, contents: CatalogView, refs: Sequence[PageRef]) -> None:
         names = [self._name(b"p" + ref.id) for ref in refs]
         known = await self.find(names)
         for name, ref in zip(names, refs, strict=True):

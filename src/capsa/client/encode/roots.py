@@ -9,7 +9,7 @@ from contextlib import suppress
 from typing import Final
 
 from capsa.client.claim.journal import Journal
-from capsa.client.link import HomeLink
+from capsa.client.link import ControlClient
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.files.caps import Cap
@@ -30,7 +30,9 @@ _SEARCHED_AT_ONCE: Final = 32
 class RootReader:
     """Reads the root pages of many versions, for what the catalog leaves out, such as permission bits."""
 
-    def __init__(self, link: HomeLink, journal: Journal, convergence: bytes, *, workers: Workers, shape: Shape) -> None:
+    def __init__(
+        self, link: ControlClient, journal: Journal, convergence: bytes, *, workers: Workers, shape: Shape
+    ) -> None:
         self._journal = journal
         self._convergence = convergence
         self._link = link
@@ -57,7 +59,7 @@ class RootReader:
         return roots
 
     async def fetch(self, version: VersionEntry) -> Root:
-        """Return one root, from whichever node has it; raises as `HomeLink.fetch`."""
+        """Return one root, from whichever node has it; raises as `ControlClient.fetch`."""
         return self._parse(version, await self._link.fetch(BlockId(version.root)))
 
     async def search(self, versions: Sequence[VersionEntry]) -> dict[bytes, Root]:

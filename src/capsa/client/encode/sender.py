@@ -17,7 +17,7 @@ from capsa.client.commit.changes import Arrival
 from capsa.client.encode.sealer import Chunk, FileSealer, SealedFile, SealOptions, seal_small
 from capsa.client.encode.shedder import Shedder
 from capsa.client.encode.upload import BUFFERS, Buffers, Upload
-from capsa.client.link import HomeLink
+from capsa.client.link import ControlClient
 from capsa.client.scan.jobs import Planned, Progress, PutOptions, StoragePolicy, Stored
 from capsa.client.scan.sources import Fingerprint, Source
 from capsa.core.batches import MEASURED_SECONDS, batch_at
@@ -97,7 +97,7 @@ class Sender:
 
     def __init__(
         self,
-        link: HomeLink,
+        link: ControlClient,
         signer: Signer,
         journal: Journal,
         shedder: Shedder,

@@ -13,14 +13,14 @@ from typing import TypeVar
 
 from capsa.client.claim.signer import Block, OpenClaim, Signer, SizedBlocks, in_messages
 from capsa.client.encode.sealer import Chunk
-from capsa.client.link import HomeLink
+from capsa.client.link import ControlClient
 from capsa.core.batches import BATCH_MAX, pack
 from capsa.core.claims import PART_BLOCKS_MAX
 from capsa.core.control.commands import (
-    Keep,
     Kept,
     Offer,
     Route,
+    StoreBlocks,
     Wanted,
 )
 from capsa.core.files.tree import SealedPage
@@ -72,7 +72,7 @@ class Upload:
 
     def __init__(
         self,
-        link: HomeLink,
+        link: ControlClient,
         signer: Signer,
         claim: OpenClaim,
         *,
@@ -168,7 +168,9 @@ class Upload:
         for batch in in_messages(blocks, self.per_message):
             ids, sizes, payload = pack(batch)
             kept = await self._link.ask(
-                Keep(self._claim.id, self._claim.copies, ids, sizes, self._spread, route=self._route), Kept, payload
+                StoreBlocks(self._claim.id, self._claim.copies, ids, sizes, self._spread, route=self._route),
+                Kept,
+                payload,
             )
             self.new_bytes += sum(sizes[index] for index in kept.new)
             self._learn(kept.new, kept.batch)

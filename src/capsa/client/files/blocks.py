@@ -8,7 +8,7 @@ from typing import TypeAlias
 
 from msgspec import Struct
 
-from capsa.client.link import HomeLink
+from capsa.client.link import ControlClient
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.encryption import sealed_size
 from capsa.core.files.caps import Cap
@@ -69,7 +69,7 @@ async def blocks_of(cap: Cap, fetch: Fetch, shape: Shape) -> AsyncGenerator[Bloc
 
 
 async def block_ids(
-    link: HomeLink, file: Cap | VersionEntry, *, shape: Shape = DEFAULT_SHAPE, whole: bool = False
+    link: ControlClient, file: Cap | VersionEntry, *, shape: Shape = DEFAULT_SHAPE, whole: bool = False
 ) -> AsyncIterator[BlockId]:
     """Yield the ids of `blocks_of`, some maybe repeated. A page that cannot be read comes last, before its error.
 

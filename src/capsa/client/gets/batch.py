@@ -229,7 +229,7 @@ class BatchWriter:
             tree.drop_twin(place, part_name(place.name, file.version.root))
             if file.status and file.status.st_nlink == 1:  # else this restore may have set its time by another name
                 self._check_still_same(file)
-            tree.dress(place, outfit, permissions=order.renews)
+            tree.apply_metadata(place, outfit, permissions=order.renews)
             tree.touch(place)
         elif file.version.kind is Kind.LINK:
             target = target_of(file.root.link_target)
@@ -282,7 +282,7 @@ def _fill(target: OpenTarget, file: PendingFile) -> None:
     target.sparse = file.outfit.is_sparse
     for chunk in file.content:
         target.write(chunk)
-    target.dress(file.outfit)
+    target.apply_metadata(file.outfit)
 
 
 def _sync_folders(folders: Mapping[tuple[str, ...], OpenFolder], files: Sequence[PendingFile]) -> None:

@@ -67,7 +67,7 @@ class PatientBlocks:
         """Return a block's bytes, if need be after waiting for `patience`.
 
         Then raises `UnreachableError`, or `NothingComesError` if no other block arrived meanwhile.
-        `LostConnectionError` is raised at once: `HomeLink` has waited for the home's node already.
+        `LostConnectionError` is raised at once: `ControlClient` has waited for the home's node already.
         """
         loop = asyncio.get_running_loop()
         failed_at: float | None = None

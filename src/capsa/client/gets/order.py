@@ -10,7 +10,7 @@ from typing import Final, TypeAlias
 from msgspec import Struct
 from msgspec.structs import replace
 
-from capsa.client.catalog.contents import Contents
+from capsa.client.catalog.contents import CatalogView
 from capsa.client.files.disk_paths import decode_name
 from capsa.client.gets.attributes import AttributeRules
 from capsa.client.scan.jobs import Progress, ignore_progress
@@ -19,7 +19,7 @@ from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.notes import read_attributes
 from capsa.core.catalog.view import KeyView
 from capsa.core.files.long_keys import anchor_of, is_deep, is_shortened, shortened_prefix
-from capsa.core.files.names import SEPARATOR, lies_in
+from capsa.core.files.names import SEPARATOR, is_under
 from capsa.core.files.pages import MEDIA_TYPE_FOLDER_METADATA, Kind
 from capsa.core.files.restore_paths import RestorePath, Selection, check_part
 from capsa.core.ids import BlockId
@@ -84,7 +84,7 @@ class Order:
     _places: dict[str, RestorePath] = field(repr=False, default_factory=dict)
     """By the key of a folder, the place of any file in it."""
 
-    async def versions(self, contents: Contents) -> AsyncIterator[VersionEntry]:
+    async def versions(self, contents: CatalogView) -> AsyncIterator[VersionEntry]:
         """Yield the wanted versions as `selected` does."""
         async for version in selected(contents, self.selection):
             if version.kind is Kind.FOLDER:
@@ -120,7 +120,7 @@ class Order:
         return self.overwrite or self.compared is not None
 
 
-async def selected(contents: Contents, selection: Selection) -> AsyncIterator[VersionEntry]:
+async def selected(contents: CatalogView, selection: Selection) -> AsyncIterator[VersionEntry]:
     """Yield the current versions of a selection, by key, the metadata of a folder before its files.
 
     A folder that was stored empty and has something in it now has metadata in its place. So has a deep folder
@@ -130,7 +130,7 @@ async def selected(contents: Contents, selection: Selection) -> AsyncIterator[Ve
         yield _with_files(version)
     if is_deep(selection.key) and not is_shortened(selection.key):
         async for view in contents.scan(shortened_prefix(anchor_of(selection.key))):
-            if lies_in(full_key(view.versions[0]), selection.key):
+            if is_under(full_key(view.versions[0]), selection.key):
                 yield _with_files(view.versions[0])
 
 
@@ -139,7 +139,7 @@ def _with_files(version: VersionEntry) -> VersionEntry:
     return replace(version, media_type=MEDIA_TYPE_FOLDER_METADATA) if is_deep_folder else version
 
 
-async def _by_key(contents: Contents, selection: Selection) -> AsyncIterator[VersionEntry]:
+async def _by_key(contents: CatalogView, selection: Selection) -> AsyncIterator[VersionEntry]:
     folders: list[VersionEntry] = []
     empty: dict[str, VersionEntry] = {}
     is_snapshot = LISTING in contents.roots  # it has a folder even if no file in that could be read

@@ -11,7 +11,7 @@ from contextlib import suppress
 from functools import cache
 
 from capsa.client.batches import abatched
-from capsa.client.catalog.contents import Contents
+from capsa.client.catalog.contents import CatalogView
 from capsa.client.catalog.versions import version_id
 from capsa.client.claim.journal import Journal, Origin
 from capsa.client.files.disk_paths import part_of
@@ -29,7 +29,7 @@ from capsa.runtime import Lane, Workers
 class RestoredOrigins:
     """The notes of one restore. One that cannot be written is left out: then a mirror leaves its file."""
 
-    def __init__(self, journal: Journal, current: Contents, order: Order, home: NodeId, workers: Workers) -> None:
+    def __init__(self, journal: Journal, current: CatalogView, order: Order, home: NodeId, workers: Workers) -> None:
         """Note only versions in the `current` catalog, of files that this `home` did not store last."""
         self._journal = journal
         self._current = current

@@ -15,7 +15,7 @@ from typing import Final
 
 from capsa.client.gets.blocks import PatientBlocks, PostponedError
 from capsa.client.gets.spool import Spool, Spooled
-from capsa.client.link import HomeLink
+from capsa.client.link import ControlClient
 from capsa.client.pack_cache import PackCache
 from capsa.client.scan.jobs import Progress
 from capsa.core.batches import batched
@@ -46,7 +46,7 @@ _SPOOL_PERCENT: Final = 95
 class Prefetcher:
     """The block source of one restore, which takes one round for each visit of a holder."""
 
-    def __init__(self, link: HomeLink, facts: Greeted, workers: Workers) -> None:
+    def __init__(self, link: ControlClient, facts: Greeted, workers: Workers) -> None:
         self._link = link
         self._facts = facts
         self._workers = workers

@@ -94,7 +94,7 @@ class OpenTarget(ABC):
             raise self._failed(error) from error
         self._size += len(data)
 
-    def dress(self, outfit: Outfit) -> None:
+    def apply_metadata(self, outfit: Outfit) -> None:
         """Set its time, permissions and other attributes; nothing may be written afterwards."""
         try:
             if self.sparse:  # it may end with a hole
@@ -289,7 +289,7 @@ class PartFile(OpenTarget):
 
         Raises `RefusedError`, and keeps the part file, if the target exists now and may not be overwritten.
         """
-        self.dress(Outfit(mtime_ns, mode))
+        self.apply_metadata(Outfit(mtime_ns, mode))
         self.sync()
         if failure := flush_all([self]):
             raise failure

@@ -213,7 +213,7 @@ class TargetTree:
     def _path_in(self, folder: int, place: RestorePath) -> str:
         return path_in(place.name, folder=folder, folder_path=self._folder_path(place.folders))
 
-    def dress(self, place: RestorePath, outfit: Outfit, *, permissions: bool) -> None:
+    def apply_metadata(self, place: RestorePath, outfit: Outfit, *, permissions: bool) -> None:
         """Set the time of a file that was there already and, with `permissions`, all else."""
         if HAS_PLACEHOLDERS and (found := self.find(place)) and is_placeholder(found):
             return  # opening it may download it

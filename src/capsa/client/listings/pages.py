@@ -11,8 +11,8 @@ from collections.abc import AsyncGenerator, AsyncIterator, Container, Iterable, 
 from contextlib import suppress
 from typing import Final, Self, TypeVar
 
-from capsa.client.catalog.contents import Contents
-from capsa.client.link import HomeLink
+from capsa.client.catalog.contents import CatalogView
+from capsa.client.link import ControlClient
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.pages import Child, Inner, PageRef, Place, Steps, fetch, fetch_root, places_in
@@ -36,7 +36,7 @@ T = TypeVar("T")
 class ListingPages:
     """The pages of some listings. Begin with `read`."""
 
-    def __init__(self, link: HomeLink) -> None:
+    def __init__(self, link: ControlClient) -> None:
         self._link = link
         self.leaves: dict[PageRef, Place] = {}
         self.users: defaultdict[PageRef, int] = defaultdict(int)
@@ -54,7 +54,7 @@ class ListingPages:
         return self.unreadable & ~self.lost
 
     @classmethod
-    async def read(cls, link: HomeLink, roots: Sequence[PageRef | None]) -> Self:
+    async def read(cls, link: ControlClient, roots: Sequence[PageRef | None]) -> Self:
         """Find all pages by reading the inner ones, from the highest down, so that each knows all its users first."""
         pages = cls(link)
         for place, root in enumerate(roots):
@@ -97,7 +97,7 @@ class ListingPages:
             with suppress(UnknownKindError):  # they stay at home, so that they can be read offline
                 gathered = await self._link.ask(Gather(ids), Gathered)
             blocks = await self._link.fetch_several([block for block in ids if block not in gathered.missing])
-            contents = Contents(self._link, {}, made={block: bytes(data) for block, data in blocks.items()})
+            contents = CatalogView(self._link, {}, made={block: bytes(data) for block, data in blocks.items()})
             for ref in some:
                 if ref.id in gathered.missing:
                     self._mark(ref, lost=gathered.lost)
@@ -117,7 +117,7 @@ class ListingPages:
         self.is_awaited |= not lost
 
 
-async def fetch_all_pages(link: HomeLink, root: PageRef | None) -> bool:
+async def fetch_all_pages(link: ControlClient, root: PageRef | None) -> bool:
     """Have the node fetch and check the pages of a listing, without parsing a leaf; return whether all came at once."""
     pages = await ListingPages.read(link, [root])
     for some in batched(dict.fromkeys(ref.id for ref in pages.users), _FETCHED_TOGETHER):

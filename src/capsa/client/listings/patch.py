@@ -12,7 +12,7 @@ from typing import Final, Protocol, TypeAlias
 
 from blake3 import blake3
 
-from capsa.client.catalog.contents import Contents
+from capsa.client.catalog.contents import CatalogView
 from capsa.client.commit.recorder import Recorder
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
@@ -50,7 +50,7 @@ class Notes(Protocol):
         ...
 
 
-async def find_changed(contents: Contents, seen: bytes) -> tuple[KeyRanges, bytes]:
+async def find_changed(contents: CatalogView, seen: bytes) -> tuple[KeyRanges, bytes]:
     """Return where a catalog may differ from the one whose leaves were `seen`, and what to note of this one."""
     before = {seen[place : place + _NAME_SIZE] for place in range(0, len(seen), _NAME_SIZE)}
     ranges: list[KeyRange] = []
@@ -66,7 +66,7 @@ async def find_changed(contents: Contents, seen: bytes) -> tuple[KeyRanges, byte
     return KeyRanges(ranges), b"".join(names)
 
 
-async def find_different(one: Contents, other: Contents) -> KeyRanges:
+async def find_different(one: CatalogView, other: CatalogView) -> KeyRanges:
     """Return where two listings may differ. Unlike a catalog, each may have lost whole leaves of the other."""
     added, leaves = await find_changed(other, (await find_changed(one, b""))[1])
     removed, _ = await find_changed(one, leaves)
@@ -79,7 +79,7 @@ def current_of(view: KeyView) -> Sequence[VersionEntry]:
     return sorted((*current, view.metadata[0]), key=lambda one: one.dot) if view.metadata else current
 
 
-async def current_in(contents: Contents, folder: str, span: KeyRange, shown: Shown = current_of) -> Versions:
+async def current_in(contents: CatalogView, folder: str, span: KeyRange, shown: Shown = current_of) -> Versions:
     """Yield the versions that are `shown` of a folder's keys in a span, in order.
 
     Each list but the last has more entries than a leaf holds.
@@ -125,7 +125,7 @@ class ListingPatch:
     _reads_replaced_leaves = False
     """Whether `_rewrite` needs the versions of a leaf from which none is taken."""
 
-    def __init__(self, recorder: Recorder, contents: Contents, writer: ListingWriter) -> None:
+    def __init__(self, recorder: Recorder, contents: CatalogView, writer: ListingWriter) -> None:
         """`contents` are used to read the old leaves."""
         self._recorder = recorder
         self._contents = contents

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from capsa.client.link import HomeLink
+from capsa.client.link import ControlClient
 from capsa.core.ids import NetworkId
 from capsa.core.publications import ListPublications, PublicationList, SignedPublication
 
 
-async def read_publications(link: HomeLink, network: NetworkId, *, own: bool = False) -> list[SignedPublication]:
+async def read_publications(link: ControlClient, network: NetworkId, *, own: bool = False) -> list[SignedPublication]:
     """Return what members publish, as far as the home's node knows; with `own`, only this owner's, without waiting."""
     values: list[SignedPublication] = []
     after = b""

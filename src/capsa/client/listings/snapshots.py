@@ -11,10 +11,10 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from capsa.client.batches import abatched
-from capsa.client.catalog.contents import Contents, LastingPages
+from capsa.client.catalog.contents import CatalogView, LastingPages
 from capsa.client.copies.counts import BATCH_MAX, ask_copies
 from capsa.client.files.blocks import unless_unreadable
-from capsa.client.link import HomeLink
+from capsa.client.link import ControlClient
 from capsa.client.listings.pages import ListingPages
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import Dot, VersionEntry, order_of
@@ -139,36 +139,40 @@ def by_number(snapshot: StoredSnapshot) -> int:
     return snapshot.number
 
 
-def open_snapshot(link: HomeLink, snapshot: StoredSnapshot, pages: dict[BlockId, Page] | None = None) -> Contents:
+def open_snapshot(
+    link: ControlClient, snapshot: StoredSnapshot, pages: dict[BlockId, Page] | None = None
+) -> CatalogView:
     """Return what a snapshot shows; `pages` is a cache to share with others."""
-    return Contents(link, {LISTING: snapshot.record.listing}, pages)
+    return CatalogView(link, {LISTING: snapshot.record.listing}, pages)
 
 
-def open_entries(link: HomeLink, entries: Iterable[VersionEntry], beneath: Contents | None = None) -> Contents:
+def open_entries(
+    link: ControlClient, entries: Iterable[VersionEntry], beneath: CatalogView | None = None
+) -> CatalogView:
     """Return versions as a listing that is stored nowhere, together with what the contents `beneath` show."""
     writer = ListingWriter(_IN_MEMORY, lambda: UNCLAIMED, {})
     for entry in sorted(entries, key=order_of):
         writer.add(entry)
     roots = {_OVERLAY: writer.finish(), **(beneath.roots if beneath else {})}
     made = {page.id: page.block for page in writer.take_pages()}
-    return Contents(link, roots, made={**made, **(beneath.made if beneath else {})})
+    return CatalogView(link, roots, made={**made, **(beneath.made if beneath else {})})
 
 
-async def open_remains(link: HomeLink, snapshot: StoredSnapshot) -> Contents:
+async def open_remains(link: ControlClient, snapshot: StoredSnapshot) -> CatalogView:
     """Return what the readable pages of a damaged snapshot show."""
     pages = await ListingPages.read(link, [snapshot.record.listing])
     return open_entries(link, [version async for version, _ in pages.versions()])
 
 
 async def open_snapshots(
-    link: HomeLink, snapshots: Sequence[StoredSnapshot], lasting: LastingPages | None = None
-) -> Contents:
+    link: ControlClient, snapshots: Sequence[StoredSnapshot], lasting: LastingPages | None = None
+) -> CatalogView:
     """Return what snapshots, given the oldest first, show together: each key as the newest that covers it has it.
 
     Makes a listing in memory that shares their leaves. `lasting` is a cache to share with others.
     """
     if len(snapshots) == 1:
-        return Contents(link, {LISTING: snapshots[0].record.listing}, lasting=lasting)
+        return CatalogView(link, {LISTING: snapshots[0].record.listing}, lasting=lasting)
     writer = ListingWriter(_IN_MEMORY, lambda: UNCLAIMED, {})
     pages: dict[BlockId, Page] = {}
     for keys, place in layers([one.prefix for one in snapshots]):
@@ -185,11 +189,13 @@ async def open_snapshots(
                 if entry.key in keys:
                     writer.add(entry)
     root = writer.finish()
-    return Contents(link, {LISTING: root}, lasting=lasting, made={page.id: page.block for page in writer.take_pages()})
+    return CatalogView(
+        link, {LISTING: root}, lasting=lasting, made={page.id: page.block for page in writer.take_pages()}
+    )
 
 
 async def read_snapshots(
-    link: HomeLink, contents: Contents, *states: SnapshotState, with_unreadable: bool = False
+    link: ControlClient, contents: CatalogView, *states: SnapshotState, with_unreadable: bool = False
 ) -> list[StoredSnapshot]:
     """Return the snapshots in these states, by default the whole ones, the oldest first.
 
@@ -226,7 +232,7 @@ async def read_snapshots(
     )
 
 
-async def read_forgotten(link: HomeLink, contents: Contents, snapshot_id: str) -> StoredSnapshot | None:
+async def read_forgotten(link: ControlClient, contents: CatalogView, snapshot_id: str) -> StoredSnapshot | None:
     """Return a snapshot that was forgotten, if the bins still have its file."""
     cursor = UnionCursor(contents.roots.values(), KeyRange.under(FOLDER + SEPARATOR))
     files: list[VersionEntry] = []
@@ -242,7 +248,7 @@ async def read_forgotten(link: HomeLink, contents: Contents, snapshot_id: str) -
     return None
 
 
-async def is_whole_record(link: HomeLink, entry: VersionEntry) -> bool:
+async def is_whole_record(link: ControlClient, entry: VersionEntry) -> bool:
     """Whether a file of a snapshot can be read, and says that the snapshot is whole."""
     state = None
     with unless_unreadable():
@@ -255,7 +261,10 @@ def _parse_record(entry: VersionEntry, block: memoryview) -> SnapshotRecord:
 
 
 async def fetch_small(
-    link: HomeLink, contents: Contents, entries: Sequence[VersionEntry], out_of_reach: set[BlockId] | None = None
+    link: ControlClient,
+    contents: CatalogView,
+    entries: Sequence[VersionEntry],
+    out_of_reach: set[BlockId] | None = None,
 ) -> dict[BlockId, memoryview]:
     """Return the blocks of these small files, without the lost ones: most come together.
 
@@ -287,7 +296,7 @@ async def fetch_small(
     return blocks
 
 
-async def recount(link: HomeLink, snapshots: Sequence[StoredSnapshot], home: NodeId) -> list[StoredSnapshot]:
+async def recount(link: ControlClient, snapshots: Sequence[StoredSnapshot], home: NodeId) -> list[StoredSnapshot]:
     """Return these snapshots, each with the number of versions that lack copies now: missing copies come later.
 
     Counts only those that this `home` made.

@@ -13,7 +13,7 @@ from capsa.client.copies.answers import Presence, ask_holders
 from capsa.client.copies.forecast import prove_remains
 from capsa.client.copies.replication import ask_replication, do_all_answer
 from capsa.client.files.blocks import unless_unreadable
-from capsa.client.link import HomeLink
+from capsa.client.link import ControlClient
 from capsa.client.listings.snapshots import StoredSnapshot, is_whole_record
 from capsa.client.needs.inherited import InheritedNeeds
 from capsa.client.needs.walk import Need, NeededData
@@ -148,7 +148,7 @@ class Grading:
         return found | dict.fromkeys((one.id for one in damaged), DAMAGED)
 
 
-async def _find_only_cached(link: HomeLink, metadata: Sequence[Need]) -> list[Need]:
+async def _find_only_cached(link: ControlClient, metadata: Sequence[Need]) -> list[Need]:
     """Return the records and pages that no other node has, and no claim keeps here: they may go at any moment."""
     if not metadata or not await do_all_answer(link):
         return []
@@ -157,7 +157,7 @@ async def _find_only_cached(link: HomeLink, metadata: Sequence[Need]) -> list[Ne
 
 
 async def grade_snapshots(
-    link: HomeLink,
+    link: ControlClient,
     contents: CurrentContents,
     snapshots: Sequence[StoredSnapshot],
     *,
@@ -172,7 +172,7 @@ async def grade_snapshots(
     return grading
 
 
-async def count_files(link: HomeLink, contents: CurrentContents, summary: GradeSummary, now: float) -> None:
+async def count_files(link: ControlClient, contents: CurrentContents, summary: GradeSummary, now: float) -> None:
     """Grade all that a catalog needs, and have the node remember it. `summary` is from before the catalog was read."""
     loop = asyncio.get_running_loop()
     began, files, rest, is_whole = loop.time(), [0] * len(Grade), Grade.SAFE, False

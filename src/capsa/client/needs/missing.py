@@ -12,7 +12,7 @@ from capsa.client.batches import abatched
 from capsa.client.catalog.current import CurrentContents
 from capsa.client.copies.forecast import prove_remains
 from capsa.client.files.blocks import unless_unreadable
-from capsa.client.link import HomeLink
+from capsa.client.link import ControlClient
 from capsa.client.needs.walk import NeededData
 from capsa.core.catalog.disk_names import full_key
 from capsa.core.catalog.entries import VersionEntry
@@ -38,7 +38,7 @@ class Missing(Struct):
         return self.is_catalog_whole and not (self.files or self.snapshots)
 
 
-async def find_missing(link: HomeLink, contents: CurrentContents) -> Missing:
+async def find_missing(link: ControlClient, contents: CurrentContents) -> Missing:
     """Look for all blocks of the catalog's versions and of all snapshots. No file's content is read."""
     missing, damaged, last_key = Missing(), 0, None
     is_readable: dict[int, bool] = {}  # by the hash of a cap: most versions are in the catalog and in snapshots
@@ -60,7 +60,7 @@ async def find_missing(link: HomeLink, contents: CurrentContents) -> Missing:
 
 
 async def _find_unreadable(
-    link: HomeLink, contents: CurrentContents, versions: Sequence[VersionEntry]
+    link: ControlClient, contents: CurrentContents, versions: Sequence[VersionEntry]
 ) -> Sequence[VersionEntry]:
     """Ask the members only about the versions that this computer and its targets lack."""
     for question in (partial(Holders, here_only=True), partial(Holders, here_only=False)):

@@ -11,9 +11,9 @@ from msgspec import Struct, field
 from msgspec.structs import replace
 
 from capsa.advice import advise, at_terminal
-from capsa.client.catalog.contents import Contents
+from capsa.client.catalog.contents import CatalogView
 from capsa.client.copies.counts import BATCH_MAX, ask_copies, is_own
-from capsa.client.link import HomeLink
+from capsa.client.link import ControlClient
 from capsa.client.listings.pages import ListingPages
 from capsa.client.listings.snapshots import read_snapshots
 from capsa.core.batches import batched
@@ -89,8 +89,8 @@ class FileOffloader:
 
     def __init__(
         self,
-        link: HomeLink,
-        contents: Contents,
+        link: ControlClient,
+        contents: CatalogView,
         *,
         home: NodeId,
         undo: bool = False,
@@ -274,7 +274,7 @@ class FileOffloader:
         return short
 
 
-async def ask_room(link: HomeLink, claims: Sequence[ClaimId] = ()) -> RoomReply | None:
+async def ask_room(link: ControlClient, claims: Sequence[ClaimId] = ()) -> RoomReply | None:
     """Return what the home's node says of its room; None if it is too old to shed files."""
     with suppress(UnknownKindError):
         return await link.ask(TellRoom(tuple(claims)), RoomReply)

@@ -15,12 +15,12 @@ from msgspec import Struct
 from capsa.client.batches import abatched
 from capsa.client.copies.replication import (
     ask_replication,
+    cached_summary,
     find_irreplaceable,
-    glance_at_summary,
     tell_blocks,
     wait_for_census,
 )
-from capsa.client.link import HomeLink
+from capsa.client.link import ControlClient
 from capsa.client.needs.walk import Need, NeededData
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
@@ -107,7 +107,7 @@ class ReleaseGate:
     async def _find_weakest(self) -> dict[object, _Weakest]:
         needed, weakest = self._needed, dict[object, tuple[int, int, str, ClaimId, NodeId]]()
         # The summary goes by a lowered goal, but releases go by the numbers that the claims name.
-        if not needed.contents.owner.lowered and (await glance_at_summary(needed.link)).is_all_replicated:
+        if not needed.contents.owner.lowered and (await cached_summary(needed.link)).is_all_replicated:
             return {}
         async for need, copies in _find_short(needed.link, (need async for one, need in needed.versions() if one.size)):
             if version := need.version:
@@ -136,7 +136,7 @@ async def find_relied_on(
     return await find_irreplaceable(link, sorted({(old, weakest[one][1]) for old, one in subjects if one in weakest}))
 
 
-async def _find_short(link: HomeLink, needs: AsyncIterator[Need]) -> AsyncIterator[tuple[Need, int]]:
+async def _find_short(link: ControlClient, needs: AsyncIterator[Need]) -> AsyncIterator[tuple[Need, int]]:
     """Yield the needs that lack copies, each with its copies on other computers: -1 if it has no live claim."""
     async for some in abatched(needs, LIST_MAX):
         found = await ask_replication(link, (need.claim for need in some))
@@ -151,7 +151,7 @@ def _subjects_of(need: Need) -> Sequence[object]:
     return [_CATALOG if is_page_claim(need.claim) else need.entry.id]
 
 
-async def _claimed_blocks(link: HomeLink, claims: Sequence[ClaimId]) -> AsyncIterator[tuple[ClaimId, bytes]]:
+async def _claimed_blocks(link: ControlClient, claims: Sequence[ClaimId]) -> AsyncIterator[tuple[ClaimId, bytes]]:
     for some in batched(claims, LIST_MAX):
         async for told in tell_blocks(link, some):
             for block, _ in told.blocks:

@@ -18,7 +18,7 @@ from capsa.client.catalog.current import Branch, CurrentContents
 from capsa.client.catalog.recovery import hear_elsewhere
 from capsa.client.commit.recorder import CatalogTransaction, Recorder
 from capsa.client.files.blocks import unless_unreadable
-from capsa.client.link import HomeLink
+from capsa.client.link import ControlClient
 from capsa.client.listings.patch import PUBLICATIONS, THUMBNAILS, Notes, lasting_batch
 from capsa.client.listings.snapshots import read_snapshots
 from capsa.client.needs.releases import find_relied_on
@@ -154,7 +154,7 @@ def _not_now(reason: str) -> UnreachableError:
     return UnreachableError(f"{_NOT_NOW}: {reason}.", "Run the command again when all computers are online.")
 
 
-async def disregard_unnamed(link: HomeLink, contents: CurrentContents) -> None:
+async def disregard_unnamed(link: ControlClient, contents: CurrentContents) -> None:
     """Have the node stop counting inherited claims that cannot be repaired, and that nothing needs.
 
     A computer that is lost in the middle of a put can leave such claims. They are not released: a catalog that is found

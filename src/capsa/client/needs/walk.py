@@ -18,7 +18,7 @@ from typing import Self
 from msgspec import Struct
 
 from capsa.client.catalog.current import CurrentContents
-from capsa.client.link import HomeLink
+from capsa.client.link import ControlClient
 from capsa.client.listings.pages import ListingPages
 from capsa.client.listings.publications import read_publications
 from capsa.client.listings.snapshots import FOLDER, StoredSnapshot, UnreadableSnapshot, fetch_small, read_snapshots
@@ -83,7 +83,7 @@ class NeededData:
     """
 
     def __init__(
-        self, link: HomeLink, contents: CurrentContents, snapshots: Sequence[StoredSnapshot], pages: ListingPages
+        self, link: ControlClient, contents: CurrentContents, snapshots: Sequence[StoredSnapshot], pages: ListingPages
     ) -> None:
         self.link = link
         self.contents = contents
@@ -96,7 +96,7 @@ class NeededData:
 
     @classmethod
     async def open(
-        cls, link: HomeLink, contents: CurrentContents, snapshots: Sequence[StoredSnapshot] | None = None
+        cls, link: ControlClient, contents: CurrentContents, snapshots: Sequence[StoredSnapshot] | None = None
     ) -> Self:
         """Find the pages of these `snapshots`, by default of all."""
         if snapshots is None:

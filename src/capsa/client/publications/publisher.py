@@ -15,7 +15,7 @@ from typing import Final, TypeAlias
 from msgspec.structs import replace
 
 from capsa.advice import at_terminal
-from capsa.client.catalog.contents import Contents
+from capsa.client.catalog.contents import CatalogView
 from capsa.client.catalog.current import CurrentContents
 from capsa.client.commit.recorder import Recorder
 from capsa.client.copies.replication import ask_replication
@@ -59,7 +59,7 @@ Change: TypeAlias = Callable[[Published], Awaitable[Sequence[Folder]]]
 """Returns the folders that are to be published in place of what is."""
 
 
-async def _find_changed(catalog: Contents, indexes: Contents, seen: bytes) -> tuple[KeyRanges, bytes]:
+async def _find_changed(catalog: CatalogView, indexes: CatalogView, seen: bytes) -> tuple[KeyRanges, bytes]:
     """Return where files or their thumbnails may have changed, as `find_changed` does."""
     files, leaves = await find_changed(catalog, seen)
     with if_readable():
@@ -202,7 +202,7 @@ class Publisher:
         except FormatError:
             return None, b""
 
-    async def _pages(self, contents: Contents, root: PageRef | None) -> tuple[list[Place], dict[bytes, PageRef]]:
+    async def _pages(self, contents: CatalogView, root: PageRef | None) -> tuple[list[Place], dict[bytes, PageRef]]:
         """Return the leaves and pages of a listing; nothing if some are lost: it is written anew then."""
         try:
             return await contents.drive(pages_of(root))
@@ -217,7 +217,7 @@ class Publisher:
         used: set[bytes] = set()
         for folder in folders:
             for root in (folder.listing, self._noted(folder.key)[0]):
-                _, pages = await self._pages(Contents(self._link, {LISTING: root}), root)
+                _, pages = await self._pages(CatalogView(self._link, {LISTING: root}), root)
                 if root is not None and not pages:
                     return
                 used.update(page.claim for page in pages.values())

@@ -12,9 +12,9 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from capsa.advice import advise, at_terminal
-from capsa.client.catalog.contents import Contents
+from capsa.client.catalog.contents import CatalogView
 from capsa.client.gets.reader import FileReader
-from capsa.client.link import HomeLink
+from capsa.client.link import ControlClient
 from capsa.core.catalog.entries import NewerEntry, StoredEntry
 from capsa.core.catalog.pages import Inner, Leaf, Page, PageRef
 from capsa.core.files.caps import Cap
@@ -102,10 +102,12 @@ def find_folder(asked: str, publishers: Iterable[PublishingMember], members: Map
     return FoundFolder(publisher, folder, f"{member}{SEPARATOR}{name}")
 
 
-class OthersContents(Contents):
+class OthersContents(CatalogView):
     """The files of another member's folder, under keys that begin with a `path` in place of the folder's own key."""
 
-    def __init__(self, link: HomeLink, listing: PageRef | None, key: str, path: str, *, is_own: bool = False) -> None:
+    def __init__(
+        self, link: ControlClient, listing: PageRef | None, key: str, path: str, *, is_own: bool = False
+    ) -> None:
         super().__init__(link, {LISTING: listing})
         self._key = key
         self.path = path
@@ -129,7 +131,7 @@ class OthersContents(Contents):
         return self.path + key[len(self._key) :]
 
 
-async def open_shared(link: HomeLink, reader: FileReader, cap: Cap) -> OthersContents:
+async def open_shared(link: ControlClient, reader: FileReader, cap: Cap) -> OthersContents:
     """Return the files of a folder that was shared by this cap; raises `RefusedError` if it is the cap of a file."""
     root = await reader.open(cap)
     if root.media_type != MEDIA_TYPE_SNAPSHOT:

@@ -18,7 +18,7 @@ from capsa.client.encode.pack_writer import PackWriter
 from capsa.client.encode.roots import RootReader
 from capsa.client.encode.sender import Draft, Sender
 from capsa.client.encode.shedder import Shedder
-from capsa.client.link import HomeLink
+from capsa.client.link import ControlClient
 from capsa.client.puts.metadata import MetadataUpdater
 from capsa.client.puts.moves import Mover
 from capsa.client.puts.pipeline import PutPipeline, Stages
@@ -39,12 +39,12 @@ from capsa.runtime import Clock, Entropy, Workers
 _PLAIN = PutOptions()
 
 
-class Files:
+class FileWriter:
     """Puts an owner's files through the home's node."""
 
     def __init__(
         self,
-        link: HomeLink,
+        link: ControlClient,
         owner: Owner,
         *,
         workers: Workers,

@@ -12,7 +12,7 @@ from capsa.client.catalog.versions import version_id
 from capsa.client.claim.journal import Journal, Origin, SeenFile
 from capsa.client.claim.signer import Block, OpenClaim, keep_small
 from capsa.client.encode.roots import ROOTS_SIZE, RootReader, seal_like
-from capsa.client.link import HomeLink
+from capsa.client.link import ControlClient
 from capsa.client.scan.jobs import StoragePolicy, Stored
 from capsa.client.scan.sources import Fingerprint
 from capsa.core.batches import batched
@@ -38,7 +38,7 @@ class MetadataUpdater:
 
     def __init__(
         self,
-        link: HomeLink,
+        link: ControlClient,
         journal: Journal,
         roots: RootReader,
         restorer: BinRestorer,

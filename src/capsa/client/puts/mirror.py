@@ -21,9 +21,9 @@ from capsa.client.changes.findings import Findings
 from capsa.client.changes.placeholders import Placeholders
 from capsa.client.claim.journal import Origin
 from capsa.client.commit.removal import Removed
-from capsa.client.puts.file_writer import Files
+from capsa.client.puts.file_writer import FileWriter
 from capsa.client.scan.exclusions import NO_RULES, Rules
-from capsa.client.scan.mounts import NO_BORDERS, Borders, FolderPlace, Mounts
+from capsa.client.scan.mounts import NO_BORDERS, FolderPlace, Mounts, ScanLimits
 from capsa.client.scan.walk import by_part, open_folder
 from capsa.core.batches import batched
 from capsa.core.catalog.branches import writer_of
@@ -71,7 +71,7 @@ class StoredFolder:
         prefix: str,
         rules: Rules = NO_RULES,
         *,
-        borders: Borders = NO_BORDERS,
+        borders: ScanLimits = NO_BORDERS,
         former: Sequence[str] = (),
     ) -> None:
         """Begin with a `folder` as `walk` does, with the same rules and borders; it was moved from `former` paths."""
@@ -189,7 +189,7 @@ class FolderMirror:
 
     def __init__(
         self,
-        files: Files,
+        files: FileWriter,
         folder: StoredFolder,
         unstored: Collection[tuple[int, int]],
         predecessors: Collection[NodeId],

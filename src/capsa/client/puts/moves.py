@@ -14,7 +14,7 @@ from msgspec.structs import replace
 
 from capsa.advice import Hint, advise, at_terminal
 from capsa.client.batches import abatched
-from capsa.client.catalog.contents import Contents
+from capsa.client.catalog.contents import CatalogView
 from capsa.client.catalog.versions import Expected, version_id
 from capsa.client.claim.journal import Journal
 from capsa.client.claim.signer import Block, OpenClaim, keep_small
@@ -46,7 +46,7 @@ from capsa.core.catalog.moves import (
 from capsa.core.catalog.notes import as_another, with_packing
 from capsa.core.catalog.scan import KeyRange
 from capsa.core.catalog.view import KeyView, UnionCursor
-from capsa.core.control.claims import TAKEN_BACK_MAX, TakeBack, TakenBack
+from capsa.core.control.claims import TAKEN_BACK_MAX, RestoreBlocks, TakenBack
 from capsa.core.control.commands import Offer, Wanted
 from capsa.core.copies.grades import Grade
 from capsa.core.files.names import SEPARATOR, folders_of, last_part, nothing_under
@@ -139,7 +139,7 @@ class Mover:
             while views := await contents.drive(cursor.next_keys(VERSIONS_MAX)):
                 await self._plan(contents, route, views)
 
-    async def _check_merge(self, contents: Contents, route: Route, is_folder: bool) -> None:
+    async def _check_merge(self, contents: CatalogView, route: Route, is_folder: bool) -> None:
         below = KeyRange.under(route.target + SEPARATOR)
         may_exist = route.source == route.target or route.replaces or (is_folder and route.merge)
         if may_exist or not await contents.views(below, 1):
@@ -255,7 +255,7 @@ class Mover:
         raise AssertionError("The last try returns or raises.")
 
     async def _plan(
-        self, contents: Contents, route: Route, views: Iterable[KeyView], expected: Expected | None = None
+        self, contents: CatalogView, route: Route, views: Iterable[KeyView], expected: Expected | None = None
     ) -> list[Step]:
         present = [view for view in views if _has_something(route, view)]
         targets = [route.target_of(view.key) for view in present]
@@ -349,7 +349,7 @@ class Mover:
         claim = pages[0][0].new.claim
         wanted = await self._link.ask(Offer(claim, tuple(block for _, block in pages), may_borrow=True), Wanted)
         for some in batched([pages[index] for index in wanted.indexes], TAKEN_BACK_MAX):
-            reply = await self._link.ask(TakeBack(claim, tuple(block for _, block in some)), TakenBack)
+            reply = await self._link.ask(RestoreBlocks(claim, tuple(block for _, block in some)), TakenBack)
             for index, ((one, block), size) in enumerate(zip(some, reply.sizes, strict=True)):
                 if size:
                     continue
@@ -502,7 +502,7 @@ def _ranges(route: Route) -> list[KeyRange]:
     return KeyRange.of_folder(route.source)[: 1 if route.version else None]
 
 
-async def _first_views(contents: Contents, ranges: Sequence[KeyRange], limit: int, route: Route) -> list[KeyView]:
+async def _first_views(contents: CatalogView, ranges: Sequence[KeyRange], limit: int, route: Route) -> list[KeyView]:
     """Return the first keys of some ranges that have something to carry, up to about `limit` versions."""
     views: list[KeyView] = []
     count = 0

@@ -30,7 +30,7 @@ _MADE_UP: Final = frozenset(
 """File systems whose files the kernel generates as they are read: statfs(2), proc(5), sysfs(5)."""
 
 
-class Borders(Struct, frozen=True):
+class ScanLimits(Struct, frozen=True):
     """The folders of a tree that are not entered.
 
     `homes` grow while they are read. `made_up` are device numbers of the kernel's file systems, `mounted` those of
@@ -69,7 +69,7 @@ class Borders(Struct, frozen=True):
         return self.specials and stat.S_ISDIR(status.st_mode) and self.reason(status) in ("mount", "kernel")
 
 
-NO_BORDERS: Final = Borders()
+NO_BORDERS: Final = ScanLimits()
 CACHE_TAG: Final = "CACHEDIR.TAG:Signature: 8a477f597d28d172789f06886806bc55"
 """By the Cache Directory Tagging Specification."""
 

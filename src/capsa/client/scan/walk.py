@@ -23,7 +23,7 @@ from capsa.client.files.disk_paths import encode_name, encode_path, is_unfinishe
 from capsa.client.scan.attributes import AttributeReader
 from capsa.client.scan.exclusions import IGNORE_FILE, IGNORE_SIZE_MAX, NO_RULES, Rules
 from capsa.client.scan.jobs import Job, Stored, check_put_key
-from capsa.client.scan.mounts import CACHE_TAG, NO_BORDERS, Borders, FolderId, FolderPlace, Mounts
+from capsa.client.scan.mounts import CACHE_TAG, NO_BORDERS, FolderId, FolderPlace, Mounts, ScanLimits
 from capsa.client.scan.sources import FileSource, FolderSource, LinkSource, Source, SpecialSource
 from capsa.core.files.attributes import SPECIAL_KINDS, with_name
 from capsa.core.files.filenames import plain, spell_exactly
@@ -48,7 +48,7 @@ class Skipped(Struct, frozen=True):
     """Something in the tree that is not stored, which is no failure.
 
     `what` it is: a `fifo`, a `socket`, a `device`, a `part` that an unfinished get left, or a folder outside the
-    `Borders`: a `home` of capsa, one of the `kernel`, or a `mount`; a `target`; a `large` file; or the content of a
+    `ScanLimits`: a `home` of capsa, one of the `kernel`, or a `mount`; a `target`; a `large` file; or the content of a
     folder that is a `cache`, or `tagged` otherwise; a `junction` or a `system` file of Windows; a `placeholder`.
     """
 
@@ -151,7 +151,7 @@ def walk(
     prefix: str,
     rules: Rules = NO_RULES,
     *,
-    borders: Borders = NO_BORDERS,
+    borders: ScanLimits = NO_BORDERS,
     listed: ListedFolders | None = None,
     on_enter: Callable[[str], None] = lambda path: None,
     select: Select = select_all,
@@ -175,7 +175,7 @@ def walk(
 class _Walk:
     def __init__(
         self,
-        borders: Borders,
+        borders: ScanLimits,
         mounts: Mounts,
         start: int,
         listed: ListedFolders | None,
@@ -310,7 +310,7 @@ class _Walk:
         return statuses
 
 
-def reason_to_skip(name: str, status: Status, borders: Borders, path_of: Callable[[str], str]) -> str | None:
+def reason_to_skip(name: str, status: Status, borders: ScanLimits, path_of: Callable[[str], str]) -> str | None:
     """Return why an entry of a folder is skipped; None if it is not."""
     if name.startswith(".") and name.endswith(PART_SUFFIX):
         return "part"
@@ -343,7 +343,7 @@ class FoundTag(NamedTuple):
 
 
 def find_tag(folder: str, names: Container[str], tags: Iterable[str]) -> FoundTag | None:
-    """Return the first of the `Borders.tags` that a folder with these entries has."""
+    """Return the first of the `ScanLimits.tags` that a folder with these entries has."""
     for tag in tags:
         name, _, header = tag.partition(":")
         first, _, inner = name.partition("/")
@@ -431,7 +431,7 @@ def _job(path: str, key: str, status: Status, reader: AttributeReader, place: st
     return named_exactly(job)
 
 
-def _open_local(job: Job, borders: Borders) -> Source:
+def _open_local(job: Job, borders: ScanLimits) -> Source:
     """Open a file, unless it has become a placeholder since it was listed."""
     if (status := status_of(job.path, follow=False)) is not None and borders.spares(status):
         raise RefusedError(f"{shown(job.path)} was moved to the cloud before it was read.", _DOWNLOAD_HINT)
@@ -451,7 +451,7 @@ def _fault(key: str, name: str, start: int) -> UsageError | None:
 
 @contextmanager
 def open_folder(
-    path: str, rules: Rules, within: str, borders: Borders, *, follow: bool
+    path: str, rules: Rules, within: str, borders: ScanLimits, *, follow: bool
 ) -> Iterator[tuple[Mapping[str, Entry], Rules, Status]]:
     """Give a folder's entries, the rules with those of its `.capsaignore`, and its status.
 

@@ -14,7 +14,7 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Final, TypeAlias
 
-from capsa.client.catalog.contents import Contents
+from capsa.client.catalog.contents import CatalogView
 from capsa.core.catalog.entries import RemovalEntry, StoredEntry
 from capsa.core.catalog.notes import is_note
 from capsa.core.catalog.scan import KeyRange
@@ -54,7 +54,7 @@ class _Types:
         return self._places[name]
 
 
-async def read_names(contents: Contents, keys: KeyRange) -> AsyncIterator[Names]:
+async def read_names(contents: CatalogView, keys: KeyRange) -> AsyncIterator[Names]:
     """Yield the lines of a range of keys from a catalog or a listing itself, without an index."""
     types, lines = _Types(()), Lines()
     cursor = UnionCursor(contents.roots.values(), keys)
@@ -70,7 +70,7 @@ async def read_names(contents: Contents, keys: KeyRange) -> AsyncIterator[Names]
 class NameIndex:
     """The index of one home, for one catalog as it is now."""
 
-    def __init__(self, root: Path, keys: OwnerKeys, workers: Workers, contents: Contents) -> None:
+    def __init__(self, root: Path, keys: OwnerKeys, workers: Workers, contents: CatalogView) -> None:
         self._folder = root / FOLDER
         self._keys = keys
         self._workers = workers

@@ -9,10 +9,10 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from capsa.client.bin.listing import BlockCounts, ask_blocks
-from capsa.client.catalog.contents import Contents
+from capsa.client.catalog.contents import CatalogView
 from capsa.client.copies.counts import VersionCopies, ask_copies
 from capsa.client.files.blocks import unless_unreadable
-from capsa.client.link import HomeLink
+from capsa.client.link import ControlClient
 from capsa.client.listings.snapshots import StoredSnapshot, open_snapshot, read_snapshots
 from capsa.core.catalog.entries import Dot, VersionEntry
 from capsa.core.catalog.pages import Page
@@ -58,7 +58,9 @@ class FoundLine(Struct, frozen=True):
 class Resolver:
     """Resolves lines by the catalog, its snapshots, and what the home's node says of their blocks."""
 
-    def __init__(self, link: HomeLink, contents: Contents, *, home: NodeId, now: float, watched: bool = False) -> None:
+    def __init__(
+        self, link: ControlClient, contents: CatalogView, *, home: NodeId, now: float, watched: bool = False
+    ) -> None:
         """`watched` is as for `ask_copies`."""
         self._watched = watched
         self._link = link
@@ -95,7 +97,7 @@ class Resolver:
                 found.append(FoundLine(hit, fate, version, None if version is None else counted[version.dot]))
         return found
 
-    async def resolve_in(self, snapshot: Contents, hits: Sequence[Hit]) -> list[FoundLine]:
+    async def resolve_in(self, snapshot: CatalogView, hits: Sequence[Hit]) -> list[FoundLine]:
         """Return the present `Fate` of up to 1,024 search hits in a snapshot.
 
         The catalog need not list the files, as after an import. Folders that have no entry of their own are left out.

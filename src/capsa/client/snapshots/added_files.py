@@ -11,11 +11,11 @@ from typing import Final, TypeAlias
 
 from capsa.advice import advise
 from capsa.client.batches import abatched
-from capsa.client.catalog.contents import Contents
+from capsa.client.catalog.contents import CatalogView
 from capsa.client.catalog.current import CurrentContents
 from capsa.client.catalog.versions import version_id
 from capsa.client.commit.removal import KEYS_MAX, Removed
-from capsa.client.puts.file_writer import Files
+from capsa.client.puts.file_writer import FileWriter
 from capsa.core.access import is_reserved
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.labels import labels_of
@@ -33,7 +33,7 @@ _MOVED: Final = "it may have been moved here, and was not restored under its ear
 _HIDDEN: Final = "it also has versions that were hidden at that time"
 
 
-async def find_added(today: Contents, past: Contents, folder: str) -> AsyncIterator[KeyView]:
+async def find_added(today: CatalogView, past: CatalogView, folder: str) -> AsyncIterator[KeyView]:
     """Yield the files below a folder, or below all folders, that a `past` catalog did not list."""
     files = (view async for view in today.scan(Selection(folder).prefix) if not is_reserved(view.key))
     async for views in abatched(files, KEYS_MAX):
@@ -47,7 +47,7 @@ async def find_added(today: Contents, past: Contents, folder: str) -> AsyncItera
 
 
 async def remove_added(
-    files: Files, past: Contents, before: float, folder: str, confirm: ConfirmRemoval
+    files: FileWriter, past: CatalogView, before: float, folder: str, confirm: ConfirmRemoval
 ) -> AsyncIterator[Removed]:
     """Move the files that were added to a folder to the bin; call this only after the folder was restored in full.
 
@@ -70,7 +70,7 @@ async def remove_added(
 
 
 async def _find_reasons_to_keep(
-    today: CurrentContents, past: Contents, before: float, added: Sequence[KeyView]
+    today: CurrentContents, past: CatalogView, before: float, added: Sequence[KeyView]
 ) -> dict[str, str]:
     """Return, by path, why the removal of a file could take away content that was stored at that time."""
     known = past.roots.keys() - {head.device for head in today.branches}  # `past` has only one branch of a fork

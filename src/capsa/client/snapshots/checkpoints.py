@@ -11,7 +11,7 @@ from typing import Final
 
 from blake3 import blake3
 
-from capsa.client.catalog.contents import Contents
+from capsa.client.catalog.contents import CatalogView
 from capsa.client.commit.recorder import CatalogTransaction, Recorder
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.notes import make_note
@@ -22,7 +22,7 @@ _LAMPORT_MAX: Final = 2**63 - 1
 _MARK: Final = b"done"
 
 
-async def read_checkpoint(contents: Contents, device: NodeId, folder: str) -> int | None:
+async def read_checkpoint(contents: CatalogView, device: NodeId, folder: str) -> int | None:
     """Return the Lamport time of a device's last checkpoint of a folder; None if it has none, as with capsa 0.3.0."""
     async for view in contents.scan_all(prefix := _prefix_of(device, folder)):
         with suppress(ValueError):

@@ -8,7 +8,7 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
-from capsa.client.catalog.contents import Contents
+from capsa.client.catalog.contents import CatalogView
 from capsa.client.claim.again import Claimer, ClaimRequest
 from capsa.client.commit.recorder import Recorder
 from capsa.client.copies.replication import find_irreplaceable
@@ -70,7 +70,7 @@ class SnapshotDraft(ListingPatch):
         self,
         recorder: Recorder,
         claimer: Claimer,
-        contents: Contents,
+        contents: CatalogView,
         record: SnapshotRecord,
         base: SnapshotRecord | None,
         known: Mapping[bytes, PageRef],

@@ -12,9 +12,9 @@ from msgspec import Struct
 from msgspec.structs import asdict, replace
 
 from capsa.advice import advise
-from capsa.client.catalog.contents import Contents
+from capsa.client.catalog.contents import CatalogView
 from capsa.client.claim.again import Claimer
-from capsa.client.copies.replication import find_irreplaceable, glance_at_summary
+from capsa.client.copies.replication import cached_summary, find_irreplaceable
 from capsa.client.listings.pages import ListingPages
 from capsa.client.listings.patch import (
     Notes,
@@ -26,7 +26,7 @@ from capsa.client.listings.patch import (
 )
 from capsa.client.listings.snapshots import StoredSnapshot, by_number, open_snapshot, read_snapshots, recount
 from capsa.client.needs.count import grade_snapshots
-from capsa.client.puts.file_writer import Files
+from capsa.client.puts.file_writer import FileWriter
 from capsa.client.snapshots.draft import UNREVISED, Revision, SnapshotDraft, kept_as_it_is
 from capsa.client.snapshots.forget import TOGETHER, Forgetter
 from capsa.client.snapshots.recorder import SnapshotFiles
@@ -80,7 +80,7 @@ class SnapshotService:
 
     def __init__(
         self,
-        files: Files,
+        files: FileWriter,
         notes: Notes,
         *,
         is_gone: Callable[[NodeId], bool] = lambda _: False,
@@ -116,7 +116,7 @@ class SnapshotService:
         *,
         run: RunRecord | None = None,
         shown: Shown = current_of,
-        past: tuple[Contents, int] | None = None,
+        past: tuple[CatalogView, int] | None = None,
         since: Difference | None = None,
     ) -> StoredSnapshot:
         """Make a snapshot of all that lies under a key, of everything if that is empty.
@@ -127,7 +127,7 @@ class SnapshotService:
         only those leaves are read and written.
         """
         await self._forgetter.tidy()
-        contents: Contents = await self._recorder.contents()
+        contents: CatalogView = await self._recorder.contents()
         found = await self._find_own(contents)
         # Another device took this one for gone, and released claims.
         if marks := [one for one in found if one.record.state is SnapshotState.RELEASED]:
@@ -150,7 +150,7 @@ class SnapshotService:
         if is_catalog:
             in_catalog, now_seen = await find_changed(contents, seen)
             changed = in_catalog if seen else None
-        if changed and (await glance_at_summary(self._recorder.link)).suspects_loss:
+        if changed and (await cached_summary(self._recorder.link)).suspects_loss:
             changed = None  # no leaf is taken over unread
         begun = await self._files.write(record)
         try:
@@ -218,7 +218,7 @@ class SnapshotService:
     async def _write(
         self,
         record: SnapshotRecord,
-        contents: Contents,
+        contents: CatalogView,
         before: StoredSnapshot | None,
         changed: KeyRanges | None,
         revision: Revision = UNREVISED,
@@ -358,7 +358,7 @@ class SnapshotService:
             await self._files.write_all(some)
         return await self._find_own(await self._recorder.contents())
 
-    async def _find_own(self, contents: Contents) -> list[StoredSnapshot]:
+    async def _find_own(self, contents: CatalogView) -> list[StoredSnapshot]:
         found = await read_snapshots(self._recorder.link, contents, *SnapshotState)
         return [one for one in found if one.device == self._recorder.owner.device]
 

@@ -12,7 +12,7 @@ from collections.abc import Mapping, Sequence
 
 from capsa.client.copies.replication import ask_replication
 from capsa.client.files.blocks import block_ids
-from capsa.client.link import HomeLink
+from capsa.client.link import ControlClient
 from capsa.client.listings.pages import ListingPages
 from capsa.client.listings.snapshots import StoredSnapshot
 from capsa.core.catalog.entries import VersionEntry
@@ -25,7 +25,7 @@ from capsa.errors import CapsaError, LostConnectionError
 class ReadBack:
     """Checks whether newer snapshots can take the place of older ones. No block is read twice."""
 
-    def __init__(self, link: HomeLink) -> None:
+    def __init__(self, link: ControlClient) -> None:
         self._link = link
         self._is_readable: dict[BlockId, bool] = {}
 

@@ -26,12 +26,12 @@ from capsa.client.copies.counts import is_own
 from capsa.client.copies.replication import ask_replication, do_all_answer, wait_for_census
 from capsa.client.copies.verification import find_holdings
 from capsa.client.files.blocks import blocks_of, unless_unreadable
-from capsa.client.link import HomeLink
+from capsa.client.link import ControlClient
 from capsa.client.needs.count import Grading
 from capsa.client.needs.inherited import InheritedNeeds
 from capsa.client.needs.releases import file_of
 from capsa.client.needs.walk import Need, NeededData
-from capsa.client.puts.file_writer import Files
+from capsa.client.puts.file_writer import FileWriter
 from capsa.client.snapshots.maker import SnapshotService
 from capsa.client.snapshots.rewind import find_released
 from capsa.core.batches import batched
@@ -40,7 +40,7 @@ from capsa.core.catalog.moves import Identity, identity_of
 from capsa.core.catalog.notes import read_attributes, with_packing
 from capsa.core.catalog.view import KeyView
 from capsa.core.control.catalog import HearAll, HeardAll
-from capsa.core.control.claims import TakeBack, TakenBack
+from capsa.core.control.claims import RestoreBlocks, TakenBack
 from capsa.core.copies.grades import Grade
 from capsa.core.copies.holder_status import bits_of
 from capsa.core.files.pages import Kind, Shape
@@ -58,7 +58,7 @@ _FAILURES_MAX: Final = 8
 class Renewal:
     """One pass over all needed data. The caller lets only one command of a home change snapshots at a time."""
 
-    def __init__(self, files: Files, snapshots: SnapshotService) -> None:
+    def __init__(self, files: FileWriter, snapshots: SnapshotService) -> None:
         self._files = files
         self._link = files.recorder.link
         self._owner = files.recorder.owner
@@ -213,8 +213,8 @@ def if_possible() -> Iterator[None]:
         yield
 
 
-async def _take_back(link: HomeLink, version: VersionEntry, shape: Shape) -> None:
+async def _take_back(link: ControlClient, version: VersionEntry, shape: Shape) -> None:
     """Fetch all blocks of a version, or raise `NotFoundError`. Holders give no proof of those that nothing claims."""
     async for block in blocks_of(version.cap, link.fetch, shape):
-        if not (await link.ask(TakeBack(version.claim, (block.block,)), TakenBack)).sizes[0]:
+        if not (await link.ask(RestoreBlocks(version.claim, (block.block,)), TakenBack)).sizes[0]:
             raise NotFoundError("A block of this version is lost, or no node that answers has it.")

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Sequence
 from contextlib import suppress
 
-from capsa.client.catalog.contents import Contents
+from capsa.client.catalog.contents import CatalogView
 from capsa.client.listings.snapshots import StoredSnapshot, UnreadableSnapshot, open_snapshot, read_snapshots
-from capsa.client.puts.file_writer import Files
+from capsa.client.puts.file_writer import FileWriter
 from capsa.client.scan.jobs import Progress, Stored
 from capsa.client.snapshots.maker import SnapshotService
 from capsa.client.snapshots.rewind import find_released
@@ -22,7 +22,7 @@ from capsa.errors import IncompleteError, IntegrityError, LostConnectionError, N
 class Revival:
     """One run over the snapshots of an earlier catalog. Leaves that several of them share are read once."""
 
-    def __init__(self, files: Files, service: SnapshotService, progress: Progress) -> None:
+    def __init__(self, files: FileWriter, service: SnapshotService, progress: Progress) -> None:
         self._files = files
         self._link = files.recorder.link
         self._service = service
@@ -32,7 +32,7 @@ class Revival:
         self._fetched = set[object]()
         """Ids of earlier leaves, and of versions' roots, that were brought home."""
 
-    async def run(self, past: Contents, folder: str) -> AsyncIterator[StoredSnapshot | Stored]:
+    async def run(self, past: CatalogView, folder: str) -> AsyncIterator[StoredSnapshot | Stored]:
         """Yield each snapshot within a folder that had to be written anew, or an outcome with the error.
 
         One of the same name and time that shows something else, as after `rm --from-snapshots`, is forgotten.

@@ -9,10 +9,10 @@ from collections.abc import AsyncIterator, Iterable, Sequence
 
 from capsa.client.batches import abatched
 from capsa.client.bin.restorer import RESTORED_MAX, RestoreRequest
-from capsa.client.catalog.contents import Contents
+from capsa.client.catalog.contents import CatalogView
 from capsa.client.catalog.current import Owner
-from capsa.client.link import HomeLink
-from capsa.client.puts.file_writer import Files
+from capsa.client.link import ControlClient
+from capsa.client.puts.file_writer import FileWriter
 from capsa.client.scan.jobs import Progress, Stored
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
@@ -26,17 +26,17 @@ from capsa.core.text.times import show_moment
 from capsa.errors import FormatError, IntegrityError, LostConnectionError, NotFoundError, UnreachableError
 
 
-class PastContents(Contents):
+class PastContents(CatalogView):
     """The catalog of an earlier time."""
 
-    def __init__(self, link: HomeLink, heads: Sequence[Head]) -> None:
+    def __init__(self, link: ControlClient, heads: Sequence[Head]) -> None:
         super().__init__(link, {})
         self.heads = heads
         """The last few heads of each device before that time, as far as they were kept."""
 
 
 async def read_past(
-    link: HomeLink, owner: Owner, before: float, nodes: Sequence[NodeId] = ()
+    link: ControlClient, owner: Owner, before: float, nodes: Sequence[NodeId] = ()
 ) -> tuple[PastContents, list[NodeId]]:
     """Return the catalog as it was before a Unix time, and the devices whose newest part of it cannot be read.
 
@@ -64,10 +64,10 @@ async def read_past(
     return past, lacking
 
 
-async def _fetch_pages(link: HomeLink, owner: Owner, head: Head) -> bool:
+async def _fetch_pages(link: ControlClient, owner: Owner, head: Head) -> bool:
     """Have all pages of a head's catalog kept at home; return whether they could be had."""
     try:
-        async for _, page in Contents(link, {head.device: open_root(head, owner.keys)}).pages():
+        async for _, page in CatalogView(link, {head.device: open_root(head, owner.keys)}).pages():
             await link.fetch(page.id, keep=True)
     except LostConnectionError:
         raise
@@ -76,7 +76,7 @@ async def _fetch_pages(link: HomeLink, owner: Owner, head: Head) -> bool:
     return True
 
 
-async def find_released(link: HomeLink, claims: Iterable[ClaimId]) -> set[ClaimId]:
+async def find_released(link: ControlClient, claims: Iterable[ClaimId]) -> set[ClaimId]:
     """Return the claims of which any member has a release: a thief can sign one, and leave the catalog as it is."""
     released = set[ClaimId]()
     for some in batched(list(claims), LIST_MAX):
@@ -85,7 +85,7 @@ async def find_released(link: HomeLink, claims: Iterable[ClaimId]) -> set[ClaimI
     return released
 
 
-async def rewind(files: Files, past: Contents, folder: str, progress: Progress) -> AsyncIterator[Stored]:
+async def rewind(files: FileWriter, past: CatalogView, folder: str, progress: Progress) -> AsyncIterator[Stored]:
     """Restore what a folder, or everything, held in a `past` catalog; yield the outcome of each version that lacked.
 
     Errors are those of `BinRestorer.restore`.
@@ -116,7 +116,7 @@ async def rewind(files: Files, past: Contents, folder: str, progress: Progress) 
                     yield stored
 
 
-async def _look_up(files: Files, views: Sequence[KeyView]) -> dict[str, KeyView]:
+async def _look_up(files: FileWriter, views: Sequence[KeyView]) -> dict[str, KeyView]:
     return await (await files.catalog.contents()).look_up_all(view.key for view in views)
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator, Iterable, Sequence, Set
 
-from capsa.client.catalog.contents import Contents
+from capsa.client.catalog.contents import CatalogView
 from capsa.client.listings.patch import Shown, current_in, current_of
 from capsa.client.listings.snapshots import StoredSnapshot
 from capsa.core.catalog.entries import VersionEntry
@@ -30,7 +30,13 @@ def newest_first(snapshots: Iterable[StoredSnapshot]) -> list[StoredSnapshot]:
 
 
 async def count_changes(
-    before: Contents, now: Contents, folder: str, shown: Shown, *, keys: Set[str] | None = None, verbose: bool = False
+    before: CatalogView,
+    now: CatalogView,
+    folder: str,
+    shown: Shown,
+    *,
+    keys: Set[str] | None = None,
+    verbose: bool = False,
 ) -> Tally:
     """Compare what a snapshot showed of a folder, or of some `keys`, with the versions `shown` by the next one."""
     tally, olds = Tally(changes={} if verbose else None), _in_order(before, folder, keys)
@@ -78,7 +84,7 @@ def _place(version: VersionEntry) -> tuple[str, bool]:
 
 
 async def _in_order(
-    contents: Contents, folder: str, keys: Set[str] | None, shown: Shown = current_of
+    contents: CatalogView, folder: str, keys: Set[str] | None, shown: Shown = current_of
 ) -> AsyncIterator[VersionEntry]:
     if keys is None:
         found = current_in(contents, folder, KeyRange(), shown)

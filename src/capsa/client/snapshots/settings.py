@@ -9,11 +9,11 @@ from collections.abc import Collection, Mapping
 from contextlib import suppress
 from typing import Final, TypeVar
 
-from capsa.client.catalog.contents import Contents
+from capsa.client.catalog.contents import CatalogView
 from capsa.client.copies.replication import ask_replication
-from capsa.client.link import HomeLink
+from capsa.client.link import ControlClient
 from capsa.client.listings.snapshots import fetch_small
-from capsa.client.puts.file_writer import Files
+from capsa.client.puts.file_writer import FileWriter
 from capsa.client.snapshots.recorder import SnapshotFiles
 from capsa.core.backups import SettingsRecord
 from capsa.core.batches import batched
@@ -34,7 +34,7 @@ _Record = TypeVar("_Record", SettingsRecord, TargetsRecord)
 
 
 async def read_settings_records(
-    link: HomeLink, contents: Contents, devices: frozenset[NodeId]
+    link: ControlClient, contents: CatalogView, devices: frozenset[NodeId]
 ) -> dict[NodeId, SettingsRecord]:
     """Return the records of these devices, without those that are lost or invalid.
 
@@ -44,14 +44,14 @@ async def read_settings_records(
 
 
 async def read_targets_records(
-    link: HomeLink, contents: Contents, devices: frozenset[NodeId]
+    link: ControlClient, contents: CatalogView, devices: frozenset[NodeId]
 ) -> dict[NodeId, TargetsRecord]:
     """Do as `read_settings_records`, for the lists of targets."""
     return await _read(link, contents, TargetsRecord, {_key_of(device, TargetsRecord): device for device in devices})
 
 
 async def _read(
-    link: HomeLink, contents: Contents, kind: type[_Record], keys: Mapping[str, NodeId]
+    link: ControlClient, contents: CatalogView, kind: type[_Record], keys: Mapping[str, NodeId]
 ) -> dict[NodeId, _Record]:
     views = await contents.look_up_all(keys)
     records: dict[NodeId, _Record] = {}
@@ -65,19 +65,21 @@ async def _read(
     return records
 
 
-async def find_recorded(contents: Contents, devices: Collection[NodeId], kind: type = SettingsRecord) -> set[NodeId]:
+async def find_recorded(contents: CatalogView, devices: Collection[NodeId], kind: type = SettingsRecord) -> set[NodeId]:
     """Return those of some devices that stored a record, whether it can be read or not."""
     views = await contents.look_up_all(_key_of(device, kind) for device in devices)
     return {device for device in devices if views[_key_of(device, kind)].snapshots}
 
 
-async def is_record_released(link: HomeLink, contents: Contents, device: NodeId, kind: type = SettingsRecord) -> bool:
+async def is_record_released(
+    link: ControlClient, contents: CatalogView, device: NodeId, kind: type = SettingsRecord
+) -> bool:
     """Whether only the bins have a device's record, as after an old disk image."""
     claims = [entry.claim for entry in (await contents.look_up(_key_of(device, kind))).snapshots[:1]]
     return any(one.released for one in (await ask_replication(link, claims)).values())
 
 
-async def write_settings_record(files: Files, record: SettingsRecord | TargetsRecord) -> None:
+async def write_settings_record(files: FileWriter, record: SettingsRecord | TargetsRecord) -> None:
     """Write a record in place of the earlier ones of its device; `RefusedError` if it is too long."""
     key, content = _key_of(record.device, type(record)), record.encode()
     if len(content) > INLINE_SIZE_MAX:

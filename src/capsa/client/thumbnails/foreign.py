@@ -10,7 +10,7 @@ from collections.abc import Mapping
 
 from msgspec import Struct
 
-from capsa.client.catalog.contents import Contents
+from capsa.client.catalog.contents import CatalogView
 from capsa.client.commit.recorder import CatalogTransaction, Recorder
 from capsa.core.catalog.entries import RemovalEntry
 from capsa.core.catalog.scan import KeyRange
@@ -26,7 +26,7 @@ class Foreign(Struct, frozen=True):
     """The thumbnail that this member made. The owner has no claim on it, so it may be gone."""
 
 
-async def find_foreign(catalog: Contents, digest: bytes) -> Foreign | None:
+async def find_foreign(catalog: CatalogView, digest: bytes) -> Foreign | None:
     """Return the mark on the content with this digest; None if it has none."""
     cursor = UnionCursor(catalog.roots.values(), KeyRange.under(foreign_key(digest)))
     if (found := await catalog.drive(cursor.next_entries())) is None:

@@ -8,8 +8,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from contextlib import suppress
 
-from capsa.client.catalog.contents import Contents
-from capsa.client.link import HomeLink
+from capsa.client.catalog.contents import CatalogView
+from capsa.client.link import ControlClient
 from capsa.core.catalog.entries import RemovalEntry, VersionEntry
 from capsa.core.catalog.pages import PageRef
 from capsa.core.catalog.scan import KeyRange
@@ -27,7 +27,7 @@ def if_readable() -> suppress:
     return suppress(IntegrityError, NotFoundError, UnreachableError)
 
 
-async def open_indexes(link: HomeLink, catalog: Contents) -> Contents:
+async def open_indexes(link: ControlClient, catalog: CatalogView) -> CatalogView:
     """Return the union of the indexes that a catalog points to."""
     cursor, roots = UnionCursor(catalog.roots.values(), KeyRange.under(POINTERS)), dict[NodeId, PageRef]()
     while (found := await catalog.drive(cursor.next_entries())) is not None:
@@ -36,10 +36,10 @@ async def open_indexes(link: HomeLink, catalog: Contents) -> Contents:
             if pointer.root is not None:
                 roots[pointer.device] = pointer.root
             cursor.skip_to(KeyRange.under(key.rpartition(SEPARATOR)[0] + SEPARATOR).high or "")
-    return Contents(link, roots)
+    return CatalogView(link, roots)
 
 
-async def find_thumbnails(indexes: Contents, versions: Sequence[VersionEntry]) -> dict[bytes, Cap] | None:
+async def find_thumbnails(indexes: CatalogView, versions: Sequence[VersionEntry]) -> dict[bytes, Cap] | None:
     """Return the thumbnails under the keys of some versions, by their photos' digests; None if a page is missing."""
     with if_readable():
         views = await indexes.look_up_all(one.key for one in versions if is_photo(one))
@@ -47,7 +47,7 @@ async def find_thumbnails(indexes: Contents, versions: Sequence[VersionEntry]) -
     return None
 
 
-async def fetch_thumbnail(link: HomeLink, cap: Cap) -> bytes | None:
+async def fetch_thumbnail(link: ControlClient, cap: Cap) -> bytes | None:
     """Return a stored thumbnail; None if it cannot be had, or is none."""
     with if_readable():
         return open_thumbnail(cap.key, await link.fetch(cap.root))

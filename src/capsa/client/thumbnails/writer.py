@@ -12,7 +12,7 @@ from functools import partial
 from blake3 import blake3
 from msgspec.structs import replace
 
-from capsa.client.catalog.contents import Contents
+from capsa.client.catalog.contents import CatalogView
 from capsa.client.catalog.current import CurrentContents
 from capsa.client.commit.recorder import CatalogTransaction, Recorder
 from capsa.client.listings.patch import (
@@ -78,7 +78,7 @@ class IndexWriter:
             self._foreign |= {one.digest: one for one in await self._entries_of(device) or ()}
         return missing
 
-    async def _compare(self, catalog: Contents) -> list[VersionEntry]:
+    async def _compare(self, catalog: CatalogView) -> list[VersionEntry]:
         noted, state, index = self._notes.read(self._note), self._state(), self._index(self._device)
         seen = noted[len(state) :] if noted.startswith(state) else b""
         changed, self._seen = await find_changed(catalog, seen)
@@ -161,8 +161,8 @@ class IndexWriter:
         root = self._roots.get(self._device)
         return blake3(b"".join([root.id if root else b"", *sorted(self._others), self._decoders])).digest()
 
-    def _index(self, device: NodeId) -> Contents:
-        return Contents(self._recorder.link, {device: self._roots.get(device)})
+    def _index(self, device: NodeId) -> CatalogView:
+        return CatalogView(self._recorder.link, {device: self._roots.get(device)})
 
     async def _entries_of(self, device: NodeId) -> list[VersionEntry] | None:
         with if_readable():

@@ -18,7 +18,7 @@ BIN_SECONDS: Final = BIN_DAYS * 86400.0
 OLD_BIN_DAYS: Final = 7
 """The same for nodes of capsa 0.2.0 and before."""
 TAKEN_BACK_MAX: Final = 16
-"""Blocks in one `TakeBack`: the node has them all in memory, and may have to fetch each."""
+"""Blocks in one `RestoreBlocks`: the node has them all in memory, and may have to fetch each."""
 
 _Runs = Annotated[tuple[Annotated[int, Meta(ge=0, le=LIST_MAX)], ...], Meta(max_length=LIST_MAX)]
 
@@ -199,7 +199,7 @@ class BinHolders(Message, frozen=True, array_like=True):
     ids: Ids
 
 
-class TakeBack(Message, frozen=True, array_like=True):
+class RestoreBlocks(Message, frozen=True, array_like=True):
     """Check these blocks, fetch what is not at home, and keep all at home, pending under a claim id."""
 
     code = 168

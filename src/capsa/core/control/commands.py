@@ -177,7 +177,7 @@ class Wanted(Message, frozen=True, array_like=True):
     batch: Count = 1
 
 
-class Keep(Message, frozen=True, array_like=True):
+class StoreBlocks(Message, frozen=True, array_like=True):
     """Store these blocks at home and on `copies` other nodes, pending under a claim id; the payload is their bytes.
 
     Without `spread` nothing is sent to other nodes now. Pages of the catalog (`record`) are taken even by a full disk,
@@ -451,7 +451,7 @@ class CopiesReply(Message, frozen=True, array_like=True):
     """The places of the claims that lack copies only at members, while targets take the place of members."""
 
 
-class Retire(Message, frozen=True, array_like=True):
+class ScheduleRelease(Message, frozen=True, array_like=True):
     """Release these claims some days later, once the `successors`, one for each, have all wanted copies.
 
     The reply is `Done`.
@@ -462,7 +462,7 @@ class Retire(Message, frozen=True, array_like=True):
     successors: Claims16
 
 
-class Reprieve(Message, frozen=True, array_like=True):
+class CancelRelease(Message, frozen=True, array_like=True):
     """Do not release these claims after all: the catalog names what they cover. The reply is `Done`."""
 
     code = 144
@@ -555,7 +555,7 @@ _REPLIES: Replies = {
     End: Done,
     OpenPuts: PutsOpened,
     Offer: Wanted,
-    Keep: Kept,
+    StoreBlocks: Kept,
     Commit: Committed,
     Stage: Staged,
     ForgetPuts: Done,
@@ -572,8 +572,8 @@ _REPLIES: Replies = {
     Copies: CopiesReply,
     CopiesWithout: CopiesReply,
     CountWatched: CopiesReply,
-    Retire: Done,
-    Reprieve: Done,
+    ScheduleRelease: Done,
+    CancelRelease: Done,
     EndClaims: Done,
     EmptyBin: BinEmptied,
     KeepKeys: KeysKept,
@@ -602,7 +602,7 @@ _REPLIES: Replies = {
     claims.RepeatReleases: Done,
     claims.Whereabouts: claims.WhereaboutsReply,
     claims.BinHolders: status.HoldersReply,
-    claims.TakeBack: claims.TakenBack,
+    claims.RestoreBlocks: claims.TakenBack,
     copies.Verify: copies.Verified,
     copies.VerifyBlocks: copies.Verified,
     copies.Repairs: copies.RepairsReply,
@@ -614,7 +614,7 @@ _REPLIES: Replies = {
     members.PublishStatements: members.StatementsPublished,
     members.ListStatements: members.StatementList,
     status.Status: status.StatusReply,
-    status.Care: status.CareReply,
+    status.MaintenanceStatus: status.CareReply,
     status.Unfinished: status.UnfinishedReply,
     status.Examine: status.Examined,
     status.Peers: status.PeersReply,
@@ -623,8 +623,8 @@ _REPLIES: Replies = {
     status.Transfers: status.TransfersReply,
     status.Balance: status.BalanceReply,
     status.Probe: status.Probed,
-    status.FindRoads: status.RoadsFound,
-    packs.TellForms: packs.Forms,
+    status.ProbeAddresses: status.AddressesProbed,
+    packs.TellForms: packs.AllowedFormats,
     packs.FindPieces: packs.PiecesFound,
     packs.NotePieces: Done,
     packs.ForgetPieces: Done,

@@ -14,12 +14,12 @@ _Values: TypeAlias = Annotated[tuple[Annotated[bytes, Meta(max_length=200)], ...
 
 
 class TellForms(Message, frozen=True, array_like=True):
-    """Ask for whom packs and compact pages may be written. The reply is `Forms`."""
+    """Ask for whom packs and compact pages may be written. The reply is `AllowedFormats`."""
 
     code = 195
 
 
-class Forms(Message, frozen=True, array_like=True):
+class AllowedFormats(Message, frozen=True, array_like=True):
     """Whether they may be written for the owner's computers, and for all members."""
 
     code = 196

@@ -14,7 +14,7 @@ from capsa.core.messages import Blob, Count, Id, Ids, Indexes, Message, Text
 
 MISPLACED: Final = "was deleted, moved or replaced while the node ran"
 """What the `failure` of a node says of a file of its home that a restart would not find."""
-ROADS_FOUND_MAX: Final = 256
+PROBED_ADDRESSES_MAX: Final = 256
 
 Addresses: TypeAlias = Annotated[tuple[Text, ...], Meta(max_length=16)]
 
@@ -306,7 +306,7 @@ class BalanceReply(Message, frozen=True, array_like=True):
     own: BalanceLine | None = None
 
 
-class Care(Message, frozen=True, array_like=True):
+class MaintenanceStatus(Message, frozen=True, array_like=True):
     """Ask what the node does for the blocks that it stores: deleting, and checking for damage."""
 
     code = 164
@@ -329,8 +329,8 @@ class CareReply(Message, frozen=True, array_like=True):
     scrub_damaged: Count
 
 
-class FindRoads(Message, frozen=True, array_like=True):
-    """Try all addresses of the other members' nodes, for a few seconds. The reply is `RoadsFound`."""
+class ProbeAddresses(Message, frozen=True, array_like=True):
+    """Try all addresses of the other members' nodes, for a few seconds. The reply is `AddressesProbed`."""
 
     code = 200
 
@@ -351,8 +351,8 @@ class MemberRoads(msgspec.Struct, frozen=True, array_like=True):
     roads: Annotated[tuple[Road, ...], Meta(max_length=16)]
 
 
-class RoadsFound(Message, frozen=True, array_like=True):
-    """All other nodes, or the first `ROADS_FOUND_MAX`."""
+class AddressesProbed(Message, frozen=True, array_like=True):
+    """All other nodes, or the first `PROBED_ADDRESSES_MAX`."""
 
     code = 201
-    nodes: Annotated[tuple[MemberRoads, ...], Meta(max_length=ROADS_FOUND_MAX)]
+    nodes: Annotated[tuple[MemberRoads, ...], Meta(max_length=PROBED_ADDRESSES_MAX)]

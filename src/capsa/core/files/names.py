@@ -172,14 +172,14 @@ def folders_of(key: str) -> Iterator[str]:
         end = key.find(SEPARATOR, end + 1)
 
 
-def lies_in(key: str, folder: str) -> bool:
+def is_under(key: str, folder: str) -> bool:
     """Whether a key is that of a folder, or of anything below it."""
     return f"{key}{SEPARATOR}".startswith(f"{folder}{SEPARATOR}")
 
 
 def overlap(one: str, other: str) -> bool:
-    """Whether either of two keys `lies_in` the other."""
-    return lies_in(one, other) or lies_in(other, one)
+    """Whether either of two keys `is_under` the other."""
+    return is_under(one, other) or is_under(other, one)
 
 
 def _too_long() -> UsageError:

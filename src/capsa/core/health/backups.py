@@ -11,7 +11,7 @@ from capsa.advice import Advice, advise
 from capsa.core.drill import DrillHistory
 from capsa.core.health.diagnosis.findings import Finding, Level
 from capsa.core.pause import PauseReason
-from capsa.core.schedule import FolderHistory, FolderRule, describe_failures, describe_gap, is_overdue, next_run_by
+from capsa.core.schedule import BackupSettings, FolderHistory, describe_failures, describe_gap, is_overdue, next_run_by
 from capsa.core.text.times import show_day
 
 UNLOCK_FOR_BACKUPS: Final = advise(
@@ -29,7 +29,7 @@ def check_drills(history: DrillHistory) -> list[Finding]:
 
 
 def check_backup(
-    rule: FolderRule,
+    rule: BackupSettings,
     history: FolderHistory,
     now: float,
     *,

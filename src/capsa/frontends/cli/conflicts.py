@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from capsa.api.catalog.conflicts import find_conflicts
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.core.files.names import Spellings
 from capsa.core.text.consistency import advise_on_conflict, describe_conflicts
 from capsa.frontends.cli.output import Screen
@@ -15,7 +15,7 @@ def warn_of_conflicts(screen: Screen, first: str, count: int) -> None:
         screen.warn(f"{describe_conflicts(first, count)} {advise_on_conflict(first)}")
 
 
-async def report_conflicts(screen: Screen, connection: HomeConnection, path: Spellings) -> None:
+async def report_conflicts(screen: Screen, connection: CommandContext, path: Spellings) -> None:
     """Warn of the conflicts of a file, or of all files in a folder."""
     first, count = "", 0
     async for view in find_conflicts(connection, path):

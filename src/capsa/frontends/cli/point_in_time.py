@@ -8,9 +8,9 @@ from contextlib import asynccontextmanager
 from typing import TYPE_CHECKING
 
 from capsa.api.catalog.lookup import view_now
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.core.files.caps import Cap
-from capsa.core.files.names import NotStoredError, Spellings, lies_in, usual
+from capsa.core.files.names import NotStoredError, Spellings, is_under, usual
 from capsa.errors import UsageError
 from capsa.frontends.cli.output import Screen, and_more, one_line
 
@@ -27,7 +27,7 @@ def add_at(parser: ArgumentParser) -> None:
     )
 
 
-async def view_at(when: str | None, context: HomeConnection, asked: Spellings, screen: Screen) -> HomeConnection:
+async def view_at(when: str | None, context: CommandContext, asked: Spellings, screen: Screen) -> CommandContext:
     """Return a connection that shows what is `asked` for as it was at a time, and name its snapshots on stderr.
 
     Without a time, a path such as `@Ann/films` leads to what that member publishes.
@@ -35,7 +35,7 @@ async def view_at(when: str | None, context: HomeConnection, asked: Spellings, s
     if when is None:
         return await view_now(context, asked)
     from capsa.api.publications.folders import means_published  # here, since few look back
-    from capsa.api.snapshots.point_in_time import look_back
+    from capsa.api.snapshots.point_in_time import catalog_at
     from capsa.core.snapshots.selector import means_now
 
     def name_them(snapshots: Sequence[Snapshot]) -> None:
@@ -48,13 +48,13 @@ async def view_at(when: str | None, context: HomeConnection, asked: Spellings, s
         return await view_now(context)
     if await means_published(context, usual(asked)):
         raise UsageError("Published folders have no snapshots.", "Leave out --at.")
-    then = await look_back(context, when, asked, name_them)
+    then = await catalog_at(context, when, asked, name_them)
     note_covered(usual(asked), then.covered, screen)
     return then
 
 
 @asynccontextmanager
-async def pointing_to_imports(when: str | None, context: HomeConnection, asked: Spellings | Cap) -> AsyncIterator[None]:
+async def pointing_to_imports(when: str | None, context: CommandContext, asked: Spellings | Cap) -> AsyncIterator[None]:
     """Recommend `--at` in the error for a path that is not stored, if an imported snapshot has that path."""
     try:
         yield
@@ -68,7 +68,7 @@ async def pointing_to_imports(when: str | None, context: HomeConnection, asked: 
 
 def note_covered(asked: str, covered: Sequence[str], screen: Screen) -> None:
     """Say that snapshots show only some folders of what was asked for, if that is so."""
-    if covered and not any(lies_in(asked.rstrip("/"), folder) for folder in covered):
+    if covered and not any(is_under(asked.rstrip("/"), folder) for folder in covered):
         rest = one_line(asked.rstrip("/")) or "your files"
         screen.note(f"No snapshot of that time covers the rest of {rest}: only {', '.join(map(one_line, covered))}.")
 

@@ -13,8 +13,8 @@ from capsa.errors import CapsaError
 from capsa.frontends.cli.output import Json, Screen, path_as_text, safe_line
 
 if TYPE_CHECKING:
-    from capsa.api.backup.order import BackupSummary
-    from capsa.api.home.connection import HomeConnection
+    from capsa.api.backup.request import BackupSummary
+    from capsa.api.home.connection import CommandContext
 
 _SIZE_WIDTH: Final = 10
 _LOCAL_COPY_SIZE_MIN: Final = 1_000_000
@@ -40,7 +40,7 @@ def ranking_as_json(ranking: Ranking) -> Json:
     return {"place": ranking.place.kind, "names": ranking.place.names, "short": ranking.place.short, "items": items}
 
 
-async def show_shortages(connection: HomeConnection, screen: Screen, *, is_disk_full: bool = False) -> None:
+async def show_shortages(connection: CommandContext, screen: Screen, *, is_disk_full: bool = False) -> None:
     """Say what takes the space, after a command has run out of it. This needs unlocked keys, and never fails."""
     from capsa.api.space.report import rank_space  # here, since most commands have enough space
 
@@ -53,7 +53,7 @@ async def show_shortages(connection: HomeConnection, screen: Screen, *, is_disk_
 
 
 async def show_space_of_backup(
-    connection: HomeConnection, done: BackupSummary, screen: Screen, *, has_new_target: bool
+    connection: CommandContext, done: BackupSummary, screen: Screen, *, has_new_target: bool
 ) -> None:
     """Say where a backup takes space that its owner may not expect, and what takes the space that it has lacked."""
     if done.snapshot is None or done.snapshot.imported or screen.json or screen.quiet:
@@ -72,7 +72,7 @@ async def show_space_of_backup(
         await _show_excluded(connection, done.key, screen)
 
 
-async def _show_excluded(connection: HomeConnection, key: str, screen: Screen) -> None:
+async def _show_excluded(connection: CommandContext, key: str, screen: Screen) -> None:
     """Say that files which a backup excludes are still stored, if that is so."""
     from capsa.api.space.report import measure_excluded  # here, since most backups exclude nothing new
 

@@ -8,7 +8,7 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from typing import Final
 
-from capsa.api.home.connection import SETTLE_SECONDS, HomeConnection, connect_home
+from capsa.api.home.connection import SETTLE_SECONDS, CommandContext, connect_home
 from capsa.api.publications.renewal import renewing
 from capsa.errors import HomeInUseError
 from capsa.frontends.cli.homes import home_root
@@ -23,7 +23,7 @@ _READ_ONLY: Final = (
 @asynccontextmanager
 async def at_home(
     options: Namespace, *, keys: bool = False, members: bool = False, unlocker: CommandUnlocker | None = None
-) -> AsyncIterator[HomeConnection]:
+) -> AsyncIterator[CommandContext]:
     """Connect to the home that a command's options name; a person at a terminal is told when it waits for the node.
 
     `keys` opens the owner's keys, as the options say. `members` is for a command that needs other members: where no

@@ -9,7 +9,7 @@ from typing import Final
 from msgspec.structs import asdict
 
 from capsa.api.catalog.listing import read_link
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.home.node_status import AwayLine
 from capsa.api.results import Copies, VersionCopies, file_of, remote_copies
 from capsa.core.catalog.entries import VersionEntry
@@ -50,7 +50,7 @@ def show_size_of(version: VersionEntry) -> str:
     return show_size(version.size) if version.kind is Kind.FILE else version.kind.name.lower()
 
 
-async def show_target(context: HomeConnection, version: VersionEntry) -> str:
+async def show_target(context: CommandContext, version: VersionEntry) -> str:
     """Return the text behind a key: a link's target, `?` if that cannot be read, or a folder's slash."""
     if version.kind is Kind.LINK:
         with suppress(CapsaError):

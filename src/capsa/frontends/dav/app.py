@@ -17,7 +17,7 @@ from starlette.types import Receive, Scope, Send
 from capsa import errors
 from capsa.api.home.settings import settings_or_defaults
 from capsa.api.runtime import SystemEntropy
-from capsa.api.view.door import Door
+from capsa.api.view.gateway_client import GatewayClient
 from capsa.core.access import DeniedError
 from capsa.core.catalog.histories import RetainedError
 from capsa.errors import CapsaError
@@ -59,14 +59,14 @@ _MISSING_TO_FINDER: Final = (500, 503)
 
 async def serve(root: Path, listener: socket.socket, tls: ssl.SSLContext | None, end_seconds: int) -> None:
     """Answer for a home until cancelled; requests under way may go on for `end_seconds`."""
-    async with Door(root) as door:
+    async with GatewayClient(root) as door:
         await answer(DavApp(door, settings_or_defaults(root).http_hosts or ()), listener, tls, end_seconds)
 
 
 class DavApp:
     """Answers WebDAV for a door; `hosts` are names of web servers that pass requests on."""
 
-    def __init__(self, door: Door, hosts: Collection[str] = ()) -> None:
+    def __init__(self, door: GatewayClient, hosts: Collection[str] = ()) -> None:
         locks = Locks(loop_time, SystemEntropy())
         self._share = Share(door, hosts, int(door.clock.now()), locks, Scratch())
 

@@ -10,8 +10,8 @@ from blake3 import blake3
 from msgspec import Struct
 from starlette.requests import Request
 
-from capsa.api.view.door import Door
 from capsa.api.view.drive import DriveView, ExpectedVersion, as_seen
+from capsa.api.view.gateway_client import GatewayClient
 from capsa.api.view.tree import Item
 from capsa.core.files.names import SEPARATOR
 from capsa.frontends.dav.if_header import ConditionList, parse_if
@@ -31,7 +31,7 @@ _HARMLESS_METHODS: Final = ("GET", "HEAD", "PROPFIND", "UNLOCK")
 class Share(Struct, frozen=True):
     """What all requests have in common. Folders without a time of their own have that when it was `opened`."""
 
-    door: Door
+    door: GatewayClient
     hosts: Collection[str]
     opened: int
     locks: Locks

@@ -9,7 +9,7 @@ from uuid import UUID
 
 from msgspec import Struct
 
-from capsa.core.files.names import folders_of, lies_in
+from capsa.core.files.names import folders_of, is_under
 from capsa.frontends.dav.requests import DavError
 from capsa.runtime import Entropy
 
@@ -37,7 +37,7 @@ class Lock(Struct):
     ends: float = 0.0
 
     def covers(self, key: str) -> bool:
-        return key == self.key or (self.is_deep and (not self.key or lies_in(key, self.key)))
+        return key == self.key or (self.is_deep and (not self.key or is_under(key, self.key)))
 
 
 class Locks:
@@ -57,7 +57,7 @@ class Locks:
         return [lock for lock in around if lock.covers(key) and lock.ends > self.now()]
 
     def _inside(self, key: str) -> list[Lock]:
-        return [lock for lock in self._all() if lock.key != key and (not key or lies_in(lock.key, key))]
+        return [lock for lock in self._all() if lock.key != key and (not key or is_under(lock.key, key))]
 
     def _all(self) -> list[Lock]:
         """Return the locks that have not ended, and forget the others."""

@@ -13,7 +13,7 @@ from urllib.parse import quote
 from starlette.responses import PlainTextResponse, Response, StreamingResponse
 
 from capsa.api.view.drive import as_seen, properties_of
-from capsa.core.files.names import lies_in
+from capsa.core.files.names import is_under
 from capsa.errors import ChangedError, NotFoundError, SurpriseError
 from capsa.frontends.dav.call import Call, Share
 from capsa.frontends.dav.documents import parse_lock, parse_patch, parse_wanted, read_body
@@ -181,7 +181,7 @@ async def carry(call: Call) -> Response:
     depths = ("infinity",) if move and facts.is_folder else ("infinity", "0")
     is_shallow = choice_of(call.request, "depth", *depths) == "0" and facts.is_folder
     may_overwrite = choice_of(call.request, "overwrite", "t", "f") == "t"
-    if lies_in(target, call.key):
+    if is_under(target, call.key):
         raise DavError(403, "Nothing can be copied or moved onto itself, or into itself.")
     await call.check_folder_of(target)
     await call.check_name_forms(destination)

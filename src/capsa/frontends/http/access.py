@@ -17,7 +17,7 @@ from starlette.requests import HTTPConnection
 from starlette.responses import Response
 from starlette.types import Message, Receive, Scope, Send
 
-from capsa.api.view.door import Door
+from capsa.api.view.gateway_client import GatewayClient
 from capsa.core.access import AccessKey
 from capsa.errors import CapsaError
 from capsa.frontends.http.logins import Logins
@@ -50,7 +50,7 @@ class Access:
         self._cookie = cookie
         self._clock = clock
         self._hosts = frozenset(hosts)
-        self.door: Door | None = None
+        self.door: GatewayClient | None = None
         """Knows the keys of programs; without it, none has any."""
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
@@ -100,7 +100,7 @@ class Access:
         return self._logins.is_cookie(cookie)
 
 
-def find_key(door: Door, scheme: str, token: str) -> AccessKey | None:
+def find_key(door: GatewayClient, scheme: str, token: str) -> AccessKey | None:
     """Return the key of a program that sends its id and secret as a login, or its secret as a token."""
     identifier, secret = None, token.encode("latin-1")
     if scheme == "basic":

@@ -16,7 +16,7 @@ from starlette.routing import Route
 
 from capsa.api import AsyncClient
 from capsa.api.desktop.disks import DiskMeter
-from capsa.api.home.folder import Home
+from capsa.api.home.folder import DataDirectory
 from capsa.api.home.settings import read_settings
 from capsa.api.runtime import SystemClock, SystemEntropy
 from capsa.api.view.guard import BackedUpFolders
@@ -148,4 +148,4 @@ def logins_of(root: Path) -> Logins:
 
 def cookie_of(root: Path) -> str:
     """Return the name of a home's cookie: browsers keep one jar for all ports of a computer."""
-    return f"capsa-{format_id(Home.open(root).node)[:12]}"
+    return f"capsa-{format_id(DataDirectory.open(root).node)[:12]}"

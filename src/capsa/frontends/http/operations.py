@@ -19,7 +19,7 @@ from starlette.routing import Route
 from starlette.types import Message, Receive
 
 from capsa.api import AsyncClient
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.open_home import connection_of
 from capsa.api.view.files import FileView
 from capsa.core.access import DeniedError
@@ -70,7 +70,7 @@ class Call:
         """Return the folder of the home."""
         return Path(self.request.app.state.root)
 
-    async def connection(self, *, keys: bool = True) -> HomeConnection:
+    async def connection(self, *, keys: bool = True) -> CommandContext:
         """Return what the functions of `capsa.api` take; `LockedError` if the `keys` are needed, and locked."""
         return await connection_of(self.client, keys=keys)
 

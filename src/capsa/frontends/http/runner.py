@@ -14,7 +14,7 @@ from capsa.api.keystore.unlock import only_unlocked
 from capsa.api.open_home import connection_of
 from capsa.api.runtime import SystemEntropy
 from capsa.api.thumbnails.scheduler import keep_thumbnails
-from capsa.api.view.door import Door
+from capsa.api.view.gateway_client import GatewayClient
 from capsa.errors import IncompleteError
 from capsa.frontends.http.app import make_app
 from capsa.frontends.http.phones import Phones
@@ -33,7 +33,7 @@ async def serve(
     """
     async with (
         AsyncClient(root, passphrase=only_unlocked, on_incomplete=_leave_to_header) as client,
-        Door(root) as door_for_programs,
+        GatewayClient(root) as door_for_programs,
         asyncio.TaskGroup() as tasks,
     ):
         (await connection_of(client, keys=False)).link.shortcut = NODE_BESIDE.get()

@@ -16,7 +16,7 @@ from typing import Final
 from starlette.types import Receive, Scope, Send
 
 from capsa.api.home.settings import settings_or_defaults
-from capsa.api.view.door import Door
+from capsa.api.view.gateway_client import GatewayClient
 from capsa.core.ids import Buffer
 from capsa.errors import CapsaError
 from capsa.frontends.http.serving import answer
@@ -33,14 +33,14 @@ _TABLE: Final = Table(one for subject in (objects, multipart, listings, buckets,
 
 async def serve(root: Path, listener: socket.socket, tls: ssl.SSLContext | None, end_seconds: int) -> None:
     """Answer for a home until cancelled; requests under way may go on for `end_seconds`."""
-    async with Door(root) as door:
+    async with GatewayClient(root) as door:
         await answer(S3App(door, settings_or_defaults(root).http_hosts or ()), listener, tls, end_seconds)
 
 
 class S3App:
     """Answers S3 for a door. A bucket may be named before `localhost`, or one of the `hosts`."""
 
-    def __init__(self, door: Door, hosts: Collection[str] = ()) -> None:
+    def __init__(self, door: GatewayClient, hosts: Collection[str] = ()) -> None:
         self._door = door
         self._hosts = frozenset(("localhost", *hosts))
         self._signatures = Signatures(door.access_keys)

@@ -10,7 +10,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-from capsa.api.home.folder import Home, default_home
+from capsa.api.home.folder import DataDirectory, default_home
 from capsa.api.home.running_node import stop_node, wait_for_node
 from capsa.errors import CapsaError, HomeInUseError
 from capsa.platform.services.managers import Manager, manager_of, service_user
@@ -66,7 +66,7 @@ async def start_service(root: Path, manager: Manager, on_silent: Callable[[HomeI
 async def stop_service(root: Path, manager: Manager, on_silent: Callable[[HomeInUseError], None]) -> bool:
     """Stop a service, and wait until it has ended; return whether anything ran. The data directory may be gone."""
     was_running = manager.state().running
-    if not manager.controls_node and Home.exists(root):
+    if not manager.controls_node and DataDirectory.exists(root):
         with suppress(CapsaError):  # the manager terminates a node that does not answer
             was_running |= await stop_node(root, on_silent)
     manager.stop()

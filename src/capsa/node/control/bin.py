@@ -17,7 +17,7 @@ from capsa.core.control.claims import (
     BinShare,
     BinShares,
     DescribeBin,
-    TakeBack,
+    RestoreBlocks,
     TakenBack,
     Whereabouts,
     WhereaboutsReply,
@@ -67,7 +67,7 @@ class BinHandlers(Component):
         self.handlers: Handlers = {
             Whereabouts: self._whereabouts,
             BinHolders: self._holders,
-            TakeBack: self._take_back,
+            RestoreBlocks: self._take_back,
             DescribeBin: self._describe,
             FindOldHeads: self._find_old_heads,
             CheckPast: self._check_past,
@@ -149,7 +149,7 @@ class BinHandlers(Component):
         lines = tuple(NodeHolds(*line) for line in places.items())
         return HoldersReply(lines, silent=name_silent(self._members, held)), ()
 
-    async def _take_back(self, session: Session, message: TakeBack, payload: memoryview) -> Answer:
+    async def _take_back(self, session: Session, message: RestoreBlocks, payload: memoryview) -> Answer:
         blocks = [BlockId(block) for block in message.ids]
         if message.claim not in self._returning:
             self._returning.append(message.claim)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from capsa.core.control.commands import Done
-from capsa.core.control.packs import FindPieces, ForgetPieces, Forms, NotePieces, PiecesFound, TellForms
+from capsa.core.control.packs import AllowedFormats, FindPieces, ForgetPieces, NotePieces, PiecesFound, TellForms
 from capsa.core.members.features import PACKS
 from capsa.net.rpc import Answer
 from capsa.net.session import Handlers, Session
@@ -28,11 +28,11 @@ class PackHandlers(Component):
 
     async def _forms(self, session: Session, message: TellForms, payload: memoryview) -> Answer:
         if (forced := self._config.packs) is not None:
-            return Forms(forced, forced), ()
+            return AllowedFormats(forced, forced), ()
         nodes = self._members.roster.nodes
         old = self._features.lacking(PACKS, nodes)
         for_owner = all(nodes[node] != self._config.owner for node in old)
-        return Forms(for_owner, not old), ()
+        return AllowedFormats(for_owner, not old), ()
 
     async def _find(self, session: Session, message: FindPieces, payload: memoryview) -> Answer:
         return PiecesFound(tuple(await self._on_disk(self._pieces.find, message.names))), ()

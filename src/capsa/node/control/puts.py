@@ -52,7 +52,7 @@ class PutHandlers(Component):
         self._rate = RecentRate(MEASURED_SECONDS)
         self.handlers: Handlers = {
             c.Offer: self._offer,
-            c.Keep: self._keep,
+            c.StoreBlocks: self._keep,
             c.Stage: self._stage,
             c.Commit: self._commit,
             c.OpenPuts: self._open_puts,
@@ -64,8 +64,8 @@ class PutHandlers(Component):
             c.Recall: self._recall,
             c.Remember: self._remember,
             c.ForgetFiles: self._forget_files,
-            c.Retire: self._retire,
-            c.Reprieve: self._reprieve,
+            c.ScheduleRelease: self._retire,
+            c.CancelRelease: self._reprieve,
         }
 
     def closed(self, session: Session) -> None:
@@ -82,7 +82,7 @@ class PutHandlers(Component):
         wanted = tuple(index for index, block in enumerate(message.ids) if block not in kept)
         return c.Wanted(wanted, self._batch() if wanted else BATCH_MAX), ()
 
-    async def _keep(self, session: Session, message: c.Keep, payload: memoryview) -> Answer:
+    async def _keep(self, session: Session, message: c.StoreBlocks, payload: memoryview) -> Answer:
         blocks = unpack(message.ids, message.sizes, payload)
         missing = self._arrivals.new(await self._store.missing([block for block, _ in blocks]))
         missing -= await self._offloader.find_shed(sorted(missing))
@@ -211,13 +211,13 @@ class PutHandlers(Component):
         await self._on_disk(self._state.forget_files, message.names)
         return c.Done(), ()
 
-    async def _retire(self, session: Session, message: c.Retire, payload: memoryview) -> Answer:
+    async def _retire(self, session: Session, message: c.ScheduleRelease, payload: memoryview) -> Answer:
         if len(message.claims) != len(message.successors):
             raise RefusedError("Each claim that is replaced needs a new one.")
         pairs = list(zip(message.claims, message.successors, strict=True))
         await self._on_disk(self._claims.replace, pairs, self._clock.now())
         return c.Done(), ()
 
-    async def _reprieve(self, session: Session, message: c.Reprieve, payload: memoryview) -> Answer:
+    async def _reprieve(self, session: Session, message: c.CancelRelease, payload: memoryview) -> Answer:
         await self._on_disk(self._claims.keep, message.claims)
         return c.Done(), ()

@@ -9,7 +9,7 @@ from capsa.advice import advise
 from capsa.core.catalog.chains import ChangeChain
 from capsa.core.control import commands as c
 from capsa.core.control.catalog import FetchElsewhere
-from capsa.core.control.claims import Adopt, TakeBack
+from capsa.core.control.claims import Adopt, RestoreBlocks
 from capsa.core.control.copies import Evict, Rescue
 from capsa.core.control.target_writes import HoldOnTarget
 from capsa.core.control.targets import AddTarget, ListHeldBack, ReleaseOnTarget, RemovalsCopied, WorkOnTarget
@@ -48,7 +48,17 @@ from capsa.node.peer_stack import PeerStack
 from capsa.node.store.outages import OFFLINE_HINT
 from capsa.node.targets.keeper import TargetKeeper
 
-_FOR_PUTS: Final = {c.Keep, c.Stage, c.Commit, c.OpenPuts, c.ForgetPuts, c.StalePuts, Adopt, TakeBack, Rescue}
+_FOR_PUTS: Final = {
+    c.StoreBlocks,
+    c.Stage,
+    c.Commit,
+    c.OpenPuts,
+    c.ForgetPuts,
+    c.StalePuts,
+    Adopt,
+    RestoreBlocks,
+    Rescue,
+}
 _FOR_CATALOG: Final = {c.TakeHeadLock, c.PublishHead, ChangeChain, Publish}
 _FOR_SPACE: Final = {c.EndClaims, c.EmptyBin, Evict, Offload}
 _FOR_TARGETS: Final = {AddTarget, WorkOnTarget, RemovalsCopied, ListHeldBack, ReleaseOnTarget, HoldOnTarget}

@@ -58,11 +58,11 @@ class StatusHandlers(Component):
         self._departure = departure
         self.handlers: Handlers = {
             q.Status: self._status,
-            q.Care: self._describe_maintenance,
+            q.MaintenanceStatus: self._describe_maintenance,
             q.Unfinished: self._unfinished,
             q.Examine: self._examine,
             q.Probe: self._probe,
-            q.FindRoads: self._find_routes,
+            q.ProbeAddresses: self._find_routes,
             q.Peers: self._list_peers,
             q.Contacts: self._contacts,
             q.Transfers: self._transfers,
@@ -162,7 +162,9 @@ class StatusHandlers(Component):
         holders = {*blocks, *self._replication.census.keepers()}
         return [node for node in holders if statuses.get(node, HolderStatus.LOST) is not HolderStatus.LOST]
 
-    async def _describe_maintenance(self, session: Session, message: q.Care, payload: memoryview) -> Answer:
+    async def _describe_maintenance(
+        self, session: Session, message: q.MaintenanceStatus, payload: memoryview
+    ) -> Answer:
         stats, _, _ = await self._figures()
         progress = await self._maintenance.scrubber.progress()
         return q.CareReply(
@@ -257,5 +259,5 @@ class StatusHandlers(Component):
         outcome, detail = await self._peers.routes.probe(message.address, NodeId(message.node))
         return q.Probed(outcome, detail[:1024]), ()
 
-    async def _find_routes(self, session: Session, message: q.FindRoads, payload: memoryview) -> Answer:
-        return q.RoadsFound(await self._peers.routes.find()), ()
+    async def _find_routes(self, session: Session, message: q.ProbeAddresses, payload: memoryview) -> Answer:
+        return q.AddressesProbed(await self._peers.routes.find()), ()

@@ -14,8 +14,8 @@ from capsa.net.rpc import Answer
 from capsa.net.session import Handlers, Session
 from capsa.node.context import Component, NodeContext
 from capsa.node.control.catalog import fitting_heads
+from capsa.node.targets.connection import TargetConnection
 from capsa.node.targets.keeper import TargetKeeper
-from capsa.node.targets.site import Site
 from capsa.stores.targets.states import list_states
 
 
@@ -25,10 +25,10 @@ class TargetDrillHandlers(Component):
     def __init__(self, context: NodeContext, keeper: TargetKeeper) -> None:
         super().__init__(context)
         self._keeper = keeper
-        self._sites: dict[str, Site] = {}
+        self._sites: dict[str, TargetConnection] = {}
         self.handlers: Handlers = {h.HearTarget: self._hear, h.FetchFromTarget: self._fetch, h.EndDrill: self._end}
 
-    def _site(self, target: str) -> Site:
+    def _site(self, target: str) -> TargetConnection:
         keeper = self._keeper
         address = keeper.site(target).address
         if target not in self._sites:

@@ -132,7 +132,7 @@ class Gossiper(Component):
 
         async def hear_in_turn(node: NodeId) -> bool:
             async with in_turn:
-                return await self.hear_out(node)
+                return await self.sync_with(node)
 
         while asked := set(self._links.within_reach()) - answered:
             heard = await concurrently(map(hear_in_turn, asked))
@@ -142,7 +142,7 @@ class Gossiper(Component):
             answered |= there
         return answered
 
-    async def hear_out(self, node: NodeId) -> bool:
+    async def sync_with(self, node: NodeId) -> bool:
         """Take in all lists of a node; return whether it answered."""
         try:
             session = self._pool.sessions.get(node) or await self._links.session(node)

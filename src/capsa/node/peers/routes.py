@@ -8,7 +8,7 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from typing import Final
 
-from capsa.core.control.status import ROADS_FOUND_MAX, MemberRoads, Road
+from capsa.core.control.status import PROBED_ADDRESSES_MAX, MemberRoads, Road
 from capsa.core.ids import NodeId
 from capsa.errors import CapsaError, LostConnectionError, UnreachableError, UsageError
 from capsa.net.addresses import OwnAddressError
@@ -88,7 +88,7 @@ class Routes(Component):
 
     async def find(self) -> tuple[MemberRoads, ...]:
         """Try all addresses of all other nodes at the same time."""
-        lines = other_lines(self._members, self._config.node)[:ROADS_FOUND_MAX]
+        lines = other_lines(self._members, self._config.node)[:PROBED_ADDRESSES_MAX]
         problems: dict[tuple[bytes, str], str] = {}
         limit = asyncio.Semaphore(_AT_ONCE_MAX)
 

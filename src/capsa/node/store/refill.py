@@ -227,7 +227,9 @@ class Refiller(Component):
         """
         whole = True
         await self._pause.wait_until_resumed()
-        if not await self._gossiper.hear_out(node):  # a new node that knows no other would take all blocks as its share
+        if not await self._gossiper.sync_with(
+            node
+        ):  # a new node that knows no other would take all blocks as its share
             return False
         try:
             session = await self._links.session(node)

@@ -30,9 +30,9 @@ from capsa.core.targets.layout import FOLDER, RESERVE, SIDECARS, SPARES, STATES,
 from capsa.errors import CapsaError, IntegrityError, NoSpaceError, NotFoundError, RefusedError
 from capsa.node.context import Component, NodeContext
 from capsa.node.peer_stack import PeerStack
+from capsa.node.targets.connection import TargetConnection
 from capsa.node.targets.progress import Progress
 from capsa.node.targets.registry import TargetRegistry
-from capsa.node.targets.site import Site
 from capsa.node.targets.update import TargetUpdater
 from capsa.stores.base import PENDING_SECONDS
 from capsa.stores.bucket.base import BucketRefusedError
@@ -91,7 +91,7 @@ class TargetCollector(Component):
 
     # --- when deleting is safe
 
-    def is_due(self, site: Site, update: Progress) -> bool:
+    def is_due(self, site: TargetConnection, update: Progress) -> bool:
         """Whether a collection should follow an update: not if this computer lacks data, or its catalog may be old."""
         return is_upkeep_due(self._clock.now(), self._registry.get(site.id).last_collection) and self._is_safe(update)
 
@@ -105,7 +105,7 @@ class TargetCollector(Component):
         is_behind = any(device in known or not members.is_revoked(own, device) for device in members.behind())
         return is_behind or any(owner == own for owner, _ in members.open_forks())
 
-    async def _find_hindrance(self, site: Site, store: TargetStore, states: States) -> Hindrance | None:
+    async def _find_hindrance(self, site: TargetConnection, store: TargetStore, states: States) -> Hindrance | None:
         """Return why nothing may be deleted before the bin's period has passed; None if that is safe.
 
         This does not rely on an update, because the update of a full target ends before it has looked at all data.
@@ -121,7 +121,7 @@ class TargetCollector(Component):
             return Hindrance("this computer lacks some of its data")
         return None
 
-    async def _find_damage(self, site: Site, store: TargetStore, states: States) -> Hindrance | None:
+    async def _find_damage(self, site: TargetConnection, store: TargetStore, states: States) -> Hindrance | None:
         """Return the damage that hides which blocks a recovery from a target needs; None if there is no such damage.
 
         Until an update has finished, no block may then go to the bin or be deleted, not even after the bin's period.
@@ -147,11 +147,11 @@ class TargetCollector(Component):
             )
         return None
 
-    async def _has_all_parts(self, site: Site, store: TargetStore, states: States) -> bool:
+    async def _has_all_parts(self, site: TargetConnection, store: TargetStore, states: States) -> bool:
         """Whether a target has lost no claim part. The blocks of a lost part seem unclaimed, and may be needed."""
         return not (await store.lost_parts() or await self._find_damage(site, store, states))
 
-    async def _note_clock(self, site: Site, now: float) -> ClockHistory:
+    async def _note_clock(self, site: TargetConnection, now: float) -> ClockHistory:
         """Add a collection at `now` to the history of the clock for a target, and return that history."""
         record = self._registry.get(site.id)
         history = (record.clock if record.clock.last else ClockHistory(last=record.last_collection)).seen(now)
@@ -188,7 +188,7 @@ class TargetCollector(Component):
             with suppress(IntegrityError, NotFoundError):
                 yield self._storage.parse_part(await store.part(digest))
 
-    async def examine_bin(self, site: Site) -> BinContents:
+    async def examine_bin(self, site: TargetConnection) -> BinContents:
         """Return what emptying a target's bin would delete, once the target has all releases. Nothing is written."""
         is_clock_confirmed, now = await self._is_clock_confirmed(), self._clock.now()
         async with self._updater.writing(site) as (store, _, states):
@@ -221,7 +221,7 @@ class TargetCollector(Component):
 
     # --- a full target
 
-    async def held_back(self, site: Site, after: bytes) -> HeldBack:
+    async def held_back(self, site: TargetConnection, after: bytes) -> HeldBack:
         """Return the next claims whose releases a target has not got, and the catalogs that may still need them."""
         owner = self._config.owner
         async with self._updater.writing(site, compare=False) as (store, _, states):
@@ -231,7 +231,7 @@ class TargetCollector(Component):
         catalogs = tuple(dict.fromkeys(state.heads for _, state in found))
         return HeldBack(catalogs, tuple(sorted(released)), claims[-1] if claims else b"")
 
-    async def make_room(self, site: Site, releases: Collection[ReleaseNote], progress: Progress) -> None:
+    async def make_room(self, site: TargetConnection, releases: Collection[ReleaseNote], progress: Progress) -> None:
         """If that is safe, give up the reserve of a full target until its next update, and write some releases."""
         if not self._is_safe(progress):
             return
@@ -250,8 +250,8 @@ class TargetCollector(Component):
             with suppress(NoSpaceError):  # what is in its bin already may go all the same
                 await store.flush()
 
-    async def drop_unwritten(self, site: Site) -> None:
-        """Do as `Site.drop_unwritten`, but keep what the store knew about its bin.
+    async def drop_unwritten(self, site: TargetConnection) -> None:
+        """Do as `TargetConnection.drop_unwritten`, but keep what the store knew about its bin.
 
         That method rebuilds the index, and a rebuilt index errs on the side of keeping: it forgets that a block is in
         the bin if compaction has moved the block's release, and it finds deleted blocks again in the objects that were
@@ -280,7 +280,7 @@ class TargetCollector(Component):
 
     # --- deleting
 
-    async def collect(self, site: Site, bin_days: int, progress: Progress, task: Task) -> None:
+    async def collect(self, site: TargetConnection, bin_days: int, progress: Progress, task: Task) -> None:
         """Collect right after the update that has made this `progress`, if that is safe.
 
         The `task` says what is deleted besides the blocks whose period in the bin has passed.
@@ -317,14 +317,14 @@ class TargetCollector(Component):
         if progress.is_finished:
             await self._delete_unused_prefixes(site, prefix, ripe)
 
-    async def _note_spent_parts(self, site: Site, store: TargetStore, states: States) -> None:
+    async def _note_spent_parts(self, site: TargetConnection, store: TargetStore, states: States) -> None:
         """Record the listed parts that compaction may drop, so that they do not seem lost if they stay listed."""
         listed = await _find_listed(states)
         spent = listed & {*self._registry.get(site.id).spent, *await store.spent_parts(sorted(listed))}
         await self._registry.change(site.id, spent=tuple(sorted(spent)))
 
     async def _find_early(
-        self, site: Site, store: TargetStore, states: States, *, only_unlisted: bool
+        self, site: TargetConnection, store: TargetStore, states: States, *, only_unlisted: bool
     ) -> list[BlockId]:
         """Return the unclaimed blocks that were never retained, or only those of them that no state has ever listed."""
         if not await self._has_all_parts(site, store, states):
@@ -346,7 +346,9 @@ class TargetCollector(Component):
         at_home = {part.digest for part in parts if part is not None and part.home == self._config.node}
         return find_never_listed(there, at_home, listed, names)
 
-    async def _discard(self, site: Site, store: TargetStore, blocks: Sequence[BlockId], as_of: float) -> None:
+    async def _discard(
+        self, site: TargetConnection, store: TargetStore, blocks: Sequence[BlockId], as_of: float
+    ) -> None:
         """Delete blocks that nothing on the target keeps `as_of` a Unix time, except those that this computer claims.
 
         A put may have just begun to rely on the target for a block that has no local copy.
@@ -359,14 +361,14 @@ class TargetCollector(Component):
             await places.add(site.id, {one: len(await store.get(one)) for one in again.intersection(relied_on)})
             await store.discard([block for block in some if block not in again], as_of)
 
-    async def _delete_unfinished(self, site: Site, prefix: str) -> None:
+    async def _delete_unfinished(self, site: TargetConnection, prefix: str) -> None:
         """Delete the files that were being written when the disk was pulled."""
         for folder in (STATES, f"{prefix}/{OBJECTS}", f"{prefix}/{WRITERS}", f"{prefix}/{RESERVE}"):
             await delete_files(
                 site.requests, folder, lambda name: name.endswith(UNFINISHED) and prefix_of(name) == prefix
             )
 
-    async def _delete_orphaned_parity(self, site: Site, prefix: str) -> None:
+    async def _delete_orphaned_parity(self, site: TargetConnection, prefix: str) -> None:
         """Delete the sidecars and spare states that are unfinished, or whose files are gone."""
         if not site.address.kind.has_parity:
             return
@@ -379,7 +381,7 @@ class TargetCollector(Component):
                     if prefix_of(path) == prefix and protected_path(path) not in existing:
                         await requests.delete(path)
 
-    async def _delete_unused_prefixes(self, site: Site, used: str, ripe: float) -> None:
+    async def _delete_unused_prefixes(self, site: TargetConnection, used: str, ripe: float) -> None:
         """Delete the other prefixes of this computer and those that it replaces: the one in use has all their data."""
         if not (others := self._updater.own_prefixes() - {used}):
             return

@@ -23,11 +23,11 @@ from capsa.node.blocks.fetcher import NO_CLAIM
 from capsa.node.context import Component, NodeContext
 from capsa.node.copies.damage import KnownDamage
 from capsa.node.peer_stack import PeerStack
+from capsa.node.targets.connection import TargetConnection
 from capsa.node.targets.locations import TargetLocations
 from capsa.node.targets.progress import Progress
 from capsa.node.targets.recovery import live_blocks, read_blocks
 from capsa.node.targets.registry import TargetRegistry
-from capsa.node.targets.site import Site
 from capsa.node.targets.update import TargetUpdater
 from capsa.stores.targets.store import TargetStore
 from capsa.stores.targets.tier import NOWHERE
@@ -58,7 +58,7 @@ class LocalCopyEviction(Component):
         self._registry = registry
         self._updater = updater
 
-    async def evict(self, sites: Sequence[Site], part: ClaimPart, claims: Set[ClaimId]) -> set[ClaimId]:
+    async def evict(self, sites: Sequence[TargetConnection], part: ClaimPart, claims: Set[ClaimId]) -> set[ClaimId]:
         """Drop the local copy of some claims of a part as soon as that is safe; return those that still have it."""
         sizes = freed_blocks(part, claims, self._config.page_size)
         if not (here := {block: sizes[block] for block in await self._segments.present(list(sizes))}):
@@ -71,7 +71,7 @@ class LocalCopyEviction(Component):
         left = set(await self._segments.present(list(here)))
         return {item.claim for item in part.items if not left.isdisjoint(item.ids)} & set(claims)
 
-    async def _copy(self, site: Site, part: ClaimPart, sizes: Mapping[BlockId, int]) -> None:
+    async def _copy(self, site: TargetConnection, part: ClaimPart, sizes: Mapping[BlockId, int]) -> None:
         async with site.turn:
             if site.id not in self._registry.records:  # it was removed meanwhile
                 return
@@ -84,7 +84,7 @@ class LocalCopyEviction(Component):
                 site.copied_early += progress.copied
                 await self._places.add(site.id, {block: sizes[block] for block in await store.claimed(list(sizes))})
 
-    async def catch_up(self, site: Site) -> None:
+    async def catch_up(self, site: TargetConnection) -> None:
         """Drop the blocks that waited for a target, right after its update."""
         after = b""
         while sizes := await self._places.absent_from(site.id, after, LIST_MAX):
@@ -193,7 +193,7 @@ class LocalCopyEviction(Component):
         """Return the needed bytes that are on a target, and neither here nor on another one."""
         return sum([sum(sizes.values()) async for sizes in self._only_on(target)])
 
-    async def fetch_back(self, site: Site, progress: Progress) -> None:
+    async def fetch_back(self, site: TargetConnection, progress: Progress) -> None:
         """Copy the blocks that only a target has to this disk; raises at the end if any of them is lost."""
         if await self.size_only_on(site.id) > await self._storage.store.room_to_spare():
             raise NoSpaceError(

@@ -30,6 +30,7 @@ from capsa.node.peer_stack import PeerStack
 from capsa.node.periodic import PeriodicWorker
 from capsa.node.targets.borrowed import BorrowedBlocks
 from capsa.node.targets.collection import TargetCollector
+from capsa.node.targets.connection import EmptiedError, TargetConnection
 from capsa.node.targets.eviction import LocalCopyEviction
 from capsa.node.targets.locations import TargetLocations
 from capsa.node.targets.other_stores import OtherStoreRecovery
@@ -40,7 +41,6 @@ from capsa.node.targets.recovered import RecoveredComputers
 from capsa.node.targets.recovery import TargetRecovery, marks_of
 from capsa.node.targets.registry import TargetRecord, TargetRegistry
 from capsa.node.targets.seeding import Seeder
-from capsa.node.targets.site import EmptiedError, Site
 from capsa.node.targets.stream import TargetStream
 from capsa.node.targets.update import UPKEEP_SECONDS, TargetUpdater
 from capsa.node.targets.writes import TargetWrites
@@ -93,7 +93,7 @@ class TargetKeeper(Component, TaskOwner):
         self.writes = TargetWrites(context, self, self._updater)
         self.stream = TargetStream(context, registry, self._updater, self.site, self.spawn)
         self._seeder = Seeder(context, peers, replication, maintenance)
-        self._sites: dict[str, Site] = {}
+        self._sites: dict[str, TargetConnection] = {}
         self._catching_up: dict[str, asyncio.Task[None]] = {}
         self._worker = PeriodicWorker(self._look, pause=LOOK_SECONDS, log=_log, failure="updating targets postponed")
         self._storage.tier.read = self._read_relied_on
@@ -118,21 +118,21 @@ class TargetKeeper(Component, TaskOwner):
             raise UnreachableError("This node is stopping.")
         return self._tasks.create_task(work)
 
-    def site(self, target: str) -> Site:
+    def site(self, target: str) -> TargetConnection:
         """Return the way to a target; `NotFoundError` if this computer has no such one."""
         record = self.registry.get(target)
         if target not in self._sites:
             self._sites[target] = self.make_site(target, record.address)
         return self._sites[target]
 
-    def make_site(self, target: str, address: TargetAddress, suffix: str = "") -> Site:
+    def make_site(self, target: str, address: TargetAddress, suffix: str = "") -> TargetConnection:
         """Return a new way to one of this computer's targets. The losses that its readers meet are recorded."""
-        site = Site(self._context, self.places, self.spawn, target, address, self.registry.key, suffix)
+        site = TargetConnection(self._context, self.places, self.spawn, target, address, self.registry.key, suffix)
         site.losses, site.parity = self.locations, self.parity
         return site
 
-    async def _locate(self, site: Site) -> Descriptor:
-        """Do as `Site.locate`, and record whether the target is unreadable or out of reach."""
+    async def _locate(self, site: TargetConnection) -> Descriptor:
+        """Do as `TargetConnection.locate`, and record whether the target is unreadable or out of reach."""
         try:
             descriptor = await site.locate()
         except CapsaError as error:
@@ -141,7 +141,7 @@ class TargetKeeper(Component, TaskOwner):
         await self._note_attempt(site, None)
         return descriptor
 
-    async def _note_attempt(self, site: Site, error: CapsaError | None) -> None:
+    async def _note_attempt(self, site: TargetConnection, error: CapsaError | None) -> None:
         """Record how an attempt to reach a target has ended. A server that answers without it needs a warning."""
         is_unreadable = isinstance(error, RemoteAbsentError) or not isinstance(error, AbsentError | EmptiedError | None)
         if not isinstance(error, OutOfReachError):  # an earlier warning stands until the server answers again
@@ -156,7 +156,7 @@ class TargetKeeper(Component, TaskOwner):
 
     # --- how they are
 
-    async def check_states(self, site: Site, *, use_cache: bool = False) -> None:
+    async def check_states(self, site: TargetConnection, *, use_cache: bool = False) -> None:
         """Let a target's record follow the states that can be read now, unless a task is changing these."""
         await self._locate(site)
         if not site.turn.locked():
@@ -257,7 +257,7 @@ class TargetKeeper(Component, TaskOwner):
         except CapsaError as error:
             raise _naming(error, name) from None
 
-    async def _recover(self, site: Site, progress: Progress) -> None:
+    async def _recover(self, site: TargetConnection, progress: Progress) -> None:
         await self._locate(site)
         found, network = await site.states(salvaging=True), self._config.network
         await self._recovered.note(Head.parse(signed, network) for _, state in found.newest for signed in state.heads)
@@ -265,7 +265,7 @@ class TargetKeeper(Component, TaskOwner):
         await self.locations.note_recovery(site, found, progress.lacking)
         self._inheritance_search.wake()
 
-    async def _locate_for_writing(self, site: Site, progress: Progress) -> Descriptor:
+    async def _locate_for_writing(self, site: TargetConnection, progress: Progress) -> Descriptor:
         """Find a target. Create an emptied bucket's target again under its id, so that what is left still counts."""
         with suppress(EmptiedError):
             return await self._locate(site)
@@ -276,7 +276,7 @@ class TargetKeeper(Component, TaskOwner):
         await create_target(Requests(self.places.open(site.address), self._clock, self._entropy), descriptor)
         return await self._locate(site)
 
-    async def _update(self, site: Site, task: Task, progress: Progress) -> None:
+    async def _update(self, site: TargetConnection, task: Task, progress: Progress) -> None:
         name, offered = self.registry.get(site.id).name, list[ReleaseNote]()
         if task.collects:
             offered, site.offered = list(site.offered.values()), {}
@@ -330,7 +330,7 @@ class TargetKeeper(Component, TaskOwner):
         elif progress.lacking:
             await self._note_failure(site.id, self._describe_lack(name, progress))
 
-    async def _repair_late_damage(self, site: Site, progress: Progress) -> None:
+    async def _repair_late_damage(self, site: TargetConnection, progress: Progress) -> None:
         """Update a target once more if an eviction, a compaction or a reader has met damage since its update began."""
         await site.report_losses(own_prefix=short_id(self._config.node))
         if self.registry.get(site.id).is_damaged:
@@ -416,7 +416,7 @@ class TargetKeeper(Component, TaskOwner):
         """Return this computer's claims that would be lost if another one deleted its data from a target, in order."""
         return await self._eviction.without_copy_at_members(await self.borrowed.find_claims())
 
-    async def _check_before_removal(self, site: Site) -> None:
+    async def _check_before_removal(self, site: TargetConnection) -> None:
         """Bring a target's record up to date. Raises if there is none, and it may have the last copy of data."""
         try:
             await self._locate(site)
@@ -427,7 +427,7 @@ class TargetKeeper(Component, TaskOwner):
                 message = f"{record.name} may have data that is on no computer. {_naming(error, record.name).message}"
                 raise DiskError(message, error.advice) from None
 
-    async def _remove(self, site: Site, progress: Progress, *, fetch_back: bool) -> None:
+    async def _remove(self, site: TargetConnection, progress: Progress, *, fetch_back: bool) -> None:
         if fetch_back:
             await self._check_before_removal(site)
             has_sole_claims = bool(await self.find_sole_claims(site.id))
@@ -462,7 +462,7 @@ class TargetKeeper(Component, TaskOwner):
             raise NotFoundError(
                 "This is a target of this computer.", "Import it on the computer of a member who is to hold copies."
             )
-        site = Site(self._context, self.places, self.spawn, descriptor.id, address, b"")
+        site = TargetConnection(self._context, self.places, self.spawn, descriptor.id, address, b"")
         await self._seeder.seed(site, descriptor, progress)
 
     # --- catching up
@@ -482,7 +482,7 @@ class TargetKeeper(Component, TaskOwner):
                 await site.close_idle()
         await self.places.close_idle(_CONNECTION_IDLE_SECONDS)
 
-    async def _catch_up(self, site: Site) -> None:
+    async def _catch_up(self, site: TargetConnection) -> None:
         """Update a target that is behind: at once if its disk was just plugged in, else after a rest."""
         if site.address.kind.uses_network and self._pause.reason is not None:
             return  # a disk is updated all the same, because it may be plugged in for minutes only
@@ -502,7 +502,7 @@ class TargetKeeper(Component, TaskOwner):
             if is_daily and not site.address.kind.uses_network and await self.is_current(self.registry.get(site.id)):
                 await self._scrub(site)
 
-    async def _scrub(self, site: Site) -> None:
+    async def _scrub(self, site: TargetConnection) -> None:
         async with site.turn, self._updater.writing(site) as (store, _, states):
             parity = ParityUpkeep.of(site, store, states)
             position = await self._updater.scrub(store, self.registry.get(site.id).scrubbed, _SCRUB_SIZE, parity)

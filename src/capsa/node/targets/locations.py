@@ -34,10 +34,10 @@ from capsa.errors import CapsaError, DiskError, NoSpaceError
 from capsa.node.context import Component, NodeContext
 from capsa.node.copies.census import Census
 from capsa.node.peer_stack import PeerStack
+from capsa.node.targets.connection import TargetConnection
 from capsa.node.targets.recovered import RecoveredComputers
 from capsa.node.targets.recovery import live_blocks
 from capsa.node.targets.registry import Listing, TargetRecord, TargetRegistry
-from capsa.node.targets.site import Site
 from capsa.stores.targets.states import AuthenticState, StateListing
 
 
@@ -161,7 +161,7 @@ class TargetLocations(Component):
             return set()
         return {record.state, *(record.listing.states if record.listing else ())} - {""}
 
-    async def follow_states(self, site: Site, found: StateListing) -> None:
+    async def follow_states(self, site: TargetConnection, found: StateListing) -> None:
         """Let the record follow the states that a target has now, if these are others than it had."""
         record = self._registry.get(site.id)
         listing = self._summarize(found.newest, _find_fault(record, found))
@@ -171,13 +171,15 @@ class TargetLocations(Component):
             await self._follow(site, found, record.listing, listing)
         site.are_states_followed = True
 
-    async def _note_earlier_recovery(self, site: Site, found: StateListing) -> None:
+    async def _note_earlier_recovery(self, site: TargetConnection, found: StateListing) -> None:
         """Note what capsa 0.4.0 has recovered from a target. All that it left of this are the indexes of the stores."""
         used = await site.used_prefixes()
         signed = (head for name, state in found.newest if name.prefix in used for head in state.heads)
         await self._recovered.note(Head.parse(head, self._config.network) for head in signed)
 
-    async def _follow(self, site: Site, found: StateListing, earlier: Listing | None, listing: Listing) -> None:
+    async def _follow(
+        self, site: TargetConnection, found: StateListing, earlier: Listing | None, listing: Listing
+    ) -> None:
         async with self._changing:
             whole, with_gaps = _listed_parts(found.newest)
             before = await self._on_disk(self._rows.of_target, site.id)
@@ -199,7 +201,7 @@ class TargetLocations(Component):
                 return True
         return False
 
-    async def note_recovery(self, site: Site, found: StateListing, unreadable: Collection[bytes]) -> None:
+    async def note_recovery(self, site: TargetConnection, found: StateListing, unreadable: Collection[bytes]) -> None:
         """Record what a target has after a recovery from it, which has found some claim parts to be `unreadable`.
 
         Each listed block is looked up, since the recovery does not miss the blocks that this computer has already.
@@ -298,7 +300,7 @@ class TargetLocations(Component):
 
     # --- updates
 
-    async def recheck(self, site: Site) -> None:
+    async def recheck(self, site: TargetConnection) -> None:
         """Read the blocks that do not count on a target, although an index of it lists them.
 
         The read makes that index agree with the record, so that the update replaces a damaged block, and only then
@@ -312,7 +314,9 @@ class TargetLocations(Component):
                 intact = await site.find_intact(doubted)
                 await self._storage.tier.places.add(site.id, {one: part.sizes[one] for one in intact & lost_here})
 
-    async def note_update(self, site: Site, states: Sequence[AuthenticState], unrecorded: Iterable[ClaimSpan]) -> None:
+    async def note_update(
+        self, site: TargetConnection, states: Sequence[AuthenticState], unrecorded: Iterable[ClaimSpan]
+    ) -> None:
         """Record the newest `states` of a target after an update.
 
         The `unrecorded` claims are of puts that had not ended, so the catalog in these states does not name them.
@@ -361,7 +365,7 @@ class TargetLocations(Component):
             (shown if damaged.isdisjoint(set(state.parts) - state.with_gaps) else hidden).update(state.parts)
         return {digest for digest in hidden - shown if not gaps.get(digest)}
 
-    async def _find_gaps(self, site: Site, part: ClaimPart) -> int:
+    async def _find_gaps(self, site: TargetConnection, part: ClaimPart) -> int:
         """Return the needed blocks of a part that no store on a target has, as bits by their index."""
         missing = set(await site.find_missing(list(await live_blocks(self._segments, part, self._clock.now()))))
         return bits_of(index for index, block in enumerate(part.ids) if block in missing)

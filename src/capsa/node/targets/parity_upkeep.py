@@ -24,8 +24,8 @@ from capsa.core.targets.layout import (
 )
 from capsa.core.targets.sidecars import SHARD_SIZE, Geometry, is_intact_sidecar, shards_in
 from capsa.errors import NoSpaceError
+from capsa.node.targets.connection import TargetConnection
 from capsa.node.targets.parity_records import ParityRecords
-from capsa.node.targets.site import Site
 from capsa.stores.bucket.base import BucketError, BucketRefusedError, UnreadableError
 from capsa.stores.targets.contents import list_sizes
 from capsa.stores.targets.directory import AbsentError
@@ -62,7 +62,7 @@ class ParityUpkeep:
         """Whether a parity file did not fit. Then no further object is read only to give it a sidecar."""
 
     @staticmethod
-    def of(site: Site, store: TargetStore, states: States) -> ParityUpkeep | None:
+    def of(site: TargetConnection, store: TargetStore, states: States) -> ParityUpkeep | None:
         """Return the upkeep for a store that is in use for writing; None if its kind of target has no parity."""
         bucket = site.parity_bucket(states.prefix)
         return ParityUpkeep(site.id, site.parity, bucket, store, states) if site.parity and bucket else None

@@ -22,9 +22,9 @@ from capsa.errors import IntegrityError, NotFoundError
 from capsa.node.context import Component, NodeContext
 from capsa.node.copies.stack import ReplicationStack
 from capsa.node.peer_stack import PeerStack
+from capsa.node.targets.connection import TargetConnection
 from capsa.node.targets.progress import Progress
 from capsa.node.targets.registry import TargetRegistry
-from capsa.node.targets.site import Site
 from capsa.stores.base import BlockStore
 from capsa.stores.bucket.base import BucketError
 from capsa.stores.targets.directory import AbsentError
@@ -94,7 +94,7 @@ class TargetRecovery(Component):
         self._last_count = replication.last_count
         self._registry = registry
 
-    async def recover(self, site: Site, progress: Progress) -> None:
+    async def recover(self, site: TargetConnection, progress: Progress) -> None:
         """Take in the stores of all computers on a target. Nothing is written there.
 
         A store that fails is skipped, unless all of them do.
@@ -128,7 +128,9 @@ class TargetRecovery(Component):
                 site.id, updated=progress.as_of, heads=marks_of(heads), unasked=unasked, discoveries=discoveries
             )
 
-    async def take_in(self, site: Site, store: TargetStore, states: States, progress: Progress) -> list[Head]:
+    async def take_in(
+        self, site: TargetConnection, store: TargetStore, states: States, progress: Progress
+    ) -> list[Head]:
         """Take in the newest state of one computer for an update, and return its heads.
 
         Unlike a recovery, this raises if a request for an object has failed. The update would count the state as taken
@@ -138,7 +140,9 @@ class TargetRecovery(Component):
         await store.salvage_again()
         return await self._take_in(site, store, states, progress)
 
-    async def _take_in(self, site: Site, store: TargetStore, states: States, progress: Progress) -> list[Head]:
+    async def _take_in(
+        self, site: TargetConnection, store: TargetStore, states: States, progress: Progress
+    ) -> list[Head]:
         """Take in the newest state of one computer, and return its heads. These come last, after all that they name."""
         if states.newest is None:
             return []

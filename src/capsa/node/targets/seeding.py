@@ -18,9 +18,9 @@ from capsa.node.context import Component, NodeContext
 from capsa.node.copies.stack import ReplicationStack
 from capsa.node.maintenance import Maintenance
 from capsa.node.peer_stack import PeerStack
+from capsa.node.targets.connection import TargetConnection
 from capsa.node.targets.progress import Progress
 from capsa.node.targets.recovery import live_blocks, read_blocks
-from capsa.node.targets.site import Site
 from capsa.stores.bucket.base import BucketError
 from capsa.stores.targets.directory import AbsentError
 from capsa.stores.targets.states import list_unauthenticated_prefixes
@@ -40,7 +40,7 @@ class Seeder(Component):
         self._refiller = maintenance.refiller
         self._limits = maintenance.limits
 
-    async def seed(self, site: Site, descriptor: Descriptor, progress: Progress) -> None:
+    async def seed(self, site: TargetConnection, descriptor: Descriptor, progress: Progress) -> None:
         """Import a target; nothing is written there.
 
         `progress` counts the blocks for which there is no room, and those that the target should have but cannot give.
@@ -66,7 +66,7 @@ class Seeder(Component):
             progress.unreadable += len(await self._storage.store.missing(some))
 
     async def _take_store(
-        self, site: Site, prefix: str, owner: OwnerId, unread: set[BlockId], progress: Progress
+        self, site: TargetConnection, prefix: str, owner: OwnerId, unread: set[BlockId], progress: Progress
     ) -> None:
         """Import the store below a prefix, and add the blocks that it cannot give to `unread`."""
         if not await site.requests.page(f"{prefix}/{OBJECTS}"):

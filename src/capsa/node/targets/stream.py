@@ -23,11 +23,11 @@ from capsa.core.ids import BlockId, ClaimId
 from capsa.core.store.segments import record_size
 from capsa.errors import CapsaError, NotFoundError
 from capsa.node.context import Component, NodeContext
+from capsa.node.targets.connection import TargetConnection
 from capsa.node.targets.eviction import find_intact
 from capsa.node.targets.progress import Progress
 from capsa.node.targets.recovery import live_blocks
 from capsa.node.targets.registry import TargetRegistry
-from capsa.node.targets.site import Site
 from capsa.node.targets.update import TargetUpdater
 from capsa.runtime import concurrently, loop_time
 from capsa.stores.targets.correction import Spawn
@@ -52,7 +52,7 @@ class TargetStream(Component):
         context: NodeContext,
         registry: TargetRegistry,
         updater: TargetUpdater,
-        site_of: Callable[[str], Site],
+        site_of: Callable[[str], TargetConnection],
         spawn: Spawn,
     ) -> None:
         super().__init__(context)
@@ -124,7 +124,7 @@ class TargetStream(Component):
             self._take_object()
             self.unsettled.clear()
 
-    def _usable_sites(self) -> list[Site]:
+    def _usable_sites(self) -> list[TargetConnection]:
         """Return the targets without a known fault. On a full one, only an update may use the space that is freed."""
         records = (one for one in self._registry.records.values() if not (one.failure or one.fault))
         return [self._site_of(one.id) for one in records if one.id not in self._failed]
@@ -166,7 +166,7 @@ class TargetStream(Component):
         await concurrently(self._write(site, blocks) for site in sites)
         self._in_flight = {}
 
-    async def _write(self, site: Site, blocks: Mapping[BlockId, PendingBlock]) -> None:
+    async def _write(self, site: TargetConnection, blocks: Mapping[BlockId, PendingBlock]) -> None:
         with suppress(CapsaError, TimeoutError):
             async with self._using(site) as (store, prefix):
                 # An earlier copy on the target may be damaged, which makes it missing.
@@ -179,7 +179,7 @@ class TargetStream(Component):
                     await store.put_object(new)
                     site.copied_early += size
 
-    async def _claim(self, site: Site, part: ClaimPart, blocks: Sequence[BlockId]) -> bool:
+    async def _claim(self, site: TargetConnection, part: ClaimPart, blocks: Sequence[BlockId]) -> bool:
         """Write a part to a target; return whether it keeps these blocks there."""
         with suppress(CapsaError, TimeoutError):
             async with self._using(site) as (store, _):
@@ -192,12 +192,12 @@ class TargetStream(Component):
                 return set(await store.claimed(blocks)).issuperset(blocks)
         return False
 
-    async def _rely_on(self, sites: Sequence[Site], sizes: Mapping[BlockId, int]) -> None:
+    async def _rely_on(self, sites: Sequence[TargetConnection], sizes: Mapping[BlockId, int]) -> None:
         for site in sites:
             await self._storage.tier.places.add(site.id, sizes)
 
     @asynccontextmanager
-    async def _using(self, site: Site) -> AsyncIterator[tuple[TargetStore, str]]:
+    async def _using(self, site: TargetConnection) -> AsyncIterator[tuple[TargetStore, str]]:
         """Yield this computer's store on a target, with its prefix, once no other task writes there."""
         async with self._guarding(site), asyncio.timeout(_TURN_SECONDS) as waiting, site.turn:
             waiting.reschedule(None)
@@ -207,7 +207,7 @@ class TargetStream(Component):
                 yield store, prefix
 
     @asynccontextmanager
-    async def _guarding(self, site: Site) -> AsyncIterator[None]:
+    async def _guarding(self, site: TargetConnection) -> AsyncIterator[None]:
         """Give up a target if the context fails or hangs. The update at the end of the backup reports why."""
         try:
             async with asyncio.timeout(_WRITE_SECONDS):

@@ -34,13 +34,13 @@ from capsa.node.context import Component, NodeContext
 from capsa.node.copies.stack import ReplicationStack
 from capsa.node.peer_stack import PeerStack
 from capsa.node.state.claims import REMOVED_ELSEWHERE
+from capsa.node.targets.connection import TargetConnection
 from capsa.node.targets.locations import TargetLocations
 from capsa.node.targets.parity_upkeep import ParityUpkeep
 from capsa.node.targets.progress import Progress
 from capsa.node.targets.recovered import RecoveredComputers
 from capsa.node.targets.recovery import TargetRecovery, blocks_only_of, live_blocks, marks_of
 from capsa.node.targets.registry import TargetRegistry
-from capsa.node.targets.site import Site
 from capsa.runtime import in_parallel
 from capsa.stores.bucket.base import BucketError
 from capsa.stores.targets.reserve import fill_reserve
@@ -155,7 +155,7 @@ class TargetUpdater(Component):
         """Return the prefixes of this computer and those that it replaces."""
         return set(map(short_id, (self._config.node, *self._members.roster.predecessors(self._config.node))))
 
-    async def own_states(self, site: Site, *, use_cache: bool = False) -> States:
+    async def own_states(self, site: TargetConnection, *, use_cache: bool = False) -> States:
         """Return the states of the prefix to write to, which may have none yet.
 
         That is the prefix of a computer that this one replaces if there is one, so that nothing is copied again. It
@@ -171,11 +171,13 @@ class TargetUpdater(Component):
         prefix = min(usable.keys() - {own}, default=own)
         return usable.get(prefix) or States(site.requests, self._registry.key, prefix, ())
 
-    def _recorded_state(self, site: Site) -> StateName | None:
+    def _recorded_state(self, site: TargetConnection) -> StateName | None:
         return parse_state_name(self._registry.get(site.id).state)
 
     @asynccontextmanager
-    async def writing(self, site: Site, *, compare: bool = True) -> AsyncIterator[tuple[TargetStore, str, States]]:
+    async def writing(
+        self, site: TargetConnection, *, compare: bool = True
+    ) -> AsyncIterator[tuple[TargetStore, str, States]]:
         """Yield this computer's store on a target, with its prefix and its states.
 
         With `compare`, its index is compared with the target first, and its newest state is read even if it is cached.
@@ -186,7 +188,9 @@ class TargetUpdater(Component):
                 await store.compare()
             yield store, states.prefix, states
 
-    async def update(self, site: Site, progress: Progress, *, upkeep: bool = False, check: bool = False) -> None:
+    async def update(
+        self, site: TargetConnection, progress: Progress, *, upkeep: bool = False, check: bool = False
+    ) -> None:
         """Bring a target up to date, as far as the blocks can be found; `progress` says how many cannot.
 
         With `upkeep`, releases are passed on even if that is not due. With `check`, all its objects are read first.
@@ -302,7 +306,7 @@ class TargetUpdater(Component):
             proven.update(record.inherited, () if record.unasked else record.heads)  # a recovery notes no `inherited`
         return [head for head in self._revoked_heads() if DeviceMark(head.device, head.sequence) not in proven]
 
-    async def fill_reserve(self, site: Site, store: TargetStore, prefix: str, *, expected: int = 0) -> None:
+    async def fill_reserve(self, site: TargetConnection, store: TargetStore, prefix: str, *, expected: int = 0) -> None:
         """Fill the reserve for a store of its present size, or of the `expected` bytes if these are more."""
         size = max(await store.size(), expected)
         await fill_reserve(site.requests, prefix, reserve_size(size, min(SEGMENT_SIZE, self._config.segment_size)))
@@ -312,7 +316,7 @@ class TargetUpdater(Component):
         network = self._config.network
         return [one for one in releases if not claims or claims.isdisjoint(ReleaseNote.parse(one, network).claims)]
 
-    async def _take_in_others(self, site: Site, used: str) -> None:
+    async def _take_in_others(self, site: TargetConnection, used: str) -> None:
         """Take in the other prefixes of this computer and those that it replaces, so that theirs is copied, too."""
         if not (others := self.own_prefixes() - {used}):
             return
@@ -324,7 +328,7 @@ class TargetUpdater(Component):
                     if await self._recovery.take_in(site, store, states, Progress()):
                         await self._registry.change(site.id, taken=(*taken, str(states.newest.name)))
 
-    async def _follow_carried(self, site: Site, found: StateListing, used: str) -> None:
+    async def _follow_carried(self, site: TargetConnection, found: StateListing, used: str) -> None:
         """Take in what the carried computers have written to a shared target since they were recovered from.
 
         Without a network between them, this computer would otherwise miss their removals, and take these for losses.
@@ -348,7 +352,13 @@ class TargetUpdater(Component):
                     await self._recovery.follow_releases(store, states)
 
     async def _find_damage(
-        self, site: Site, store: TargetStore, states: States, others: Sequence[AuthenticState], *, check: bool
+        self,
+        site: TargetConnection,
+        store: TargetStore,
+        states: States,
+        others: Sequence[AuthenticState],
+        *,
+        check: bool,
     ) -> None:
         """Record what is gone from this computer's `store`, and from the other stores that it has read from.
 
@@ -367,7 +377,7 @@ class TargetUpdater(Component):
         await site.report_losses(own_prefix=short_id(self._config.node))
         await self._locations.recheck(site)
 
-    async def _find_in_other_stores(self, site: Site, others: Sequence[AuthenticState]) -> set[bytes]:
+    async def _find_in_other_stores(self, site: TargetConnection, others: Sequence[AuthenticState]) -> set[bytes]:
         """Return `_Copy.in_other_stores`."""
         if not others or not self._recovered.carried():
             return set()
@@ -390,7 +400,7 @@ class TargetUpdater(Component):
         return copy
 
     async def _settle_parts(
-        self, site: Site, store: TargetStore, last: TargetState | None, copy: _Copy, progress: Progress
+        self, site: TargetConnection, store: TargetStore, last: TargetState | None, copy: _Copy, progress: Progress
     ) -> None:
         """Decide on the parts that the home's store does not list. It may have released them, or lost them."""
         owner, earlier = self._config.owner, set(last.parts if last else ())
@@ -424,7 +434,9 @@ class TargetUpdater(Component):
                 ),
             )
 
-    async def _copy_all(self, site: Site, store: TargetStore, copy: _Copy, progress: Progress) -> list[Head]:
+    async def _copy_all(
+        self, site: TargetConnection, store: TargetStore, copy: _Copy, progress: Progress
+    ) -> list[Head]:
         """Copy all parts that a store lacks; return the heads whose claims it then has.
 
         Commands go on meanwhile, and may release what older heads need. So the heads must stay while the last parts
@@ -470,14 +482,19 @@ class TargetUpdater(Component):
         return _Due(part, blocks, self._without(releases, still_listed))
 
     async def copy_part(
-        self, site: Site, store: TargetStore, part: ClaimPart, blocks: Mapping[BlockId, ClaimId], progress: Progress
+        self,
+        site: TargetConnection,
+        store: TargetStore,
+        part: ClaimPart,
+        blocks: Mapping[BlockId, ClaimId],
+        progress: Progress,
     ) -> None:
         """Store these blocks of a part, then the part, outside of an update."""
         await self._add_part(site, store, part, blocks, _Copy(), progress)
 
     async def _add_part(
         self,
-        site: Site,
+        site: TargetConnection,
         store: TargetStore,
         part: ClaimPart,
         blocks: Mapping[BlockId, ClaimId],
@@ -509,7 +526,7 @@ class TargetUpdater(Component):
         await self._note_lacking(site, lacking, progress)
         (copy.incomplete if lacking else copy.whole).add(part.digest)
 
-    async def _repair(self, site: Site, store: TargetStore, progress: Progress) -> None:
+    async def _repair(self, site: TargetConnection, store: TargetStore, progress: Progress) -> None:
         """Write those of the damaged and deleted blocks again that are still needed."""
         for damaged in batched(await store.damaged(), LIST_MAX):
             needed = await self._segments.covered(damaged, self._config.owner)
@@ -550,13 +567,13 @@ class TargetUpdater(Component):
             return await self._fetcher.fetch(block, among=set(self._links.within_reach()))
         return None
 
-    async def _note_lacking(self, site: Site, blocks: Sequence[BlockId], progress: Progress) -> None:
+    async def _note_lacking(self, site: TargetConnection, blocks: Sequence[BlockId], progress: Progress) -> None:
         """Count blocks that a target cannot get. If this computer relied on it for them, they are damaged here, too."""
         progress.lacking.update(blocks)
         progress.elsewhere.update(await self._find_elsewhere(site, blocks))
         await self._storage.tier.stop_relying(site.id, blocks)
 
-    async def _find_elsewhere(self, site: Site, blocks: Sequence[BlockId]) -> list[BlockId]:
+    async def _find_elsewhere(self, site: TargetConnection, blocks: Sequence[BlockId]) -> list[BlockId]:
         """Return those blocks that other targets have in place of the local copy."""
         found = await self._storage.tier.places.find(blocks)
         return [block for block, targets in found.items() if targets - {site.id}]
@@ -578,12 +595,14 @@ class TargetUpdater(Component):
             tuple(copy.omitted[digest] for digest in sorted(copy.omitted)),
         )
 
-    async def _write_state(self, site: Site, store: TargetStore, state: TargetState, name: StateName) -> None:
+    async def _write_state(
+        self, site: TargetConnection, store: TargetStore, state: TargetState, name: StateName
+    ) -> None:
         await store.hold()
         sealed = seal_state(state, self._registry.key, name, self._entropy.take(NONCE_SIZE))
         await site.requests.publish(str(name), [sealed], len(sealed) / _UPLOAD_RATE_MIN)
 
-    async def unlist_spent_parts(self, site: Site, store: TargetStore, states: States) -> None:
+    async def unlist_spent_parts(self, site: TargetConnection, store: TargetStore, states: States) -> None:
         """Write the newest state again without the parts that compaction may drop: a recovery would miss them."""
         if states.newest is None:
             return
@@ -608,7 +627,7 @@ class TargetUpdater(Component):
             await store.bin(blocks, await states.binning_time(now))
         await store.flush()
 
-    async def complete_parity(self, site: Site, *, only_count: bool = False) -> None:
+    async def complete_parity(self, site: TargetConnection, *, only_count: bool = False) -> None:
         """Finish the parity of an update as `ParityUpkeep.complete` does, or `only_count` what has none."""
         if not site.address.kind.has_parity:
             return

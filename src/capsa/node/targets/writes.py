@@ -31,10 +31,10 @@ from capsa.core.text.quantities import join
 from capsa.errors import BusyError, CapsaError, IntegrityError, NoSpaceError, UnreachableError
 from capsa.node.context import Component, NodeContext
 from capsa.node.targets.collection import TargetCollector
+from capsa.node.targets.connection import TargetConnection
 from capsa.node.targets.locations import TargetLocations
 from capsa.node.targets.progress import Progress
 from capsa.node.targets.registry import TargetRecord, TargetRegistry
-from capsa.node.targets.site import Site
 from capsa.node.targets.update import TargetUpdater
 from capsa.stores.targets.directory import AbsentError, OutOfReachError, RemoteAbsentError
 
@@ -75,7 +75,7 @@ class Keeper(Protocol):
     locations: TargetLocations
     collector: TargetCollector
 
-    def site(self, target: str) -> Site: ...
+    def site(self, target: str) -> TargetConnection: ...
 
     async def work(self, task: Task, target: str, progress: Progress) -> None: ...
 
@@ -106,7 +106,7 @@ class TargetWrites(Component):
 
     # --- choosing a target
 
-    async def _on_any(self, attempt: Callable[[Site], Awaitable[None]]) -> None:
+    async def _on_any(self, attempt: Callable[[TargetConnection], Awaitable[None]]) -> None:
         failures = dict[str, CapsaError]()
         deadline = asyncio.get_running_loop().time() + _PATIENCE_SECONDS
         for record in self._candidates():
@@ -130,7 +130,9 @@ class TargetWrites(Component):
 
         return sorted(independent, key=rank)
 
-    async def _on_one(self, attempt: Callable[[Site], Awaitable[None]], site: Site, deadline: float) -> None:
+    async def _on_one(
+        self, attempt: Callable[[TargetConnection], Awaitable[None]], site: TargetConnection, deadline: float
+    ) -> None:
         try:
             async with asyncio.timeout_at(deadline):
                 await attempt(site)
@@ -145,7 +147,7 @@ class TargetWrites(Component):
 
     # --- one target
 
-    async def _stage(self, claim: ClaimId, blocks: Sequence[BlockId], site: Site) -> None:
+    async def _stage(self, claim: ClaimId, blocks: Sequence[BlockId], site: TargetConnection) -> None:
         if not (site.address.kind.uses_network and site.is_present):  # a look may be a paid request
             await site.locate()
         if not blocks:
@@ -164,7 +166,7 @@ class TargetWrites(Component):
                     await self._keeper.collector.drop_unwritten(site)
                 raise
 
-    async def _hold_head(self, head: Head, claims: Sequence[bytes], site: Site) -> None:
+    async def _hold_head(self, head: Head, claims: Sequence[bytes], site: TargetConnection) -> None:
         """Judge by the record of the target: an update may fail after its state, or leave out unrelated lost data."""
         progress, failure = Progress(), None
         try:
@@ -177,7 +179,7 @@ class TargetWrites(Component):
         if name is not None:
             await self._thin_states(site, name, is_complete=progress.is_finished)
 
-    async def _hold_all(self, site: Site) -> None:
+    async def _hold_all(self, site: TargetConnection) -> None:
         await self._keeper.work(Task.UPDATE, site.id, progress := Progress())
         if progress.lacking:
             raise _incomplete()
@@ -201,7 +203,7 @@ class TargetWrites(Component):
                 return True
         return False
 
-    async def _thin_states(self, site: Site, name: StateName, *, is_complete: bool) -> None:
+    async def _thin_states(self, site: TargetConnection, name: StateName, *, is_complete: bool) -> None:
         """Note the state of a write, and delete those of earlier writes that it replaces."""
         run = self._runs.get(site.id)
         if run and name in run.states:

@@ -11,7 +11,7 @@ from typing import Final
 from capsa.client.catalog.current import Owner
 from capsa.client.catalog.recovery import recover
 from capsa.core.control.commands import Copies, CopiesReply
-from capsa.core.control.status import Care, CareReply, Holders, HoldersReply, Status, StatusReply
+from capsa.core.control.status import CareReply, Holders, HoldersReply, MaintenanceStatus, Status, StatusReply
 from capsa.core.ids import BlockId
 from capsa.errors import CapsaError
 from capsa.runtime import loop_time
@@ -296,4 +296,4 @@ async def _copies(ask: Copies, client: SimulatedClient) -> CopiesReply:
 
 
 async def _asked(client: SimulatedClient) -> tuple[StatusReply, CareReply]:
-    return await client.link.ask(Status(), StatusReply), await client.link.ask(Care(), CareReply)
+    return await client.link.ask(Status(), StatusReply), await client.link.ask(MaintenanceStatus(), CareReply)

@@ -24,8 +24,8 @@ from capsa.core.control.commands import (
     HeadPublished,
     Heads,
     HeadsReply,
-    Keep,
     PublishHead,
+    StoreBlocks,
 )
 from capsa.core.ids import BlockId, ClaimId, NetworkId, NodeId
 from capsa.core.messages import Message
@@ -138,7 +138,7 @@ class Promises:
 
     def asked(self, home: str, message: Message) -> None:
         """Take a command's request: its signed releases and heads count from now on."""
-        if isinstance(message, Keep):
+        if isinstance(message, StoreBlocks):
             self._given[home].update(map(BlockId, message.ids))
         elif isinstance(message, EndClaims):
             self._release(message.release)

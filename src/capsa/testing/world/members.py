@@ -15,8 +15,8 @@ from typing import Any, Final, Protocol, TypeVar
 
 from capsa.client.catalog.current import Owner
 from capsa.client.gets.reader import FileReader
-from capsa.client.link import HomeLink
-from capsa.client.puts.file_writer import Files
+from capsa.client.link import ControlClient
+from capsa.client.puts.file_writer import FileWriter
 from capsa.client.scan.jobs import Job, PutOptions, Stored
 from capsa.client.scan.sources import StreamSource
 from capsa.core.control.commands import COMMAND_MESSAGES, Greet, Greeted
@@ -99,8 +99,8 @@ class Member:
 class SimulatedClient:
     """The tools of a command: its link, its files, and the host that it runs on."""
 
-    link: HomeLink
-    files: Files
+    link: ControlClient
+    files: FileWriter
     reader: FileReader
     host: Host
 
@@ -336,13 +336,13 @@ class Circle:
                 session = await connect(host.transport, control, COMMAND_MESSAGES)
                 return session if self.observer is None else _observed(session, name, self.observer)
 
-            link = HomeLink(dial)
+            link = ControlClient(dial)
             try:
                 facts = await link.ask(Greet(), Greeted)
                 owner = Owner(
                     member.keys, self._network, member.device.node, facts.copies, facts.raised_by, facts.lowered
                 )
-                files = Files(
+                files = FileWriter(
                     link,
                     owner,
                     workers=host.workers,

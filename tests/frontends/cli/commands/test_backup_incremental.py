@@ -14,7 +14,7 @@ import pytest
 from capsa.api.runtime import SystemClock, SystemEntropy
 from capsa.client.catalog import contents
 from capsa.client.changes.detector import ChangeDetector
-from capsa.client.link import HomeLink
+from capsa.client.link import ControlClient
 from capsa.client.scan import walk
 from capsa.testing.world.sources import SeededEntropy
 from tests.frontends.cli.commands.backing import ann, deny, on_opening, read, write
@@ -281,9 +281,9 @@ def test_one_changed_file_costs_the_same_few_pages_and_requests_in_a_larger_fold
     if lacks_copies:
         want_copies(ann)
         ann("target", "add", "usb", code=None)
-    counts, open_page, call = Counter(), contents.open_page, HomeLink.call
+    counts, open_page, call = Counter(), contents.open_page, ControlClient.call
     monkeypatch.setattr(contents, "open_page", lambda *given: counts.update(["pages"]) or open_page(*given))
-    monkeypatch.setattr(HomeLink, "call", lambda *given: counts.update(["requests"]) or call(*given))
+    monkeypatch.setattr(ControlClient, "call", lambda *given: counts.update(["requests"]) or call(*given))
 
     def cost(files):
         write(ann.docs, {f"many/{number // 50}/{number}": "x" for number in range(files)})

@@ -15,7 +15,7 @@ from msgspec.structs import replace
 
 from capsa.api.runtime import SystemClock
 from capsa.client.scan import mounts, scanner, sources
-from capsa.client.scan.mounts import Borders
+from capsa.client.scan.mounts import ScanLimits
 from capsa.client.scan.sources import Fingerprint
 from tests.frontends.cli.commands.backing import ann, read, write
 from tests.frontends.cli.commands.nights import MANY, night
@@ -116,7 +116,7 @@ def test_a_linked_ignore_file_applies_and_keeps_a_restore_from_deleting(ann):
 
 def test_a_mount_point_that_is_not_entered_comes_back_as_an_empty_folder(ann, monkeypatch):
     point = (ann.docs / "sub").stat().st_ino
-    monkeypatch.setattr(Borders, "reason", lambda _, status: "mount" if status.st_ino == point else None)
+    monkeypatch.setattr(ScanLimits, "reason", lambda _, status: "mount" if status.st_ino == point else None)
     for _ in range(2):
         assert {"key": "docs/sub", "skipped": "mount"} in ann("backup", "docs", "--one-file-system").documents
     ann.restore("docs", "--into", "out")

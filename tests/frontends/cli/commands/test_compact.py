@@ -11,7 +11,7 @@ import pytest
 
 from capsa.api.runtime import SystemClock
 from capsa.client.compaction.survey import Survey
-from capsa.client.link import HomeLink
+from capsa.client.link import ControlClient
 from capsa.core.claims import is_page_claim
 from capsa.core.encryption import padme
 from capsa.core.files.caps import parse_cap
@@ -244,14 +244,14 @@ def test_a_restore_fetches_each_pack_once_however_the_nights_take_turns(ann, mon
     for night in range(5):
         write(ann.docs, {f"many/{number}-{night}": text(number * 5 + night, 6 * KIB) for number in range(10)})
         ann.backup()
-    fetched, fetch = [], HomeLink._fetch
+    fetched, fetch = [], ControlClient._fetch
 
     async def counted(link, block, size, *, keep):
         found = await fetch(link, block, size, keep=keep)
         fetched.extend([block] if len(found) > 20 * KIB else [])
         return found
 
-    monkeypatch.setattr(HomeLink, "_fetch", counted)
+    monkeypatch.setattr(ControlClient, "_fetch", counted)
     assert restored(ann) == read(ann.docs)
     assert len(fetched) == len(set(fetched)) == 5
 

@@ -175,9 +175,9 @@ def test_a_port_that_is_taken(home: Path, ask: Callable[[Path], Told]) -> None:
 
 
 def test_a_process_that_holds_the_home_and_is_silent(home: Path, ask: Callable[[Path], Told]) -> None:
-    from capsa.api.home.folder import Home
+    from capsa.api.home.folder import DataDirectory
 
-    with Home.open(home).locked():
+    with DataDirectory.open(home).locked():
         code, checks, _ = ask(home)
     assert code == 1
     assert checks["node"][0] == "error" and f"process {os.getpid()}" in checks["node"][1]

@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from capsa.api.home.folder import Home
+from capsa.api.home.folder import DataDirectory
 from capsa.frontends.cli import main
 from tests.frontends.cli.inprocess import run
 from tests.frontends.cli.networks import Network
@@ -75,7 +75,7 @@ def test_what_is_damaged_is_counted(home: Path, capfd: pytest.CaptureFixture[str
 
 def test_a_home_in_use_is_left_alone(home: Path, capfd: pytest.CaptureFixture[str]) -> None:
     before = (home / "store" / "index.db").read_bytes()
-    with Home.open(home).locked():
+    with DataDirectory.open(home).locked():
         code, told = rebuild(home, capfd)
     assert code == 10
     assert told["error"]["kind"] == "home_in_use"

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from capsa.client.link import HomeLink
+from capsa.client.link import ControlClient
 from capsa.client.snapshots.read_back import ReadBack
 from tests.frontends.cli.commands.backing import read, write
 from tests.frontends.cli.commands.target_owner import ann, film, objects_of
@@ -106,7 +106,7 @@ def test_only_the_changes_are_read_back(ann, monkeypatch):
     sizes, can_read = [], ReadBack._can_read
 
     async def measure(self, block):
-        sizes.append(len(await HomeLink.fetch(self._link, block)))
+        sizes.append(len(await ControlClient.fetch(self._link, block)))
         return await can_read(self, block)
 
     monkeypatch.setattr(ReadBack, "_can_read", measure)

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 import capsa
-from capsa.api.home.folder import Home
+from capsa.api.home.folder import DataDirectory
 from tests.frontends.cli.inprocess import run
 from tests.frontends.cli.terminals import AtTerminal
 
@@ -33,4 +33,4 @@ def test_a_person_is_asked_before_anything_is_made(tmp_path: Path, invite: str, 
         terminal.expect("Is that you? [y/N]")
         terminal.type(answer)
         assert terminal.end() == code
-    assert Home.exists(tmp_path / "new") == (not code)
+    assert DataDirectory.exists(tmp_path / "new") == (not code)

@@ -10,7 +10,7 @@ from unittest import mock
 
 import pytest
 
-from capsa.api.home.folder import Home
+from capsa.api.home.folder import DataDirectory
 from capsa.api.home.recovery_phrase import phrase_of
 from capsa.api.home.target_places import SystemPlaces
 from capsa.core.control.targets import TargetAddress
@@ -190,7 +190,7 @@ def test_what_cannot_be_used_is_named_and_leaves_no_home(lost):
     assert "--kit" in refusal(recover(lost, ben, kit="words.txt"), lost)
     assert "--from" in refusal(run(lost / "new", "recover", str(ben)), lost)
     assert "no store of a node" in refusal(recover(lost, ben / "keys"), lost)
-    with Home.open(ben).locked():
+    with DataDirectory.open(ben).locked():
         assert "A node is running" in refusal(recover(lost, ben), lost)
     with mock.patch.object(SpaceGuard, "put", side_effect=NoSpaceError("The disk is full.")):
         assert "This computer's disk has no space" in refusal(recover(lost, ben), lost)

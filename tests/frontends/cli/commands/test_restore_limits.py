@@ -21,7 +21,7 @@ from capsa.api.home.connection import connect_home
 from capsa.api.keystore.unlock import unlock_with
 from capsa.api.restore.run import restore_folder
 from capsa.api.restore.tar import restore_as_tar
-from capsa.api.snapshots.notes import HomeNotes, postponing_compaction
+from capsa.api.snapshots.notes import StateFiles, postponing_compaction
 from capsa.client.gets import target_file
 from capsa.errors import RefusedError
 from tests.core.files.sample_attributes import acl
@@ -164,7 +164,7 @@ def test_a_subfolder_with_the_name_of_the_backup_takes_precedence_in_patterns(an
 
 
 def test_a_weekly_compaction_stays_due_while_a_restore_postpones_it(ann):
-    notes, long_ago = HomeNotes(ann.home), (1).to_bytes(8, "big")
+    notes, long_ago = StateFiles(ann.home), (1).to_bytes(8, "big")
     notes.write("compacted", long_ago)
 
     async def main():

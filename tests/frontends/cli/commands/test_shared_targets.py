@@ -11,14 +11,14 @@ from datetime import datetime, timedelta
 import pytest
 
 import capsa
-from capsa.api.backup.order import SCHEDULED, BackupOrder
-from capsa.api.backup.run import back_up
+from capsa.api.backup.request import SCHEDULED, BackupRequest
+from capsa.api.backup.run import run_with_hooks
 from capsa.api.catalog.listing import list_files
 from capsa.api.home.connection import connect_home
 from capsa.api.keystore.unlock import unlock_with
 from capsa.api.view.access_keys import AccessKeys
 from capsa.core.catalog.labels import Labels
-from capsa.core.schedule import FolderRule
+from capsa.core.schedule import BackupSettings
 from capsa.errors import CapsaError
 from capsa.frontends.cli.exits import Exit
 from capsa.node.targets import recovery
@@ -192,7 +192,7 @@ def test_a_backup_fails_if_it_can_make_no_separate_copy_of_the_adopted_files(ann
 def test_neither_a_run_without_changes_nor_a_revocation_ends_that_failure(ann, copy):
     async def run_as_scheduled():
         async with connect_home(ann.home, unlock=unlock_with(None)) as connection:
-            return await back_up(connection, BackupOrder(FolderRule(str(copy), "docs"), SCHEDULED))
+            return await run_with_hooks(connection, BackupRequest(BackupSettings(str(copy), "docs"), SCHEDULED))
 
     (copy / "text").write_text("Its old version could not even be listed without the disk.")
     first = ann("status").last["node"]

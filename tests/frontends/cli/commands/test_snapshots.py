@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.snapshots import forget
 from capsa.client.listings.snapshots import StoredSnapshot
 from capsa.errors import UnreachableError
@@ -142,7 +142,7 @@ def test_a_file_is_removed_although_a_snapshot_cannot_be_read(
 ) -> None:
     put(network, tmp_path / "away", {"file": "text"})
 
-    async def fail(_: HomeConnection) -> list[StoredSnapshot]:
+    async def fail(_: CommandContext) -> list[StoredSnapshot]:
         raise UnreachableError("No node that answers has it.")
 
     monkeypatch.setattr(forget, "find_snapshots", fail)

@@ -11,10 +11,10 @@ from msgspec.structs import replace
 from capsa import create_home
 from capsa.api.health.status import StatusReport, status_of
 from capsa.api.health.verdict import Assessment
-from capsa.api.home.folder import Home
+from capsa.api.home.folder import DataDirectory
 from capsa.api.home.node_status import ask_peers
 from capsa.api.results import KeysState, peer_of
-from capsa.client.link import HomeLink
+from capsa.client.link import ControlClient
 from capsa.core.control.status import MISPLACED, CareReply, PeerLine, Peers, PeersReply, SlowedOwner, StatusReply
 from capsa.core.copies.grades import Grade, GradeSummary
 from capsa.core.health.files import FileFacts
@@ -64,7 +64,7 @@ NOW = 1_767_400_000.5
 def lines_of(reply: StatusReply, care: CareReply, keys: KeysState, width: int, worst=Grade.SAFE) -> list[str]:
     facts = FileFacts(reply, GradeSummary(worst, entries=1000), NODE)
     assessment = Assessment(judge(HealthFacts(facts), moment(NOW)), facts)
-    status = status_of(assessment, Home(Path("home"), NODE, NODE, NODE, "Ann"), NOW)
+    status = status_of(assessment, DataDirectory(Path("home"), NODE, NODE, NODE, "Ann"), NOW)
     return status_lines(StatusReport(status, keys, care, reply.away, assessment.verdict.notices), width)
 
 
@@ -92,7 +92,7 @@ async def test_this_node_comes_first_and_the_others_by_name() -> None:
         async def ask(self, message: Peers, answer: type[PeersReply]) -> PeersReply:
             return PeersReply((BEN, dora, CLEO, anna))
 
-    assert [*await ask_peers(cast(HomeLink, Link()))] == [BEN, anna, dora, CLEO]
+    assert [*await ask_peers(cast(ControlClient, Link()))] == [BEN, anna, dora, CLEO]
 
 
 @pytest.mark.parametrize("width", [20, 33, 40, 80, 200])

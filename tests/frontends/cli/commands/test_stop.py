@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from capsa.api.home.folder import Home
+from capsa.api.home.folder import DataDirectory
 from capsa.frontends.cli.demo.processes import NodeProcess, command
 from tests.frontends.cli.inprocess import Capsa, run, run_well
 from tests.frontends.cli.networks import until
@@ -36,14 +36,14 @@ def test_no_command_ends_a_home_that_is_not_there(tmp_path: Path) -> None:
 def test_a_stopped_node_has_ended_well_and_left_its_home(home: Path) -> None:
     with NodeProcess.started(home, *UP) as node:
         assert run_well(home, "stop").last == {"stopped": True}
-        assert not Home.open(home).is_held()
+        assert not DataDirectory.open(home).is_held()
         assert node.stop() == 0
 
 
 @pytest.mark.full
 def test_a_node_is_stopped_while_it_starts(home: Path) -> None:
     with NodeProcess(home, *UP) as node:
-        while not Home.open(home).is_held():
+        while not DataDirectory.open(home).is_held():
             assert node.running
         assert run_well(home, "stop").last == {"stopped": True}
         assert node.stop() == 0

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from capsa.api.home.folder import Home
+from capsa.api.home.folder import DataDirectory
 from capsa.api.web.endpoint import read_token
 from capsa.core.ids import from_base32
 from capsa.core.keystore.key_file import OpenKeystore
@@ -33,7 +33,7 @@ def forms(secret: bytes) -> Iterator[bytes]:
 @pytest.mark.gate
 def test_no_secret_and_no_name_is_in_any_file(capsa: Capsa, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     [made] = capsa("init", "--no-passphrase", "--name", PEOPLE[0], "--copies", "0")[1]
-    home, log, bundle = Home.open(capsa.home), tmp_path / "node.log", tmp_path / "bundle.zip"
+    home, log, bundle = DataDirectory.open(capsa.home), tmp_path / "node.log", tmp_path / "bundle.zip"
     for name in FILES:
         (tmp_path / "file").write_text(name)
         assert capsa("put", str(tmp_path / "file"), "--as", name)[0] == 0
@@ -83,7 +83,7 @@ def test_no_secret_and_no_name_is_in_any_file(capsa: Capsa, tmp_path: Path, monk
 
 
 def test_a_secret_that_slipped_through_is_seen_in_each_of_its_forms(alone: Capsa) -> None:
-    home = Home.open(alone.home)
+    home = DataDirectory.open(alone.home)
     secrets = secrets_of(home)
     for form in forms(home.secret()):
         assert has_secret(b"the log says " + form.lower() + b".", secrets)

@@ -9,7 +9,7 @@ import time
 
 import pytest
 
-from capsa.api.home.folder import Home
+from capsa.api.home.folder import DataDirectory
 from capsa.errors import NoSpaceError
 from capsa.frontends.cli.exits import Exit
 from capsa.stores.targets.directory import DirectoryBucket
@@ -177,7 +177,7 @@ def test_a_target_on_the_same_disk_is_never_safe_and_one_within_the_folder_is_no
 def test_its_finder_gets_no_name_content_or_secret_and_cannot_write_to_it_or_recover(ann, tmp_path):
     ann.backup("--to", ann.usb)
     before = files_of(ann.usb)
-    for secret in (Home.open(ann.home).secret(), b"film", film("film")[:32].encode(), b"\xa3Ann"):
+    for secret in (DataDirectory.open(ann.home).secret(), b"film", film("film")[:32].encode(), b"\xa3Ann"):
         assert not [path for path, data in before.items() if secret in data]
     (tmp_path / "eve").mkdir()
     eve = Ann(tmp_path / "eve")

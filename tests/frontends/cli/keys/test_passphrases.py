@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from capsa.api.home.folder import Home
+from capsa.api.home.folder import DataDirectory
 from capsa.core.keystore.key_file import STANDARD, SealedKeystore
 from capsa.errors import HomeError
 from capsa.frontends.cli import main
@@ -84,7 +84,7 @@ def test_keys_are_made_with_the_passphrase_that_was_given_first(
 ) -> None:
     _set(monkeypatch, variable)
     assert run(capsys, "init", *options)[0] == 0
-    home = Home.open(folder / "home")
+    home = DataDirectory.open(folder / "home")
     assert owner_keys(home, opens_with).owner == home.owner
 
 
@@ -209,7 +209,7 @@ def test_a_passphrase_file_that_others_can_read_is_noted(
 def test_a_file_holds_what_a_person_would_type(folder: Path, capsys: pytest.CaptureFixture[str], data: bytes) -> None:
     Path("f").write_bytes(data)
     assert run(capsys, "init", "--passphrase-file", "f")[0] == 0
-    home = Home.open(folder / "home")
+    home = DataDirectory.open(folder / "home")
     assert owner_keys(home, SECRET).owner == home.owner
 
 
@@ -254,7 +254,7 @@ def test_a_passphrase_is_changed_or_removed_by_who_knows_it(
     assert (locked / "keys" / "owner.json").read_bytes() == before
     code, document, _ = run(capsys, "passphrase", *options, "--passphrase-file", GOOD)
     assert (code, document) == (0, {"passphrase": opens_with is not None})
-    home = Home.open(locked)
+    home = DataDirectory.open(locked)
     assert owner_keys(home, opens_with).owner == home.owner
 
 
@@ -263,7 +263,7 @@ def test_an_open_home_gets_a_passphrase_that_is_slow_to_guess(folder: Path, caps
     assert run(capsys, "init", "--no-passphrase")[0] == 0
     assert run(capsys, "passphrase", "--remove")[0] == 0
     assert run(capsys, "passphrase", "--new-passphrase-file", GOOD)[:2] == (0, {"passphrase": True})
-    home = Home.open(folder / "home")
+    home = DataDirectory.open(folder / "home")
     assert owner_keys(home, SECRET).owner == home.owner
     keystore = home.keystore()
     assert isinstance(keystore, SealedKeystore) and keystore.hardness == STANDARD

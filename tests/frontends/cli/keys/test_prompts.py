@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from capsa.api.home.folder import Home
+from capsa.api.home.folder import DataDirectory
 from capsa.api.home.recovery_phrase import phrase_of
 from capsa.core.members.cards import CONTACTS_MAX, Contact, format_card, make_card
 from tests.core.cast import seed
@@ -45,7 +45,7 @@ def test_a_new_passphrase_is_typed_twice_alike_and_then_asked_for(tmp_path: Path
         assert terminal.echoes()
         assert SECRET not in terminal.shown
         assert "something else" not in terminal.shown
-    assert owner_keys(Home.open(home), SECRET).owner == Home.open(home).owner
+    assert owner_keys(DataDirectory.open(home), SECRET).owner == DataDirectory.open(home).owner
     with AtTerminal(home, "ls") as terminal:
         terminal.expect(f"Passphrase of {home}: ")
         terminal.type("wrong")
@@ -111,7 +111,7 @@ def test_a_changed_passphrase_is_asked_for_old_and_new(locked: Path) -> None:
             terminal.expect(prompt)
             terminal.type("another one")
         assert terminal.end() == 0
-    assert owner_keys(Home.open(locked), "another one").owner == Home.open(locked).owner
+    assert owner_keys(DataDirectory.open(locked), "another one").owner == DataDirectory.open(locked).owner
 
 
 @pytest.mark.steady

@@ -11,7 +11,7 @@ from capsa import Client
 from capsa.api.home.connection import connect_home
 from capsa.api.keystore import keychain
 from capsa.api.keystore.unattended import SAVED_FILE, note_given, open_unattended
-from capsa.api.schedule.folders import kept_rules
+from capsa.api.schedule.folders import read_schedules
 from capsa.frontends.cli import main
 from capsa.frontends.cli.keys import unattended
 from capsa.frontends.cli.schedule import dialogue
@@ -92,7 +92,7 @@ def test_one_dialogue_ends_in_a_running_service_that_can_unlock_the_keys(ann):
             terminal.type(answer)
         assert terminal.end() == 0
     assert "runs as a service" in terminal.shown and "will not run" not in terminal.shown
-    assert installed_service(ann.root).state().running and kept_rules(ann.root) and ann.can_node_unlock()
+    assert installed_service(ann.root).state().running and read_schedules(ann.root) and ann.can_node_unlock()
     assert (ann.root / SAVED_FILE).stat().st_mode & 0o77 == 0
 
 
@@ -106,7 +106,7 @@ def test_the_saved_passphrase_is_never_backed_up(ann):
 
 def test_nothing_happens_without_consent(ann):
     assert ann.answer({FILE: False})[0] == ann.script(*ann.schedule).code == 9
-    assert not kept_rules(ann.root) and not (ann.root / SAVED_FILE).exists()
+    assert not read_schedules(ann.root) and not (ann.root / SAVED_FILE).exists()
     code, said = ann.answer({FILE: True, SERVICE: False})
     assert code == 0 and not installed_service(ann.root)
     assert "service install" in said and "The node backs" not in said
@@ -150,7 +150,7 @@ def test_a_service_that_does_not_start_is_no_success(ann, managers):
 
 def test_the_service_is_installed_although_the_first_backup_fails(ann):
     assert ann.answer({FILE: True, SERVICE: True}, *ann.schedule, "--before", "exit 1")[0] == 1
-    assert kept_rules(ann.root) and installed_service(ann.root)
+    assert read_schedules(ann.root) and installed_service(ann.root)
 
 
 @pytest.mark.parametrize("agrees", [False, True, None], ids=["no", "yes", "script"])
@@ -175,7 +175,7 @@ def test_no_snapshot_is_forgotten_unannounced(ann, agrees):
 def test_frequent_schedules_keep_hourly_snapshots_unless_the_rules_were_chosen(ann):
     def hourly(*options):
         assert ann.script("backup", ann.docs, *options).code == 0
-        return kept_rules(ann.root)[0].forget.hourly
+        return read_schedules(ann.root)[0].forget.hourly
 
     ann.script("passphrase", "--remove")
     assert hourly("--daily", "03:00") == 0

@@ -11,7 +11,7 @@ from typing import Final
 
 from capsa.api.health.doctor import home_checks
 from capsa.api.health.doctor.network_checks import Examination, check_network, look_at_process
-from capsa.api.home.folder import FORMAT, Home, check_access, check_working_folders
+from capsa.api.home.folder import FORMAT, DataDirectory, check_access, check_working_folders
 from capsa.api.home.node_factory import default_listen
 from capsa.api.home.settings import settings_or_defaults
 from capsa.core.health.diagnosis.findings import Finding, Level
@@ -26,9 +26,9 @@ _CLOCK: Final = "clock"
 def check_is_home(root: Path) -> None:
     """Raise `HomeError` if there is no home, or one of a newer format: nothing can be said of either."""
     try:
-        Home.open(root)
+        DataDirectory.open(root)
     except HomeError:
-        if not Home.exists(root) or _is_newer(root):
+        if not DataDirectory.exists(root) or _is_newer(root):
             raise
 
 
@@ -57,7 +57,7 @@ async def examine(root: Path, explain: Callable[[BaseException], CapsaError]) ->
         disk = home_checks.look_at_disk(root)
         found.add(check_disk(disk))
     with found.checking("node"):
-        process = await look_at_process(Home.open(root))
+        process = await look_at_process(DataDirectory.open(root))
         found.add(check_process(process))
     if not process.held:
         settings = settings_or_defaults(root)

@@ -15,7 +15,7 @@ import apsw
 
 from capsa.advice import advise
 from capsa.api.home.builds import this_build
-from capsa.api.home.folder import Home
+from capsa.api.home.folder import DataDirectory
 from capsa.api.home.settings import read_settings
 from capsa.core.health.diagnosis import home as judge
 from capsa.core.health.diagnosis import machine, network
@@ -88,7 +88,7 @@ def _is_open(path: Path) -> bool:
 
 def check_identity(root: Path) -> Finding:
     """Whether what names the home in its network can be read, and is of one piece."""
-    home = Home.open(root)
+    home = DataDirectory.open(root)
     home.secret()
     home.credentials()
     if home.device().node != home.node:
@@ -102,7 +102,7 @@ def check_identity(root: Path) -> Finding:
 def check_keys(root: Path) -> Finding:
     """Whether the keystore can be read, as far as can be said without opening it."""
     try:
-        sealed = isinstance(Home.open(root).keystore(), SealedKeystore)
+        sealed = isinstance(DataDirectory.open(root).keystore(), SealedKeystore)
     except CapsaError as error:
         return judge.check_keys(problem=error.message, remedy=error.advice, sealed=False)
     return judge.check_keys(problem="", remedy="", sealed=sealed)

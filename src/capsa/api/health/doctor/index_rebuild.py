@@ -9,7 +9,7 @@ from functools import partial
 from pathlib import Path
 from typing import TypeAlias
 
-from capsa.api.home.folder import Home
+from capsa.api.home.folder import DataDirectory
 from capsa.api.home.node_factory import make_temporary_node
 from capsa.api.home.settings import settings_or_defaults
 from capsa.api.runtime import SystemEntropy, ThreadWorkers
@@ -27,7 +27,7 @@ def rebuilding(root: Path) -> Iterator[tuple[int, Rebuild]]:
 
     `HomeInUseError` while a node or another program has the home.
     """
-    home = Home.open(root)
+    home = DataDirectory.open(root)
     with home.locked():
         if settings_or_defaults(root).store or (root / FOLDER).exists():
             yield 0, lambda progress: asyncio.run(_rebuild_from_bucket(home))
@@ -36,7 +36,7 @@ def rebuilding(root: Path) -> Iterator[tuple[int, Rebuild]]:
         yield segments_size(disk), partial(rebuild, disk, SystemEntropy())
 
 
-async def _rebuild_from_bucket(home: Home) -> Rebuilt:
+async def _rebuild_from_bucket(home: DataDirectory) -> Rebuilt:
     with closing(ThreadWorkers()) as workers:
         async with make_temporary_node(home, workers, read_only=False).open_storage(rebuilding=True) as storage:
             assert storage.bucket is not None

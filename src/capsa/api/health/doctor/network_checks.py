@@ -14,14 +14,14 @@ from msgspec import Struct
 from capsa.api.health.doctor.home_checks import newest_file
 from capsa.api.health.verdict import assess
 from capsa.api.home.builds import this_build
-from capsa.api.home.connection import HomeConnection, connect_home
-from capsa.api.home.folder import Home
+from capsa.api.home.connection import CommandContext, connect_home
+from capsa.api.home.folder import DataDirectory
 from capsa.api.home.node_status import ask_peers, ask_status
 from capsa.api.home.router import ask_router
 from capsa.api.home.running_node import link_to_node
 from capsa.api.members.standalone import is_standalone
 from capsa.api.targets.listing import ask_targets
-from capsa.client.link import HomeLink
+from capsa.client.link import ControlClient
 from capsa.client.members import read_roster
 from capsa.core.control import commands as c
 from capsa.core.control import status as q
@@ -58,7 +58,7 @@ class Examination(Struct, frozen=True):
     """Whether this computer is known to be used without a network."""
 
 
-async def look_at_process(home: Home) -> Process:
+async def look_at_process(home: DataDirectory) -> Process:
     """Find out which process uses the home."""
     with closing(link_to_node(home)) as link:
         try:
@@ -70,7 +70,7 @@ async def look_at_process(home: Home) -> Process:
     return Process(held=True, answers=True, serving=facts.serving)
 
 
-def _holder(home: Home) -> str | None:
+def _holder(home: DataDirectory) -> str | None:
     """Return a sentence on the process that holds the home; None if none does."""
     try:
         with home.locked():
@@ -118,7 +118,7 @@ async def check_network(root: Path, disk: machine.DiskFacts) -> Examination:
         return Examination([*findings, *verdict.findings], verdict, await is_standalone(connection))
 
 
-async def _without_secret(link: HomeLink) -> Sequence[NamedNode]:
+async def _without_secret(link: ControlClient) -> Sequence[NamedNode]:
     """Return the nodes that cannot take the network's new secret, if there is one and they may still use the old."""
     try:
         reply = await link.ask(ChangeSecret(), SecretChanged)
@@ -127,7 +127,7 @@ async def _without_secret(link: HomeLink) -> Sequence[NamedNode]:
     return reply.outdated if reply.number and not reply.final else ()
 
 
-async def _successions(connection: HomeConnection) -> list[Finding]:
+async def _successions(connection: CommandContext) -> list[Finding]:
     """Check that somebody may take over, if this home's owner leads the network; and which computers this replaces."""
     try:
         roster = await read_roster(connection.link, connection.home.network)
@@ -142,27 +142,27 @@ async def _successions(connection: HomeConnection) -> list[Finding]:
     ]
 
 
-async def _own_addresses(connection: HomeConnection, facts: q.Examined, reachable: str) -> Finding:
+async def _own_addresses(connection: CommandContext, facts: q.Examined, reachable: str) -> Finding:
     probes = [("this node", address, connection.home.node) for address in facts.advertised]
     answers = await _probe(connection.link, probes)
     return judge.check_own_addresses(answers, listening=bool(facts.listening), reachable=reachable)
 
 
-async def _answers(link: HomeLink, others: Sequence[q.PeerLine]) -> list[judge.Answer]:
+async def _answers(link: ControlClient, others: Sequence[q.PeerLine]) -> list[judge.Answer]:
     """Dial the addresses of silent members: another program may answer there. The others have proved who they are."""
     silent = [line for line in others if line.state != "alive" and line.addresses][:_PEERS_PROBED_MAX]
     return await _probe(link, [(_called(line), line.addresses[0], line.node) for line in silent])
 
 
-async def _routes(link: HomeLink) -> Sequence[q.MemberRoads]:
+async def _routes(link: ControlClient) -> Sequence[q.MemberRoads]:
     """Return which addresses of the others work; nothing if the running node is too old to try them."""
     try:
-        return (await link.ask(q.FindRoads(), q.RoadsFound)).nodes
+        return (await link.ask(q.ProbeAddresses(), q.AddressesProbed)).nodes
     except UnknownKindError:
         return ()
 
 
-async def _probe(link: HomeLink, probes: Sequence[tuple[str, str, bytes]]) -> list[judge.Answer]:
+async def _probe(link: ControlClient, probes: Sequence[tuple[str, str, bytes]]) -> list[judge.Answer]:
     async def probe(whose: str, address: str, node: bytes) -> judge.Answer:
         reply = await link.ask(q.Probe(address, node), q.Probed)
         return judge.Answer(whose, address, reply.outcome)

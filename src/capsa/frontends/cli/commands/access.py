@@ -9,7 +9,7 @@ from urllib.parse import quote
 from msgspec.structs import asdict
 
 from capsa.api.home.connection import connect_home
-from capsa.api.home.folder import Home
+from capsa.api.home.folder import DataDirectory
 from capsa.api.keystore.unattended import can_open_unattended
 from capsa.api.runtime import SystemClock, SystemEntropy
 from capsa.api.view.access_keys import AccessKeys, add_access_key, new_access_key
@@ -88,7 +88,7 @@ def _add_remove(parser: ArgumentParser) -> None:
 
 async def main(options: Namespace, screen: Screen) -> None:
     """Make, list or remove keys."""
-    home = Home.open(home_root(options))
+    home = DataDirectory.open(home_root(options))
     keys, now = AccessKeys(home.root), SystemClock().now()
     if options.action == "add":
         rights, limits = parse_rights(options.can), {"expires": options.expires, "longest_lock": options.longest_lock}
@@ -113,7 +113,7 @@ async def main(options: Namespace, screen: Screen) -> None:
             screen.note("There are no access keys. 'capsa access add' creates one.")
 
 
-def _show_new(home: Home, key: AccessKey, screen: Screen) -> None:
+def _show_new(home: DataDirectory, key: AccessKey, screen: Screen) -> None:
     s3, dav = S3.endpoint(home.root), WEBDAV.endpoint(home.root)
     drive = f"{dav.url}/{quote(key.folder and key.folder + '/')}" if dav.is_on else None
     screen.document({**_as_json(key), "secret": key.secret, "s3": s3.url if s3.is_on else None, "dav": drive})

@@ -9,7 +9,7 @@ from typing import Final
 from capsa.advice import advise, at_terminal
 from capsa.api.health.acknowledgement import acknowledge
 from capsa.api.health.warnings import Acknowledged, Topic, find_unreadable_records
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.members.lost_catalogs import find_lost_catalogs
 from capsa.api.snapshots.late import find_late_backups
 from capsa.api.snapshots.listing import find_snapshots, list_snapshots
@@ -77,7 +77,7 @@ async def main(options: Namespace, screen: Screen) -> None:
         await _accept_changes(options, screen)
 
 
-async def _acknowledge(connection: HomeConnection, options: Namespace, screen: Screen, *topics: Topic) -> Acknowledged:
+async def _acknowledge(connection: CommandContext, options: Namespace, screen: Screen, *topics: Topic) -> Acknowledged:
     """Acknowledge the topics, after asking a person at a terminal. Scripts are not asked, and need no `--yes`."""
 
     async def ask(warnings: Sequence[str]) -> None:

@@ -11,14 +11,14 @@ from typing import Any, Final, cast
 from msgspec.structs import asdict, replace
 
 from capsa.advice import advise
-from capsa.api.backup.order import BackupSummary
+from capsa.api.backup.request import BackupSummary
 from capsa.api.backup.sources import ExcludedFileError, ExcludeFiles
 from capsa.api.copies.outlook import CopyOutlook, ask_outlook
 from capsa.api.files.put_run import PlannedFile, PutResult, StoredDetails
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.results import Copies, FailedFile, StoredFile
 from capsa.api.schedule.backups import list_backups
-from capsa.api.schedule.folders import BackupArguments, backup, continue_backup, kept_rules, stop_backup
+from capsa.api.schedule.folders import BackupArguments, backup, continue_backup, read_schedules, stop_backup
 from capsa.api.schedule.retention import RetentionPreview
 from capsa.api.schedule.status import kept_folders
 from capsa.api.snapshots.file_warnings import DOWNLOAD_REMEDY
@@ -179,7 +179,7 @@ async def main(options: Namespace, screen: Screen) -> Exit | None:
         if options.stop or options.resume:
             await _switch(dialogue, options, screen)
             return None
-        rules = kept_rules(connection.home.root)
+        rules = read_schedules(connection.home.root)
         folders = [(path, options.key) for path in options.paths]
         if not (folders := folders or [(rule.folder, rule.key) for rule in rules if not rule.stopped]):
             raise UsageError("No folder was given, and none has a schedule.", "Run 'capsa backup FOLDER'.")
@@ -346,7 +346,7 @@ def _show_not_backed_up(done: BackupSummary, screen: Screen, *, verbose: bool) -
 
 
 def _summary(
-    connection: HomeConnection, done: BackupSummary, outlook: CopyOutlook, seconds: float, *, dry_run: bool
+    connection: CommandContext, done: BackupSummary, outlook: CopyOutlook, seconds: float, *, dry_run: bool
 ) -> list[str]:
     counts = f"{done.new:,} new, {done.changed:,} changed, {done.gone:,} gone" + f", {done.failed:,} failed" * bool(
         done.failed
@@ -376,7 +376,7 @@ def _summary(
         where = "other computers" if outlook.others else "targets"
         lines.append(f"No local copy: {show_size(done.remote)} are only in the folder and on {where}.")
     if done.schedule:
-        [rule] = [rule for rule in kept_rules(connection.home.root) if rule.key == done.key]
+        [rule] = [rule for rule in read_schedules(connection.home.root) if rule.key == done.key]
         keeps = f", and keeps {describe_rules(rule.forget)}" if rule.forget else ""
         subject = "The node backs it up" if connection.facts.serving else "The backup is scheduled"
         lines.append(f"{subject} {done.schedule}{keeps}.")
@@ -394,7 +394,7 @@ def _show_places(copies: Copies, holders: Sequence[str], *, here: bool) -> str:
     return f"On this computer{'' if copies.durable else ' only'}, with {shown}" if here else shown
 
 
-def _notes(connection: HomeConnection, done: BackupSummary, typed: Collection[str]) -> list[str]:
+def _notes(connection: CommandContext, done: BackupSummary, typed: Collection[str]) -> list[str]:
     notes = [
         f"--exclude {one!r} matched nothing in {done.key}: check how it is written." for one in done.unmatched if typed
     ]
@@ -435,9 +435,9 @@ def _notes(connection: HomeConnection, done: BackupSummary, typed: Collection[st
     return notes
 
 
-async def _list(connection: HomeConnection, screen: Screen) -> None:
+async def _list(connection: CommandContext, screen: Screen) -> None:
     states = {one.key: one for one in kept_folders(connection.home.root, connection.clock.now())}
-    rules = kept_rules(connection.home.root)
+    rules = read_schedules(connection.home.root)
     for rule in rules:
         state, when = states.get(rule.key), describe_schedule(FolderRecord.of(rule))
         last = state and state.last

@@ -12,7 +12,7 @@ from capsa.advice import advise
 from capsa.api.backup.target_bins import EmptiedTargetBin, empty_target_bin
 from capsa.api.copies.outlook import ask_outlook
 from capsa.api.files.bin import BinDetails, EmptiedBin, empty_bin, list_bin, restore, restore_at, without_asking
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.restore.removed_files import BackupFolders, write_to_disk
 from capsa.api.results import FailedFile, RemovedFile, SkippedFile
 from capsa.api.snapshots.listing import Snapshot
@@ -316,7 +316,7 @@ def _keys_to_restore(options: Namespace) -> list[Spellings]:
     return [Selection.spellings(typed[0])]
 
 
-async def empty_target(connection: HomeConnection, target: str, screen: Screen, *, yes: bool) -> Exit | None:
+async def empty_target(connection: CommandContext, target: str, screen: Screen, *, yes: bool) -> Exit | None:
     """Say what emptying the bin of a target deletes, ask unless `yes` is given, and empty it."""
     if not yes:
         planned = await empty_target_bin(connection, target, preview=True)
@@ -381,7 +381,7 @@ def _name_some(paths: Sequence[str], count: int) -> str:
     return join([*map(safe_line, paths), *["others"] * (count > len(paths))])
 
 
-async def empty_here(connection: HomeConnection, screen: Screen, *, yes: bool) -> None:
+async def empty_here(connection: CommandContext, screen: Screen, *, yes: bool) -> None:
     """Empty this computer's bin. At a terminal, first say what that deletes and ask, unless `yes` is given."""
     targets = [line.name for line in await ask_targets(connection) if line.updated]
     if ask := not yes and somebody_is_there():

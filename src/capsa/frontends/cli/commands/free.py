@@ -8,7 +8,7 @@ from typing import Final
 from capsa.advice import advise, at_terminal
 from capsa.api.copies.compaction import compact
 from capsa.api.copies.local_copy import drop_local_copy, find_other_places
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.schedule.folders import choose_local_copy
 from capsa.api.space.reclamation import Reclamation, find_folder, plan_reclamation, reclaim
 from capsa.api.targets.listing import ask_targets, named_target
@@ -71,7 +71,7 @@ async def main(options: Namespace, screen: Screen) -> Exit | None:
         return await _free_files(connection, plan, options, screen)
 
 
-async def _free_files(connection: HomeConnection, plan: Reclamation, options: Namespace, screen: Screen) -> Exit | None:
+async def _free_files(connection: CommandContext, plan: Reclamation, options: Namespace, screen: Screen) -> Exit | None:
     facts = {"key": plan.key, "versions": len(plan.versions), "size": plan.size, "snapshots": len(plan.snapshots)}
     if not plan.versions:
         screen.document(facts | {"removed": 0})
@@ -100,7 +100,7 @@ async def _free_files(connection: HomeConnection, plan: Reclamation, options: Na
     return Exit.FAILED if staying else code
 
 
-async def _return_space(connection: HomeConnection, options: Namespace, screen: Screen) -> Exit | None:
+async def _return_space(connection: CommandContext, options: Namespace, screen: Screen) -> Exit | None:
     """Empty the bin that the options name. A full target or holder has no room for compacted packs."""
     if options.target is not None:
         return await empty_target(connection, options.target, screen, yes=options.yes)
@@ -130,7 +130,7 @@ def _describe(plan: Reclamation, named_max: int) -> str:
     return "\n".join(lines)
 
 
-async def _free_local_copy(connection: HomeConnection, typed: str, options: Namespace, screen: Screen) -> Exit | None:
+async def _free_local_copy(connection: CommandContext, typed: str, options: Namespace, screen: Screen) -> Exit | None:
     folder = await find_folder(connection, typed)
     key = folder.key
     if not folder.is_backup:
@@ -162,7 +162,7 @@ async def _free_local_copy(connection: HomeConnection, typed: str, options: Name
     return None
 
 
-async def _confirm(connection: HomeConnection, effect: str, question: str, options: Namespace, screen: Screen) -> None:
+async def _confirm(connection: CommandContext, effect: str, question: str, options: Namespace, screen: Screen) -> None:
     if options.yes or not somebody_is_there():
         screen.note(effect)
     if not options.yes:

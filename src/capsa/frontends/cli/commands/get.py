@@ -11,7 +11,7 @@ from typing import Final
 
 from capsa.api.files.disk_names import is_renamed
 from capsa.api.files.get import FetchedDetails, find_file, get_folder
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.results import FailedFile
 from capsa.core.files.caps import Cap, looks_like_cap, parse_cap
 from capsa.core.files.names import Spellings, spellings
@@ -194,8 +194,8 @@ def _outlet(output: str | None) -> Outlet | None:
 
 
 async def _look_back(
-    options: Namespace, connection: HomeConnection, asked: Spellings | Cap, screen: Screen
-) -> HomeConnection:
+    options: Namespace, connection: CommandContext, asked: Spellings | Cap, screen: Screen
+) -> CommandContext:
     """Return a connection that shows what is asked for: at the time of `--at`, or as a member publishes it."""
     return connection if isinstance(asked, Cap) else await view_at(options.at, connection, asked, screen)
 

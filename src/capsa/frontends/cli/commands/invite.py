@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Final
 
 from capsa.advice import Advice, advise, join_advice
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.home.router import ask_router
 from capsa.api.members.network import make_invite
 from capsa.api.members.reach import Reach
@@ -56,7 +56,7 @@ async def main(options: Namespace, screen: Screen) -> None:
         screen.note(warning)
 
 
-async def _advise_on_reach(connection: HomeConnection, reach: Reach) -> Advice:
+async def _advise_on_reach(connection: CommandContext, reach: Reach) -> Advice:
     """Say how to get an invite with which a computer in another household can connect."""
     root = connection.home.root
     if not connection.facts.serving:

@@ -6,7 +6,7 @@ from argparse import ArgumentParser, Namespace
 from typing import Final
 
 from capsa.api.catalog.listing import list_files, spell_prefix
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.home.node_status import AwayLine
 from capsa.core.files.caps import looks_like_cap, parse_cap
 from capsa.core.files.names import Spellings, nothing_under, prefix_spellings, usual
@@ -97,13 +97,13 @@ async def main(options: Namespace, screen: Screen) -> None:
         screen.note(show_absent_holders(away.values()))
 
 
-async def _advise_on_copies(context: HomeConnection) -> str:
+async def _advise_on_copies(context: CommandContext) -> str:
     from capsa.api.copies.outlook import ask_outlook  # here, since most listings lack no copies
 
     return (await ask_outlook(context)).advise_without_members().text
 
 
-async def _explain_nothing(view: HomeConnection, asked: Spellings, screen: Screen, *, is_current: bool) -> None:
+async def _explain_nothing(view: CommandContext, asked: Spellings, screen: Screen, *, is_current: bool) -> None:
     """Say why a listing is empty. `is_current` is false for the listing of a snapshot or a cap."""
     from capsa.api.snapshots.point_in_time import advise_on_imports
 
@@ -116,7 +116,7 @@ async def _explain_nothing(view: HomeConnection, asked: Spellings, screen: Scree
         screen.note(f"{nothing.message} {nothing.hint}")
 
 
-async def _show_folders(context: HomeConnection, path: str, screen: Screen) -> bool:
+async def _show_folders(context: CommandContext, path: str, screen: Screen) -> bool:
     """List the published folders for `@`, or those of one member for `@Ann`; return whether the path is such a one."""
     from capsa.api.publications.folders import list_folders, means_published
 

@@ -11,7 +11,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-from capsa.api.home.folder import Home
+from capsa.api.home.folder import DataDirectory
 from capsa.api.mount.mount_point import mount_point
 from capsa.api.mount.volume import NOW, SNAPSHOTS, open_volume
 from capsa.errors import CapsaError, UsageError
@@ -48,7 +48,7 @@ async def main(options: Namespace, screen: Screen) -> None:
     """Show the files until the folder is unmounted, or a signal comes: that is how it is meant to end."""
     if not options.folder:
         raise UsageError("The name of the folder is empty.", "Name one, such as ~/capsa.")
-    home, fuse = Home.open(home_root(options)), load_fuse()
+    home, fuse = DataDirectory.open(home_root(options)), load_fuse()
     said: deque[tuple[str, str]] = deque(maxlen=_REMEMBERED)
 
     def complain(path: str, error: CapsaError) -> None:

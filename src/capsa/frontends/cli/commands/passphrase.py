@@ -7,7 +7,7 @@ from contextlib import closing
 from typing import Final
 
 from capsa.advice import at_terminal
-from capsa.api.home.folder import Home, note_words_shown
+from capsa.api.home.folder import DataDirectory, note_words_shown
 from capsa.api.keystore.kit import read_own_words
 from capsa.api.keystore.new_passphrase import set_passphrase
 from capsa.api.runtime import ThreadWorkers
@@ -58,7 +58,7 @@ def main(options: Namespace, screen: Screen) -> None:
     """Set, change or remove the passphrase."""
     if options.remove and options.new_passphrase_file is not None:
         raise UsageError("--remove and --new-passphrase-file exclude each other.", "Leave out one of them.")
-    home = Home.open(home_root(options))
+    home = DataDirectory.open(home_root(options))
     file = options.phrase_file if options.kit is None else options.kit
     entropy = None
     if options.forgotten or file is not None:
@@ -81,7 +81,7 @@ def _ask_for_words() -> str:
     return ask_words("The 24 recovery words: ")
 
 
-async def _change(home: Home, entropy: bytes | None, options: Namespace, screen: Screen) -> None:
+async def _change(home: DataDirectory, entropy: bytes | None, options: Namespace, screen: Screen) -> None:
     """Change the passphrase. Without the `entropy` from the recovery words, that needs the old passphrase."""
     before = home.intact_keystore()
     entropy = entropy or await CommandUnlocker(options).reveal(home)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from argparse import ArgumentParser, Namespace
 from typing import Final
 
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.members.roster import ask_members
 from capsa.api.publications.folders import list_published, publish
 from capsa.api.thumbnails.update import update_thumbnails
@@ -58,7 +58,7 @@ async def main(options: Namespace, screen: Screen) -> None:
         screen.note("You publish no folder.")
 
 
-async def _make_thumbnails(context: HomeConnection, key: str, screen: Screen) -> None:
+async def _make_thumbnails(context: CommandContext, key: str, screen: Screen) -> None:
     def begin(photos: int) -> None:
         screen.note(
             f"Creating thumbnails for {count_of(photos, 'photo')}. If you press Ctrl-C, the folder stays published."
@@ -70,7 +70,7 @@ async def _make_thumbnails(context: HomeConnection, key: str, screen: Screen) ->
         screen.note(f"Some photos have no thumbnail yet: {error.message}")
 
 
-async def _make_sure(context: HomeConnection, options: Namespace, screen: Screen) -> None:
+async def _make_sure(context: CommandContext, options: Namespace, screen: Screen) -> None:
     """Say who will be able to read it; raise `RefusedError` if the person at the terminal does not want that."""
     people = count_of(len(await ask_members(context)), "person", "people")
     readers = (

@@ -17,7 +17,7 @@ from capsa.api.copies.outlook import ask_outlook
 from capsa.api.files.after_put import finish_put
 from capsa.api.files.put import PutOptions, put_sources
 from capsa.api.files.sources import InputStream, PutSources, is_folder, make_sources
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.home.places import entered, find_place, note_place
 from capsa.api.keystore.unlock import are_lent, ask_how_long, unlock_with
 from capsa.api.pipes import CommandOutput, Stdin
@@ -29,7 +29,7 @@ from capsa.core.copies.redundancy import Redundancy
 from capsa.core.files.mirror import MirrorLimit, parse_mirror_limit
 from capsa.core.files.names import typed_new_key
 from capsa.core.members.statements import COPIES_MAX
-from capsa.core.schedule import FolderRule, describe_slower
+from capsa.core.schedule import BackupSettings, describe_slower
 from capsa.core.snapshots.moments import parse_retention
 from capsa.core.text.quantities import means_minutes
 from capsa.errors import CapsaError, UsageError
@@ -226,7 +226,7 @@ async def _put(
     return report.exit
 
 
-async def _note_folders(connection: HomeConnection, options: Namespace, sources: PutSources, screen: Screen) -> None:
+async def _note_folders(connection: CommandContext, options: Namespace, sources: PutSources, screen: Screen) -> None:
     """Let commands take the paths of the folders; warn if one may change the files of another folder."""
     for path, key in zip(sources.paths, sources.keys, strict=True):
         if not key or not is_folder(path):
@@ -241,7 +241,7 @@ async def _note_folders(connection: HomeConnection, options: Namespace, sources:
 
 
 async def _put_once(
-    connection: HomeConnection, options: Namespace, sources: PutSources, how: PutOptions, screen: Screen
+    connection: CommandContext, options: Namespace, sources: PutSources, how: PutOptions, screen: Screen
 ) -> PutReport:
     facts, dry_run = connection.facts, options.dry_run
     warn_if_lowered(how.copies, facts.copy_rule, screen)
@@ -306,7 +306,9 @@ async def _watch(options: Namespace, sources: PutSources, how: PutOptions, scree
         return bool(settled.busy)
 
     rules = [
-        FolderRule(path, "", exclude=tuple(sources.exclusions.as_meant(path)), one_file_system=sources.one_file_system)
+        BackupSettings(
+            path, "", exclude=tuple(sources.exclusions.as_meant(path)), one_file_system=sources.one_file_system
+        )
         for path in sources.paths
     ]
     with suppress(asyncio.CancelledError):

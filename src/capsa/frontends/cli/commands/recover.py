@@ -10,9 +10,9 @@ from contextlib import AbstractAsyncContextManager, contextmanager
 from typing import Final
 
 from capsa.advice import advise, join_advice
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.home.create import FROM_DISK_HINT, is_home_of, recovering
-from capsa.api.home.folder import Home
+from capsa.api.home.folder import DataDirectory
 from capsa.api.home.recovery_phrase import read_phrase, wordlist
 from capsa.api.members.replacement import NO_MEMBER_KNOWN, find_replaced, list_replaceable, replace_computer
 from capsa.api.members.revoke import revoke
@@ -131,7 +131,7 @@ def main(options: Namespace, screen: Screen) -> Exit:
     if (
         options.replaces
         and not (options.card or options.kit or options.phrase_file or options.source)
-        and Home.exists(root)
+        and DataDirectory.exists(root)
     ):
         run(_replace_at_home(options, screen))
         return Exit.DONE
@@ -150,7 +150,7 @@ def main(options: Namespace, screen: Screen) -> Exit:
 
 
 async def _recover(
-    recovery: AbstractAsyncContextManager[tuple[HomeConnection, RecoveredHome]],
+    recovery: AbstractAsyncContextManager[tuple[CommandContext, RecoveredHome]],
     replaces: str | None,
     screen: Screen,
     *,
@@ -213,7 +213,7 @@ async def _replace_at_home(options: Namespace, screen: Screen) -> None:
         _show_next_step(backups, screen, has_replaced=True)
 
 
-async def _confirm_revoking(connection: HomeConnection, name: str) -> str:
+async def _confirm_revoking(connection: CommandContext, name: str) -> str:
     """Return the id of the computer that a name means; raise `RefusedError` unless it may be revoked."""
     lost = await find_replaced(connection, name)
     question = f"Revoke {safe_line(lost.name)} ({lost.node[:ID_SHOWN]}) permanently, and take over its backups? [y/N] "
@@ -222,7 +222,7 @@ async def _confirm_revoking(connection: HomeConnection, name: str) -> str:
     return lost.node
 
 
-async def _name_backups(connection: HomeConnection, screen: Screen) -> Backups:
+async def _name_backups(connection: CommandContext, screen: Screen) -> Backups:
     backups = await list_backups(connection)
     for line in backup_lines(backups):
         screen.result(f"backup   {line}")
@@ -237,7 +237,7 @@ async def _name_backups(connection: HomeConnection, screen: Screen) -> Backups:
     return backups
 
 
-async def _replace(connection: HomeConnection, name: str, screen: Screen, *, verbose: bool) -> str:
+async def _replace(connection: CommandContext, name: str, screen: Screen, *, verbose: bool) -> str:
     """Replace a computer, and return its id."""
     done = await replace_computer(connection, name)
     screen.say(f"This computer replaces {show_name(done.name, done.node)}, which is revoked.")
@@ -249,7 +249,7 @@ async def _replace(connection: HomeConnection, name: str, screen: Screen, *, ver
     return done.node
 
 
-async def _ask_which(connection: HomeConnection, screen: Screen) -> str:
+async def _ask_which(connection: CommandContext, screen: Screen) -> str:
     """Ask at a terminal which of the silent computers this one replaces; return its id, or nothing."""
     if screen.json or not (is_terminal(sys.stdin) and somebody_is_there()):
         return ""
@@ -269,7 +269,7 @@ async def _ask_which(connection: HomeConnection, screen: Screen) -> str:
     return ""
 
 
-async def _is_meant(connection: HomeConnection, node: str) -> bool:
+async def _is_meant(connection: CommandContext, node: str) -> bool:
     """Whether revoking a computer loses nothing, or the person at the terminal wants it all the same."""
     warnings = warnings_of((await revoke(connection, node, preview=True)).loss)
     question = "\n".join((*warnings, "If that computer is only off, switch it on first. Replace it now? [y/N] "))

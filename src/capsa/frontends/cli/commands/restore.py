@@ -13,7 +13,7 @@ from typing import Final
 from msgspec.structs import asdict
 
 from capsa.api.files.get import FetchedDetails
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.restore.choice import (
     describe_diverged,
     describe_flaws,
@@ -221,7 +221,7 @@ def _conclude(done: RestoreSummary, screen: Screen) -> Exit:
 class VisitReport:
     """Says what a restore does about holders that are offline."""
 
-    def __init__(self, connection: HomeConnection, screen: Screen) -> None:
+    def __init__(self, connection: CommandContext, screen: Screen) -> None:
         self._gaps = connection.link.gaps
         self._screen = screen
         self._named: Sequence[str] = ()
@@ -245,7 +245,7 @@ class VisitReport:
             self._screen.note(safe_line(f"Waiting for {join(names)}. Ctrl-C stops, and keeps the progress."))
 
 
-async def _name_maker(connection: HomeConnection, plan: RestoreSummary) -> str:
+async def _name_maker(connection: CommandContext, plan: RestoreSummary) -> str:
     """Name the computer that made the snapshot, unless it is this one: both may have a folder at that path."""
     if plan.snapshot is None or (device := plan.snapshot.device) == format_id(connection.home.node):
         return ""
@@ -307,7 +307,7 @@ def _name(names: Sequence[str], what: str, most: int | None, say: Callable[[str]
             say(f"  {safe_line(name)}{and_more(len(names) - place) if place == len(named) else ''}")
 
 
-async def _ask(connection: HomeConnection, plan: RestoreSummary, options: Namespace) -> None:
+async def _ask(connection: CommandContext, plan: RestoreSummary, options: Namespace) -> None:
     replaced, deleted = len(plan.different) * options.overwrite, len(plan.extra) * options.delete
     if options.yes or options.dry_run or not (replaced or deleted):
         return

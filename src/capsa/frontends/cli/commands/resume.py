@@ -11,7 +11,7 @@ from typing import Final
 from msgspec.structs import asdict
 
 from capsa.advice import Advice, advise
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.keystore.unattended import WAYS, can_open_unattended
 from capsa.api.results import Backup, Backups, Restoration, Resumption
 from capsa.api.schedule.backups import FoundBackup, list_backups
@@ -141,7 +141,7 @@ async def _restore_all(dialogue: ScheduleDialogue, options: Namespace, screen: S
 
 
 async def _confirm_places(
-    connection: HomeConnection, backups: Sequence[FoundBackup], options: Namespace, screen: Screen
+    connection: CommandContext, backups: Sequence[FoundBackup], options: Namespace, screen: Screen
 ) -> None:
     """Show a person the locations that come from stored records; raise `RefusedError` if they decline."""
     if options.yes or not is_interactive(screen):
@@ -173,7 +173,7 @@ async def _prepare_schedules(dialogue: ScheduleDialogue, backups: Sequence[Found
 
 
 async def _take(
-    connection: HomeConnection, backup: FoundBackup, options: Namespace, screen: Screen, *, restores: bool
+    connection: CommandContext, backup: FoundBackup, options: Namespace, screen: Screen, *, restores: bool
 ) -> Exit:
     """Restore a folder if the command `restores`, and then resume its backup if that is paused."""
     shown, status = backup.shown, Exit.DONE
@@ -199,7 +199,7 @@ def _show_unreplaced(backups: Sequence[FoundBackup], screen: Screen) -> None:
         screen.warn(advice.text)
 
 
-async def _show_the_rest(connection: HomeConnection, plan: FolderPlan, screen: Screen) -> None:
+async def _show_the_rest(connection: CommandContext, plan: FolderPlan, screen: Screen) -> None:
     """Name the stored folders and files that a restore of all folders leaves out."""
     for other in (one.shown for one in plan.others):
         reason = f"{other.key} is not restored, because {other.computer} does not seem to be lost."
@@ -220,7 +220,7 @@ def backup_lines(backups: Backups) -> list[str]:
     return [safe_line(line) for line in lines]
 
 
-async def _restore(connection: HomeConnection, backup: Backup, options: Namespace, screen: Screen) -> Restoration:
+async def _restore(connection: CommandContext, backup: Backup, options: Namespace, screen: Screen) -> Restoration:
     with Progress(screen, "restore") as progress:
 
         def show(state: Restoration) -> None:
@@ -254,7 +254,7 @@ def _as_json(done: Restoration | Resumption) -> Json:
     return {name: value for name, value in asdict(done).items() if name != "advice"}
 
 
-def show_resumption(connection: HomeConnection, done: Resumption, screen: Screen) -> None:
+def show_resumption(connection: CommandContext, done: Resumption, screen: Screen) -> None:
     """Say that a folder is backed up again, and warn if the node would find the keys locked."""
     screen.document(_as_json(done))
     if not done.schedule:

@@ -6,7 +6,7 @@ from argparse import ArgumentParser, Namespace
 from collections.abc import Sequence
 from typing import Final
 
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.members.rotation import find_outdated, rotate
 from capsa.api.results import NamedNode
 from capsa.core.text.quantities import count_of
@@ -59,7 +59,7 @@ async def main(options: Namespace, screen: Screen) -> None:
         )
 
 
-async def _make_sure(context: HomeConnection) -> None:
+async def _make_sure(context: CommandContext) -> None:
     """Raise `RefusedError` unless nobody is shut out, or the person at the terminal agrees."""
     outdated = await find_outdated(context)
     if not outdated:

@@ -6,7 +6,7 @@ from argparse import ArgumentParser, Namespace
 from pathlib import Path
 from typing import Final
 
-from capsa.api.home.folder import Home
+from capsa.api.home.folder import DataDirectory
 from capsa.api.home.running_node import stop_node
 from capsa.api.node_runner import completed
 from capsa.core.text.times import rfc3339, show_moment
@@ -81,7 +81,7 @@ async def main(options: Namespace, screen: Screen) -> None:
 
 
 async def _install(root: Path, options: Namespace, screen: Screen) -> None:
-    Home.open(root)
+    DataDirectory.open(root)
     given = parse(["up", *options.options])
     if given.home is not None:
         raise UsageError("--home must come before '--'.", "See 'capsa service --help'.")
@@ -131,7 +131,7 @@ async def _stop(root: Path, options: Namespace, screen: Screen) -> None:
     """Stop the service, and also a node that was started in another way: an installer needs both to be gone."""
     manager = _changeable_service(root, options)
     stopped = manager is not None and await stop_service(root, manager, tell_of_silence)
-    if Home.exists(root):
+    if DataDirectory.exists(root):
         stopped |= await stop_node(root, tell_of_silence)
     screen.document({"stopped": stopped})
     screen.say("The node has stopped." if stopped else "The node is not running.")

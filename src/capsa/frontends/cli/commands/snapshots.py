@@ -9,7 +9,7 @@ from typing import Final
 
 from capsa.advice import advise
 from capsa.api.copies.outlook import ask_outlook
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.home.node_status import ask_peers
 from capsa.api.snapshots.listing import Snapshot, list_snapshots
 from capsa.api.targets.listing import ask_targets
@@ -69,7 +69,7 @@ async def main(options: Namespace, screen: Screen) -> None:
         screen.note(f"{what} 'capsa backup' or 'capsa snapshot' makes one.")
 
 
-async def names_of_devices(context: HomeConnection) -> dict[str, str]:
+async def names_of_devices(context: CommandContext) -> dict[str, str]:
     """Return the names of the owner's computers, revoked ones too, by their ids."""
     roster, owner = await context.roster(), context.home.owner
     names = {node: roster.device_name(node) for node in roster.revoked_devices(owner)}

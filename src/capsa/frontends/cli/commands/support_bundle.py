@@ -9,7 +9,7 @@ from argparse import ArgumentParser, Namespace
 from pathlib import Path
 from typing import Final
 
-from capsa.api.home.folder import Home
+from capsa.api.home.folder import DataDirectory
 from capsa.api.home.new_files import check_new, write_new_file
 from capsa.core.text.quantities import show_size
 from capsa.core.text.times import rfc3339
@@ -40,7 +40,7 @@ async def main(options: Namespace, screen: Screen) -> None:
     """Collect, pack, and list what was packed."""
     root = home_root(options)
     path = _new_file(options.output)
-    secrets = secrets_of(Home.open(root))
+    secrets = secrets_of(DataDirectory.open(root))
     files = await gather(root)
     left_out = [name for name, data in files.items() if has_secret(data, secrets)]
     packed = {name: data for name, data in files.items() if name not in left_out}

@@ -10,7 +10,7 @@ from typing import Final
 
 from capsa.api.backup.targets import sync_targets
 from capsa.api.health.backups import targets_left_behind
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.keystore.unlock import only_unlocked, unlock_with
 from capsa.api.schedule.targets import find_left_behind, stop_using_target, use_target
 from capsa.api.targets.listing import ask_targets, list_targets, warn_of_bad_sectors
@@ -144,7 +144,7 @@ async def main(options: Namespace, screen: Screen) -> Exit | None:
     return None
 
 
-async def _confirm_inherited(connection: HomeConnection, options: Namespace, screen: Screen) -> None:
+async def _confirm_inherited(connection: CommandContext, options: Namespace, screen: Screen) -> None:
     """Ask a person before using a location that capsa has suggested from a revoked computer's record."""
     if options.yes or not is_interactive(screen) or not (target := find_left_behind(connection, options.place)):
         return
@@ -154,7 +154,7 @@ async def _confirm_inherited(connection: HomeConnection, options: Namespace, scr
         raise RefusedError("The target was not added.")
 
 
-async def _with_open_keys(connection: HomeConnection) -> HomeConnection:
+async def _with_open_keys(connection: CommandContext) -> CommandContext:
     """Return the connection with the owner's keys, if that takes no passphrase."""
     with suppress(LockedError):
         return replace(connection, opened=await unlock_with(only_unlocked)(connection.home, connection.link))
@@ -162,7 +162,7 @@ async def _with_open_keys(connection: HomeConnection) -> HomeConnection:
 
 
 async def _sync(
-    connection: HomeConnection, names: Sequence[str], screen: Screen, *, check: bool = False, drop_removed: bool = False
+    connection: CommandContext, names: Sequence[str], screen: Screen, *, check: bool = False, drop_removed: bool = False
 ) -> Exit | None:
     with Progress(screen, "target") as progress:
         updates = await sync_targets(connection, names, check=check, drop_removed=drop_removed, progress=progress)
@@ -178,7 +178,7 @@ async def _sync(
     return Exit.FAILED if any(one.state == "failed" or (one.state == "absent" and wanted) for one in updates) else None
 
 
-async def _list(connection: HomeConnection, screen: Screen) -> None:
+async def _list(connection: CommandContext, screen: Screen) -> None:
     targets = await list_targets(connection)
     for target in targets:
         screen.document(target)
@@ -198,8 +198,8 @@ async def _list(connection: HomeConnection, screen: Screen) -> None:
         screen.note("This computer has no target. 'capsa target add FOLDER' makes one.")
 
 
-async def _remove(connection: HomeConnection, options: Namespace, screen: Screen) -> None:
-    async def unlock() -> HomeConnection:
+async def _remove(connection: CommandContext, options: Namespace, screen: Screen) -> None:
+    async def unlock() -> CommandContext:
         return replace(connection, opened=await CommandUnlocker(options)(connection.home, connection.link))
 
     with Progress(screen, "target") as progress:
@@ -210,7 +210,7 @@ async def _remove(connection: HomeConnection, options: Namespace, screen: Screen
     screen.say(safe_line(f"{target.name} is no longer updated. Nothing was deleted from it."))
 
 
-async def _import(connection: HomeConnection, options: Namespace, screen: Screen) -> Exit | None:
+async def _import(connection: CommandContext, options: Namespace, screen: Screen) -> Exit | None:
     with Progress(screen, "import") as progress:
         done = await import_target(connection, options.place, service_of(options), progress)
     screen.document(done)

@@ -6,7 +6,7 @@ from argparse import ArgumentParser, Namespace
 from typing import Final
 
 from capsa.advice import advise
-from capsa.api.home.folder import Home
+from capsa.api.home.folder import DataDirectory
 from capsa.api.keystore.unattended import CREDENTIAL, MEANING, choose_passphrase_file
 from capsa.api.keystore.unlock import OPEN_SECONDS_MAX, unlock_home
 from capsa.core.keystore.key_file import OpenKeystore
@@ -65,14 +65,14 @@ async def main(options: Namespace, screen: Screen) -> None:
     if options.unattended and options.keychain:
         screen.warn("--keychain has no effect together with --unattended: the keys are not stored in the keychain.")
     unlocker = CommandUnlocker(options)
-    if isinstance(Home.open(home_root(options)).keystore(), OpenKeystore):
+    if isinstance(DataDirectory.open(home_root(options)).keystore(), OpenKeystore):
         screen.document({"unlocked": True, "until": None})
         screen.say(f"{NO_PASSPHRASE} There is nothing to unlock.")
         return
     if options.unattended:
         if options.passphrase_file in (None, "-"):
             raise UsageError("--unattended needs a file with the passphrase.", "Add --passphrase-file FILE.")
-        await choose_passphrase_file(Home.open(home_root(options)), options.passphrase_file)
+        await choose_passphrase_file(DataDirectory.open(home_root(options)), options.passphrase_file)
         screen.document({"unlocked": False, "until": None, "unattended": True})
         screen.say(
             "The node reads the passphrase from that file for backups and programs, until 'capsa lock --unattended'."

@@ -18,7 +18,7 @@ from capsa.api.home.addresses import (
     peer_addresses,
 )
 from capsa.api.home.bucket_settings import check_endpoint, check_region, check_store
-from capsa.api.home.folder import Home
+from capsa.api.home.folder import DataDirectory
 from capsa.api.home.router import apply_option
 from capsa.api.home.settings import LOG_FORMATS, HomeSettings, check_relay
 from capsa.core.members.statements import check_name
@@ -111,7 +111,7 @@ def main(options: Namespace, screen: Screen) -> None:
     given = settings_of(options)
     level_of_environment()
     root = home_root(options)
-    Home.open(root)
+    DataDirectory.open(root)
     if options.map_port is not None:
         apply_option(root, options.map_port == "on")
     keep_running(root, given, screen, http_server, again=_without_consent(sys.orig_argv[1:]))

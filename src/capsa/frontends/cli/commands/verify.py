@@ -9,7 +9,7 @@ from msgspec.structs import asdict
 
 from capsa.api.copies.reconciliation import repair_copies, verify_and_count
 from capsa.api.copies.verification import CopyReport, VerifiedVersion
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.results import Copies
 from capsa.core.health.lost_catalogs import warn_of_lost_catalogs
 from capsa.core.snapshots.selector import ID_SHOWN
@@ -84,7 +84,7 @@ async def check(options: Namespace, screen: Screen, *, deep: bool = False, repai
             )
 
 
-async def _confirm_release(context: HomeConnection) -> None:
+async def _confirm_release(context: CommandContext) -> None:
     await confirm(
         "Data that no known file or snapshot needs goes to the bin, also that of revoked computers. "
         "If a lost computer turns up later, files that only it knew of may be gone. Release it?",

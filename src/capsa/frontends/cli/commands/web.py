@@ -12,7 +12,7 @@ from threading import Thread
 from typing import Final
 
 from capsa.api import AsyncClient
-from capsa.api.home.folder import Home
+from capsa.api.home.folder import DataDirectory
 from capsa.api.home.node_factory import free_listen
 from capsa.api.home.running_node import wait_for_node
 from capsa.api.home.settings import HomeSettings, read_settings
@@ -75,15 +75,15 @@ def main(options: Namespace, screen: Screen) -> None:
 def _open(options: Namespace, screen: Screen) -> None:
     root: Path = home_root(options)
     if options.token:
-        token = read_token(Home.open(root).root)
+        token = read_token(DataDirectory.open(root).root)
         screen.document({"token": token})
         screen.say(token)
         return
 
     if options.time is not None and not options.lan:
         raise UsageError("--for applies only with --lan.", "Give both, or neither.")
-    url = run(find_address(root)) if Home.exists(root) else None
-    if url is None and is_windowless() and Home.exists(root):
+    url = run(find_address(root)) if DataDirectory.exists(root) else None
+    if url is None and is_windowless() and DataDirectory.exists(root):
         url = run(_start_service(root))
     if options.lan:
         _let_phones_in(root, screen, options.time or _USUAL_TIME, runs=url is not None)
@@ -112,7 +112,7 @@ def _open(options: Namespace, screen: Screen) -> None:
             run(server.run())
         finally:
             save_address(root, "")  # the node itself has no page
-    elif Home.exists(root):
+    elif DataDirectory.exists(root):
         _run_node(root, screen, code, show)
     else:
         _begin(root, screen, code, show)
@@ -153,7 +153,7 @@ def _let_phones_in(root: Path, screen: Screen, time: str, *, runs: bool) -> None
     """Serve the page in the local network; where no node `runs`, run that, too, and go on with it afterwards."""
     from capsa.frontends.cli.commands.web_phones import PhoneServer
 
-    phones = PhoneServer(Home.open(root).root, time)
+    phones = PhoneServer(DataDirectory.open(root).root, time)
     phones.show(screen)
     if runs:
         run(phones.run())

@@ -14,7 +14,7 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
-from capsa.api.home.folder import Home
+from capsa.api.home.folder import DataDirectory
 from capsa.api.home.node_status import ask_transfers
 from capsa.api.home.running_node import link_to_node
 from capsa.core.meters import Meter
@@ -87,7 +87,7 @@ class Monitor:
     def add(self, name: str, home: Path) -> None:
         """Draw a running node."""
         if self._region is not None:
-            self._watches.append(self._pool.submit(lambda: asyncio.run(self._watch(name, Home.open(home)))))
+            self._watches.append(self._pool.submit(lambda: asyncio.run(self._watch(name, DataDirectory.open(home)))))
 
     def mark_killed(self, name: str) -> None:
         """Draw a node as killed."""
@@ -114,7 +114,7 @@ class Monitor:
                 if self._region is not None:
                     self._region.erase()
 
-    async def _watch(self, name: str, home: Home) -> None:
+    async def _watch(self, name: str, home: DataDirectory) -> None:
         """Ask a node what it has, until the end. One that is busy or dead keeps its line."""
         receiving, sending = Meter(window=_WINDOW_SECONDS), Meter(window=_WINDOW_SECONDS)
         link = link_to_node(home)

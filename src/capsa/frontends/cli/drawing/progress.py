@@ -12,7 +12,7 @@ from collections.abc import AsyncIterator, Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, asynccontextmanager, contextmanager
 from typing import Final, Self
 
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.home.node_status import NodeTransfers, PeerLine, ask_peers, ask_transfers
 from capsa.core.ids import NodeId, format_id
 from capsa.core.meters import Meter
@@ -113,7 +113,7 @@ class Progress(AbstractContextManager["Progress"]):
             self._region = region
 
     @asynccontextmanager
-    async def watching(self, connection: HomeConnection, *, wanted: int = 0) -> AsyncIterator[None]:
+    async def watching(self, connection: CommandContext, *, wanted: int = 0) -> AsyncIterator[None]:
         """Within, show a line for each node that copies go to, or blocks come from.
 
         A put is to make `wanted` copies, the home's own included; a get 0. Nothing is shown while the connection to
@@ -148,7 +148,7 @@ class Progress(AbstractContextManager["Progress"]):
         self._screen.erase_progress = None
         self.clear()
 
-    async def _watch(self, connection: HomeConnection) -> None:
+    async def _watch(self, connection: CommandContext) -> None:
         """Ask the node and draw, until cancelled. An error ends only this: the work does not depend on it."""
         try:
             self._nodes = {NodeId(line.node): _NodeMeters(line) for line in await ask_transfers(connection.link)}

@@ -7,7 +7,7 @@ from contextlib import closing
 from pathlib import Path
 from typing import Final
 
-from capsa.api.home.folder import Home
+from capsa.api.home.folder import DataDirectory
 from capsa.api.keystore.new_passphrase import does_unlock, set_passphrase
 from capsa.api.runtime import ThreadWorkers
 from capsa.core.keystore.key_file import FORGOTTEN, OpenKeystore
@@ -24,7 +24,7 @@ async def recover_keystore(root: Path, entropy: bytes, options: Namespace, scree
     A given passphrase that does not unlock the keys becomes the new one, and a damaged keystore is written again.
     An intact keystore never loses its passphrase here.
     """
-    home, unlocker = Home.open(root), CommandUnlocker(options)
+    home, unlocker = DataDirectory.open(root), CommandUnlocker(options)
     before = home.intact_keystore()
     if isinstance(before, OpenKeystore):
         return

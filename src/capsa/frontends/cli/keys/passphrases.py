@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from contextlib import closing
 from typing import Final
 
-from capsa.api.home.folder import Home
+from capsa.api.home.folder import DataDirectory
 from capsa.api.keystore.unlock import VARIABLE, Unlocker, only_unlocked
 from capsa.api.runtime import ThreadWorkers
 from capsa.core.keystore.key_file import FORGOTTEN, SealedKeystore, check_new_passphrase
@@ -50,7 +50,7 @@ class CommandUnlocker(Unlocker):
 
         return await read_passphrases(self._file, Screen(quiet=self._options.quiet), workers)
 
-    async def ask(self, home: Home, keystore: SealedKeystore, workers: Workers) -> bytes:
+    async def ask(self, home: DataDirectory, keystore: SealedKeystore, workers: Workers) -> bytes:
         from capsa.frontends.cli.keys.prompts import ask_hidden, somebody_is_there
 
         if self.has_none or not somebody_is_there():

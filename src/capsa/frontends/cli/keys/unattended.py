@@ -8,8 +8,8 @@ from typing import Final
 
 from capsa.advice import advise
 from capsa.api.desktop.passphrase import offered_place
-from capsa.api.home.connection import HomeConnection
-from capsa.api.home.folder import SAVED_FILE, Home
+from capsa.api.home.connection import CommandContext
+from capsa.api.home.folder import SAVED_FILE, DataDirectory
 from capsa.api.keystore.keychain import recall_keys, remember_keys
 from capsa.api.keystore.unattended import save_passphrase
 from capsa.core.keystore.key_file import SealedKeystore
@@ -36,7 +36,9 @@ class RememberingUnlocker(CommandUnlocker):
     async def given(self, workers: Workers) -> Sequence[str]:
         return (self.passphrase,) if self.passphrase else await super().given(workers)
 
-    async def open_with(self, home: Home, keystore: SealedKeystore, passphrase: str, workers: Workers) -> bytes:
+    async def open_with(
+        self, home: DataDirectory, keystore: SealedKeystore, passphrase: str, workers: Workers
+    ) -> bytes:
         entropy = await super().open_with(home, keystore, passphrase, workers)
         self.passphrase = passphrase
         return entropy
@@ -47,7 +49,7 @@ async def ask_consent(reasons: Sequence[str], question: str, workers: Workers) -
     return await ask_whether(f"\n{paragraphs(reasons)}\n{question} [y/N] ", workers, instead="Run the command again.")
 
 
-async def offer_unattended(connection: HomeConnection, unlocker: RememberingUnlocker, screen: Screen) -> bool:
+async def offer_unattended(connection: CommandContext, unlocker: RememberingUnlocker, screen: Screen) -> bool:
     """Offer the keychain if there is one, and then a private file; return whether the node can now unlock the keys.
 
     Both need the passphrase: that the node keeps the keys unlocked for a while is not enough.
@@ -75,7 +77,7 @@ async def offer_unattended(connection: HomeConnection, unlocker: RememberingUnlo
     return True
 
 
-def _store_in_keychain(home: Home, entropy: bytes) -> None:
+def _store_in_keychain(home: DataDirectory, entropy: bytes) -> None:
     """Store the keys, and read them back as the node will; `RefusedError` if either fails."""
     remember_keys(home, entropy)
     if recall_keys(home) is None:

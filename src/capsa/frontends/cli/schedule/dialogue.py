@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Final
 
 from capsa.advice import Advice, advise
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.home.settings import settings_or_defaults
 from capsa.api.keystore.unattended import NoWayError, can_open_unattended, can_service_open, check_unattended
 from capsa.api.schedule.retention import RetentionPreview
@@ -62,7 +62,7 @@ async def scheduling(options: Namespace, screen: Screen) -> AsyncIterator[Schedu
 class ScheduleDialogue:
     """Asks the user what a new schedule needs. Unlocking the keys and the service are offered once per command."""
 
-    def __init__(self, connection: HomeConnection, unlocker: RememberingUnlocker, screen: Screen) -> None:
+    def __init__(self, connection: CommandContext, unlocker: RememberingUnlocker, screen: Screen) -> None:
         self.connection = connection
         self._unlocker = unlocker
         self._screen = screen

@@ -7,7 +7,7 @@ from typing import Final
 
 from capsa.advice import Advice, advise
 from capsa.api.home.builds import this_build
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.frontends.cli.output import Screen
 from capsa.frontends.cli.start import tell_of_silence
 from capsa.frontends.service.homes import installed_service, start_service
@@ -27,7 +27,7 @@ async def install_service(root: Path, manager: Manager, screen: Screen) -> None:
         screen.note(remark)
 
 
-def warn_of_node(connection: HomeConnection, *, has_manager: bool = True) -> Advice:
+def warn_of_node(connection: CommandContext, *, has_manager: bool = True) -> Advice:
     """Say what keeps the node from following a schedule, and how to change that; the advice is empty if nothing does.
 
     `has_manager` is False if this computer is known to run no services for this user.

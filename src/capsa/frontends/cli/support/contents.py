@@ -21,7 +21,7 @@ from msgspec.structs import asdict, replace
 from capsa.api.health.doctor.checks import examine
 from capsa.api.home.builds import this_build
 from capsa.api.home.connection import connect_home
-from capsa.api.home.folder import Home
+from capsa.api.home.folder import DataDirectory
 from capsa.api.home.node_status import (
     NodeCare,
     NodeStatus,
@@ -35,7 +35,7 @@ from capsa.api.home.node_status import (
     ask_unfinished,
 )
 from capsa.api.home.settings import SECRET_SETTINGS, HomeSettings, read_settings
-from capsa.core.schedule import FolderRule
+from capsa.core.schedule import BackupSettings
 from capsa.core.text.charsets import decode_text
 from capsa.errors import CapsaError
 from capsa.frontends.cli.exits import as_capsa_error
@@ -76,7 +76,7 @@ class Network(Struct, frozen=True):
 
 async def gather(root: Path) -> dict[str, bytes]:
     """Return the files of the bundle by name. Whatever fails on the way is named there."""
-    home = Home.open(root)
+    home = DataDirectory.open(root)
     network = await _ask(root)
     findings = [
         replace(finding, message="") if finding.name in _PERSONAL else finding
@@ -121,7 +121,7 @@ async def _ask(root: Path) -> Network:
         return Network(problem=as_capsa_error(error).message)
 
 
-def _masker(home: Home, settings: HomeSettings, peers: tuple[PeerLine, ...]) -> Masker:
+def _masker(home: DataDirectory, settings: HomeSettings, peers: tuple[PeerLine, ...]) -> Masker:
     names = {home.name, settings.zone or "", socket.gethostname()}
     names.update(text for peer in peers for text in (peer.name, peer.zone))
     with suppress(OSError, KeyError):  # a user of a container may have no name
@@ -190,7 +190,7 @@ def _shown(settings: HomeSettings) -> dict[str, object]:
     return shown
 
 
-def _shown_rule(rule: FolderRule) -> dict[str, object]:
+def _shown_rule(rule: BackupSettings) -> dict[str, object]:
     """Return a schedule with its numbers and switches. Of its texts, it shows only which ones are set."""
     return {
         name: HIDDEN if value and isinstance(value, str | tuple) and name not in _PUBLIC_RULE_TEXTS else value

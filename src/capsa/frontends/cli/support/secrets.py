@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterable
 from contextlib import suppress
 from typing import Final
 
-from capsa.api.home.folder import Home
+from capsa.api.home.folder import DataDirectory
 from capsa.api.home.recovery_phrase import phrase_of
 from capsa.api.home.settings import settings_or_defaults
 from capsa.api.keystore.unlock import VARIABLE
@@ -22,7 +22,7 @@ _LENGTH_MIN: Final = 6
 """Shorter texts are in any file by chance."""
 
 
-def secrets_of(home: Home) -> list[bytes]:
+def secrets_of(home: DataDirectory) -> list[bytes]:
     """Return all secrets of a home that can be read without its passphrase, in every form that they may take."""
     found: list[bytes] = []
     for read in (
@@ -48,7 +48,7 @@ def has_secret(data: bytes, secrets: Iterable[bytes]) -> bool:
     return any(secret.lower() in lowered for secret in secrets)
 
 
-def _entropy(home: Home) -> bytes:
+def _entropy(home: DataDirectory) -> bytes:
     keystore = home.keystore()
     return keystore.entropy if isinstance(keystore, OpenKeystore) else b""
 

@@ -10,7 +10,7 @@ from msgspec import Meta, Struct
 from capsa.api.copies.holders import Holders
 from capsa.api.files import shares
 from capsa.api.results import CopiedFile, File, StoredFile, TrashEntry, Version
-from capsa.api.snapshots.point_in_time import look_back
+from capsa.api.snapshots.point_in_time import catalog_at
 from capsa.core.files.names import spellings
 from capsa.errors import UsageError
 from capsa.frontends.http.operations import Call, Routes
@@ -133,7 +133,7 @@ async def restore(call: Call, body: Restore) -> StoredFile:
 async def share(call: Call, body: Share) -> Shared:
     """Return the cap of a file or a folder."""
     if body.folder:
-        then = await look_back(await call.connection(), body.at, body.key)
+        then = await catalog_at(await call.connection(), body.at, body.key)
         return Shared(body.key, (await shares.share(then, spellings(body.key), folders=True, at=body.at)).cap)
     return Shared(body.key, await call.client.share(body.key, at=body.at))
 

@@ -13,7 +13,7 @@ from msgspec import Struct, field
 from starlette.responses import HTMLResponse, Response
 
 from capsa.advice import advise
-from capsa.api.home.folder import Home
+from capsa.api.home.folder import DataDirectory
 from capsa.api.home.settings import read_settings
 from capsa.api.keystore.kit import are_words_of, note_tried, tried_at, were_words_shown
 from capsa.api.open_home import unshown_kit_of
@@ -187,7 +187,7 @@ async def shut_out(call: Call) -> None:
 
 
 def _check_node(call: Call, node: str) -> None:
-    if node != format_id(Home.open(call.root).node):
+    if node != format_id(DataDirectory.open(call.root).node):
         raise UsageError("This is not the id of this node.", "See 'node' in its status.")
 
 

@@ -10,7 +10,7 @@ from types import SimpleNamespace
 from typing import Any, Final
 
 from capsa.api.copies.departure import leave, undo_leaving
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.members.network import announce_absence
 from capsa.api.members.rotation import newest_secret, rotate
 from capsa.testing.swarm.members.cast import Cast, NewSecret
@@ -44,7 +44,7 @@ class Commands:
         devices = map(cast.device, cast.homes)
         revoked = frozenset(node for node in devices if roster.was_admitted(node) and roster.owner_of(node) is None)
 
-        async def work(connection: HomeConnection) -> None:
+        async def work(connection: CommandContext) -> None:
             await rotate(connection)
             if cast.device(home) not in revoked:  # else the secret is its own, not the network's
                 cast.secrets.append(NewSecret(await newest_secret(connection), revoked, home))
@@ -55,7 +55,7 @@ class Commands:
         """Announce an absence, and switch the computer off: for a while, or now and then for ever."""
         cast, home = self._cast, act.home
 
-        async def work(connection: HomeConnection) -> None:
+        async def work(connection: CommandContext) -> None:
             await announce_absence(connection, _ABSENCE)
 
         async with cast.locks[home]:
@@ -78,7 +78,7 @@ class Commands:
         cast.leaving.add(home)
         left = False
 
-        async def work(connection: HomeConnection) -> None:
+        async def work(connection: CommandContext) -> None:
             nonlocal left
             async for departure in leave(connection):
                 left = departure.left
@@ -95,7 +95,7 @@ class Commands:
     async def stay(self) -> None:
         """Call off what did not end: a computer that was about to leave takes copies for others again."""
 
-        async def work(connection: HomeConnection) -> None:
+        async def work(connection: CommandContext) -> None:
             await undo_leaving(connection)
 
         for home in sorted(self._cast.leaving - self._cast.gone):
@@ -103,7 +103,7 @@ class Commands:
                 self._cast.revoked.add(home)  # it has left, and the command that told it so was killed
         self._cast.leaving.clear()
 
-    async def _run(self, home: str, work: Callable[[HomeConnection], Awaitable[None]]) -> bool:
+    async def _run(self, home: str, work: Callable[[CommandContext], Awaitable[None]]) -> bool:
         """Run a command at a home with its owner's keys; whether it came to its end."""
         cast = self._cast
         member = cast.circle.members[home]

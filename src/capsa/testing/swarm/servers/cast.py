@@ -17,7 +17,7 @@ from capsa.api.copies.verification import verify_copies
 from capsa.api.copies.wait import wait_for_copies
 from capsa.api.health.status import status_of
 from capsa.api.health.verdict import assess
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.home.node_status import ask_unfinished
 from capsa.api.results import File, file_of
 from capsa.client.copies.replication import ask_summary
@@ -67,7 +67,7 @@ class Answers(Struct, frozen=True):
     silent: frozenset[str]
 
 
-async def ask_everything(connection: HomeConnection) -> Answers:
+async def ask_everything(connection: CommandContext) -> Answers:
     """Do what `status`, `top`, `ls`, `info`, `verify` and `wait` do."""
     assessment = await assess(connection, None)
     summary = assessment.facts.summary
@@ -132,7 +132,7 @@ class Servers(Machines):
         The pages of a silent writer that a node fetches become further copies, which the others find a little later.
         """
 
-        async def look(connection: HomeConnection) -> None:
+        async def look(connection: CommandContext) -> None:
             await connection.contents()
             await ask_summary(connection.link)
 
@@ -140,7 +140,7 @@ class Servers(Machines):
         await concurrently(self.command(home, look) for group in self.groups for home in group)
         await asyncio.sleep(_QUICK.confirm_returned)
 
-    async def command(self, home: str, work: Callable[[HomeConnection], Awaitable[T]]) -> T:
+    async def command(self, home: str, work: Callable[[CommandContext], Awaitable[T]]) -> T:
         """Run a function of `capsa.api` at a node, and raise its error."""
 
         async def main(client: SimulatedClient) -> T | CapsaError:

@@ -13,7 +13,7 @@ from msgspec.structs import asdict
 
 from capsa.api.catalog.conflicts import acknowledge_conflicts
 from capsa.api.files.remove import remove
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.results import File
 from capsa.client.scan.jobs import Job, PutOptions
 from capsa.core.health.files import Safety
@@ -81,7 +81,7 @@ class ServersLife:
                     await servers.settle()
                 await servers.command(act.home, partial(self._change, act))
 
-    async def _change(self, act: Act, connection: HomeConnection) -> None:
+    async def _change(self, act: Act, connection: CommandContext) -> None:
         contents, chance = await connection.contents(), self._servers.world.chance
         if act.does is Does.PUT:
             self._seen.update(one.id for one in (await contents.look_up(act.key)).versions)
@@ -96,7 +96,7 @@ class ServersLife:
             self._seen.update([one.id async for view in contents.scan() for one in view.versions[1:]])
             await acknowledge_conflicts(connection)
 
-    async def _expect_conflicts(self, connection: HomeConnection) -> list[str]:
+    async def _expect_conflicts(self, connection: CommandContext) -> list[str]:
         views = (await connection.contents()).scan()
         return [view.key async for view in views if any(one.id not in self._seen for one in view.versions[1:])]
 

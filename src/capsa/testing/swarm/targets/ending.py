@@ -18,7 +18,7 @@ from capsa.api.copies.reconciliation import repair_copies
 from capsa.api.copies.wait import wait_for_copies
 from capsa.api.files.remove import remove
 from capsa.api.health.acknowledgement import acknowledge
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.members.lost_catalogs import acknowledge_lost_catalogs
 from capsa.api.restore.run import dismiss_restore
 from capsa.api.schedule.backups import list_backups
@@ -132,7 +132,7 @@ class Ending:
         if left and not self._troubles.has_harmed and not self._cast.plan.has(Does.REPLACE):  # that changes the prefix
             violated(Invariant.BACKUP_HEALS, f"a check by {how.home} has left the bad sectors in {left[0]}")
 
-    async def _acknowledge(self, home: str, connection: HomeConnection) -> None:
+    async def _acknowledge(self, home: str, connection: CommandContext) -> None:
         """Give up unfinished restores and paused backups, and accept mass changes and late backups."""
         for folder in sorted({one.prefix for one in await list_snapshots(connection)}):
             with suppress(NotFoundError):
@@ -179,7 +179,7 @@ class Ending:
 
         readable = set[object]()  # a version that differs only in its time looks the same in a recovery
 
-        async def find_unreadable(connection: HomeConnection) -> list[VersionEntry]:
+        async def find_unreadable(connection: CommandContext) -> list[VersionEntry]:
             versions = [one async for view in (await connection.contents()).scan("") for one in view.versions]
             unreadable = [one for one in versions if not await can_read(connection, one)]
             readable.update(file_of(one) for one in versions if one not in unreadable)
@@ -197,7 +197,7 @@ class Ending:
                 if there := there + [f"snapshot {one[:8]}" for one in damaged if one in recovery.snapshots]:
                     violated(Invariant.NO_FALSE_ALARM, f"{home} has lost {there[0]}, which {name} has")
 
-        async def give_up(connection: HomeConnection) -> None:
+        async def give_up(connection: CommandContext) -> None:
             if damaged:
                 await forget_snapshots(connection, SnapshotChoice(damaged))
             for one in versions:
@@ -212,7 +212,7 @@ class Ending:
         if cast.revoked:
             await cast.command(how, self._release_if_advised)
 
-    async def _release_if_advised(self, connection: HomeConnection) -> None:
+    async def _release_if_advised(self, connection: CommandContext) -> None:
         release = Remedy("repair", ("--release-unneeded",))
         if any(release in one.full_advice.remedies for one in await sync_targets(connection)):
             await repair_copies(connection, release_unneeded=True)
@@ -226,8 +226,8 @@ class Ending:
         """Run `target remove --force` for the targets that are on no medium any more."""
         names = [name for medium in self._shelf for name in medium.objects]
 
-        async def work(connection: HomeConnection) -> None:
-            async def unlocked() -> HomeConnection:
+        async def work(connection: CommandContext) -> None:
+            async def unlocked() -> CommandContext:
                 return connection
 
             for target in sorted(target for medium in self._shelf for target in medium.ids):
@@ -280,7 +280,7 @@ class Ending:
         return ""
 
     async def _lists_alarm(self, home: str) -> str:
-        async def work(connection: HomeConnection) -> str:
+        async def work(connection: CommandContext) -> str:
             async for copies in list_files(connection, ("",)):
                 if copies.lacks_copies:
                     return f"lists {copies.version.key} as lacking copies"
@@ -320,7 +320,7 @@ class Ending:
         await self._owner.forget(how, self._shelf.media[cast.plan.media[0]], self._chance)
         options = BackupArguments(acknowledge=True)
 
-        async def back_up(connection: HomeConnection) -> dict[str, Set[bytes]]:
+        async def back_up(connection: CommandContext) -> dict[str, Set[bytes]]:
             await backup(connection, folder.path, folder.key, options)
             return {home: cast.knowledge(home).blocks}
 

@@ -13,12 +13,12 @@ from typing import Final
 
 from blake3 import blake3
 
-from capsa.api.backup.order import BackupSummary
+from capsa.api.backup.request import BackupSummary
 from capsa.api.backup.targets import sync_targets
 from capsa.api.copies.reconciliation import verify_and_count
 from capsa.api.copies.verification import CopyReport
 from capsa.api.drill.run import drill
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.members.replacement import replace_computer
 from capsa.api.restore.plan import RestoreArguments
 from capsa.api.restore.run import restore_folder
@@ -167,7 +167,7 @@ class Owner:
     async def forget(self, how: Command, medium: Medium, chance: random.Random) -> bool:
         """Forget all snapshots but the last one."""
 
-        async def work(connection: HomeConnection) -> bool:
+        async def work(connection: CommandContext) -> bool:
             if ids := [one.id for one in await list_snapshots(connection)][:-1]:
                 await forget_snapshots(connection, SnapshotChoice(ids))
             return bool(ids)

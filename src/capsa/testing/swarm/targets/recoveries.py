@@ -12,12 +12,12 @@ from unittest import mock
 from blake3 import blake3
 from msgspec import Struct
 
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.home.create import recovering
 from capsa.api.recovery import find_source
 from capsa.api.results import RecoveredHome
 from capsa.api.snapshots.listing import list_snapshots
-from capsa.api.snapshots.point_in_time import look_back
+from capsa.api.snapshots.point_in_time import catalog_at
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.files.caps import Cap
 from capsa.errors import CapsaError
@@ -53,7 +53,7 @@ def file_of(version: VersionEntry) -> File:
     return version.key, version.digest
 
 
-async def can_read(connection: HomeConnection, version: VersionEntry) -> bool:
+async def can_read(connection: CommandContext, version: VersionEntry) -> bool:
     """Whether a version can be read; raises a `ViolationError` for wrong bytes."""
     reader, out = connection.reader(listed=True), io.BytesIO()
     try:
@@ -65,11 +65,11 @@ async def can_read(connection: HomeConnection, version: VersionEntry) -> bool:
     return True
 
 
-async def recover_from(cast: Cast, home: str, place: str, connection: HomeConnection) -> RecoveredHome:
+async def recover_from(cast: Cast, home: str, place: str, connection: CommandContext) -> RecoveredHome:
     """Do as `recover --from PLACE`, in a data directory that the simulation has laid out already."""
 
     @asynccontextmanager
-    async def connect_home(*arguments: object, **options: object) -> AsyncIterator[HomeConnection]:
+    async def connect_home(*arguments: object, **options: object) -> AsyncIterator[CommandContext]:
         yield connection
 
     simulated = {
@@ -125,7 +125,7 @@ class Recoveries:
             return outcome
         return Recovery(outcome.message if outcome else "the command did not end")
 
-    async def _read_all(self, home: str, place: str, connection: HomeConnection) -> Recovery:
+    async def _read_all(self, home: str, place: str, connection: CommandContext) -> Recovery:
         found = Recovery(is_complete=(await recover_from(self._cast, home, place, connection)).complete)
         readable = dict[Cap, bool]()
 
@@ -139,7 +139,7 @@ class Recoveries:
             found.removed |= {*map(file_of, view.removed)} - {*map(file_of, view.versions)}
         for snapshot in await list_snapshots(connection):
             try:
-                contents = await (await look_back(connection, snapshot, snapshot.prefix)).shown()
+                contents = await (await catalog_at(connection, snapshot, snapshot.prefix)).shown()
                 shown = [view.current async for view in contents.scan("") if view.current]
             except CapsaError:
                 continue

@@ -6,12 +6,12 @@ from capsa.advice import Advice, Remedy
 from capsa.api.backup.targets import sync_targets
 from capsa.api.health.acknowledgement import acknowledge
 from capsa.api.health.verdict import assess
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.restore.run import dismiss_restore
 from capsa.core.health.diagnosis.findings import Finding
 
 
-async def follow_remedies(connection: HomeConnection) -> Finding | None:
+async def follow_remedies(connection: CommandContext) -> Finding | None:
     """Follow one remedy of each finding; return a finding that has outlasted a remedy which reported success."""
     for finding in (await assess(connection, None)).verdict.findings:
         for remedy in Advice.of(finding.advice).remedies:
@@ -22,7 +22,7 @@ async def follow_remedies(connection: HomeConnection) -> Finding | None:
     return None
 
 
-async def _carry_out(connection: HomeConnection, remedy: Remedy) -> bool:
+async def _carry_out(connection: CommandContext, remedy: Remedy) -> bool:
     """Run a remedy that gives up no data; return whether it was run, and has reported success."""
     match remedy.words:
         case ("target", "sync"):

@@ -15,7 +15,7 @@ from typing import TypeVar
 from msgspec import Struct
 
 from capsa.api.health.verdict import Health, ask_health
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.snapshots.listing import Snapshot, list_snapshots
 from capsa.api.targets.listing import Target, list_targets
 from capsa.core.catalog.entries import VersionEntry
@@ -61,11 +61,11 @@ class Statements:
         self._dropped = defaultdict[File | str, set[str]](set)
         """The computers that have listed a file or a snapshot, and list it no more."""
 
-    async def run(self, how: Command, work: Callable[[HomeConnection], Awaitable[T]]) -> tuple[T, Sight] | None:
+    async def run(self, how: Command, work: Callable[[CommandContext], Awaitable[T]]) -> tuple[T, Sight] | None:
         """Run a command; return its result and what the computer lists then, or None if either failed."""
         cast, home = self._cast, how.home
 
-        async def work_and_list(connection: HomeConnection) -> tuple[T, Sight]:
+        async def work_and_list(connection: CommandContext) -> tuple[T, Sight]:
             result = await work(connection)
             copies = [one.as_known_to(home) for one in self._shelf if home not in one.unaware]
             unlocked = replace(connection, opened=cast.keys)

@@ -8,7 +8,7 @@ from collections.abc import Iterable
 from functools import partial
 from typing import Final
 
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.members.revoke import revoke
 from capsa.api.targets.listing import list_targets
 from capsa.api.targets.tasks import AddedTarget
@@ -286,7 +286,7 @@ class Troubles:
             await asyncio.sleep(_NOTICED_SECONDS)
 
 
-async def _revoke(connection: HomeConnection, name: str) -> object:
+async def _revoke(connection: CommandContext, name: str) -> object:
     return await revoke(connection, name)
 
 

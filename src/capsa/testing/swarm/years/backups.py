@@ -11,12 +11,12 @@ from contextlib import AbstractAsyncContextManager, nullcontext, suppress
 
 from msgspec.structs import replace
 
-from capsa.api.backup.order import BackupOrder, BackupSummary
-from capsa.api.backup.run import back_up
+from capsa.api.backup.request import BackupRequest, BackupSummary
+from capsa.api.backup.run import run_with_hooks
 from capsa.api.files.get import get_folder
 from capsa.api.files.put import PutFolderArguments, put_folder
 from capsa.api.health.verdict import ask_health
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.home.settings import SETTINGS_FILE, read_settings
 from capsa.api.restore.run import dismiss_restore
 from capsa.api.results import FailedFile, RemovedFile, StoredFile
@@ -31,7 +31,7 @@ from capsa.api.snapshots.restores import check_restores
 from capsa.client.scan.jobs import ignore_progress
 from capsa.core.files.names import spellings
 from capsa.core.ids import NodeId
-from capsa.core.schedule import FolderRule, Run, RunOrder, history_of
+from capsa.core.schedule import BackupSettings, Run, RunOrder, history_of
 from capsa.core.snapshots.rules import KeepRules
 from capsa.errors import CapsaError
 from capsa.testing.swarm.ledger import Put
@@ -42,7 +42,7 @@ from capsa.testing.swarm.years.folders import Folder
 from capsa.testing.swarm.years.plans import Does, Feature, Seen
 from capsa.testing.swarm.years.retention import Retention
 
-_Store = Callable[[HomeConnection, Folder, Mapping[str, Put]], Awaitable[bool]]
+_Store = Callable[[CommandContext, Folder, Mapping[str, Put]], Awaitable[bool]]
 """Stores a folder, whose files have these puts; returns whether the mirror came to its end."""
 
 
@@ -76,7 +76,7 @@ class Backups:
     async def mirror(self, how: Command, chance: random.Random) -> bool:
         """Change the folder, and store it as `put -r --mirror` does."""
 
-        async def store(connection: HomeConnection, folder: Folder, puts: Mapping[str, Put]) -> bool:
+        async def store(connection: CommandContext, folder: Folder, puts: Mapping[str, Put]) -> bool:
             options = PutFolderArguments(mirror=True, snapshot=chance.random() < 0.5)
             async for one in put_folder(connection, folder.path, None, options, exclude=(), progress=ignore_progress):
                 if isinstance(one, StoredFile):
@@ -94,7 +94,7 @@ class Backups:
         cast, home = self._cast, how.home
         options = BackupArguments(keep=self._rules, local_copy="yes" if self._has_local_copy else "no", adopt=True)
 
-        async def store(connection: HomeConnection, folder: Folder, puts: Mapping[str, Put]) -> bool:
+        async def store(connection: CommandContext, folder: Folder, puts: Mapping[str, Put]) -> bool:
             if not self._has_local_copy:
                 self._book.drop_local_copies(home, puts)
             try:
@@ -122,13 +122,13 @@ class Backups:
         """Run `forget --keep-last` for the folder; return whether that forgot a snapshot."""
         key, rules = self.folder(how.home).key, KeepRules(last=chance.choice((1, 1, 1, 2)))
 
-        async def work(connection: HomeConnection) -> bool:
+        async def work(connection: CommandContext) -> bool:
             async with self._retention.applying(connection, how.home, key):
                 return bool((await forget_snapshots(connection, SnapshotChoice(folder=(key,)), rules)).forgotten)
 
         return await self._cast.command(how, work) is True
 
-    def _with_rules(self, connection: HomeConnection, home: str) -> AbstractAsyncContextManager[None]:
+    def _with_rules(self, connection: CommandContext, home: str) -> AbstractAsyncContextManager[None]:
         return self._retention.applying(connection, home, self.folder(home).key) if self._rules else nullcontext()
 
     def _note_backup(self, home: str, puts: Mapping[str, Put], snapshot: Snapshot | None) -> None:
@@ -156,7 +156,7 @@ class Backups:
     async def night(self, how: Command, chance: random.Random) -> bool:
         """Change the folder, and have it backed up as the node's scheduler does."""
 
-        async def store(connection: HomeConnection, folder: Folder, puts: Mapping[str, Put]) -> bool:
+        async def store(connection: CommandContext, folder: Folder, puts: Mapping[str, Put]) -> bool:
             root, began = connection.home.root, connection.clock.now()
             if not read_settings(root).keep:
                 keep = f'[[keep]]\nfolder = "~/{how.home}/{folder.key}"\nkey = "{folder.key}"\nmirror = true\n'
@@ -188,7 +188,7 @@ class Backups:
             await self._cast.command(Command(how.home), store_settings)
         return is_done
 
-    async def _runs(self, connection: HomeConnection, home: str) -> dict[str, Snapshot]:
+    async def _runs(self, connection: CommandContext, home: str) -> dict[str, Snapshot]:
         """Return the snapshots of a computer's folder by their ids: a scheduled backup does not name its own."""
         if not self._cast.is_concurrent:
             with suppress(CapsaError):
@@ -198,11 +198,11 @@ class Backups:
     async def garble(self, how: Command, chance: random.Random) -> None:
         """Garble the folder, and store it as `backup` does."""
 
-        async def store(connection: HomeConnection, folder: Folder, puts: Mapping[str, Put]) -> bool:
+        async def store(connection: CommandContext, folder: Folder, puts: Mapping[str, Put]) -> bool:
             folder.garble(chance, connection.clock.now())
             for key, data in folder.read().items():
                 self._book.begin_put(how.home, key, data)
-            await back_up(connection, BackupOrder(FolderRule(str(folder.path), folder.key), meant=True))
+            await run_with_hooks(connection, BackupRequest(BackupSettings(str(folder.path), folder.key), meant=True))
             return False
 
         await self._store(how, chance, store)
@@ -250,7 +250,7 @@ class Backups:
     async def _store(self, how: Command, chance: random.Random, store: _Store, *, change: bool = True) -> bool:
         cast, book, folder = self._cast, self._book, self.folder(how.home)
 
-        async def work(connection: HomeConnection) -> bool:
+        async def work(connection: CommandContext) -> bool:
             begun = now()
             book.last_run.pop(how.home, None)
             if change:
@@ -296,7 +296,7 @@ class Backups:
         """Restore the folder and resume its backup, if that is paused; else fetch it, as `get -r` does."""
         folder = self.folder(how.home)
 
-        async def work(connection: HomeConnection) -> bool:
+        async def work(connection: CommandContext) -> bool:
             before, backups = folder.read(), await list_backups(connection)
             paused = any((one.key, one.state) == (folder.key, "paused") for one in backups.folders)
             self._restores[how.home] += 1
@@ -321,7 +321,7 @@ class Backups:
         """Fetch a folder to another place, and store it again."""
         folder = Folder(self._cast.scratch / home / "again" / key, key)
 
-        async def work(connection: HomeConnection) -> None:
+        async def work(connection: CommandContext) -> None:
             await ask_health(connection)  # that is how the owner learns of it
             await _fetch(connection, folder)
             options = PutFolderArguments()
@@ -333,10 +333,10 @@ class Backups:
     async def settle(self, home: str, chance: random.Random) -> None:
         """Resume or dismiss the backups of lost computers, and let the computer's own run once more."""
 
-        async def find(connection: HomeConnection) -> set[str]:
+        async def find(connection: CommandContext) -> set[str]:
             return {one.key for one in (await list_backups(connection)).folders if one.state in {"paused", "stopped"}}
 
-        async def dismiss(connection: HomeConnection) -> None:
+        async def dismiss(connection: CommandContext) -> None:
             for key in sorted(await find(connection)):
                 await dismiss_backup(connection, key)
 
@@ -348,7 +348,7 @@ class Backups:
             await self.night(Command(home), chance)
 
 
-async def _fetch(connection: HomeConnection, folder: Folder) -> None:
+async def _fetch(connection: CommandContext, folder: Folder) -> None:
     asked = spellings(folder.key)
     async for _ in get_folder(connection, asked, folder.path.parent, overwrite=False, progress=ignore_progress):
         pass

@@ -15,8 +15,8 @@ from typing import Final, TypeVar
 from msgspec import Struct
 from msgspec.structs import replace
 
-from capsa.api.home.connection import HomeConnection
-from capsa.api.home.folder import Home
+from capsa.api.home.connection import CommandContext
+from capsa.api.home.folder import DataDirectory
 from capsa.core.ids import BlockId, NodeId
 from capsa.core.members.roster import Roster
 from capsa.errors import CapsaError
@@ -109,7 +109,7 @@ class Cast(Machines):
         self.observer = self.promises
         self._window = Window()
         self._known: dict[str, Knowledge] = {}
-        self._folders: dict[str, Home] = {}
+        self._folders: dict[str, DataDirectory] = {}
         self._numbers = Counter({plan.desks[0]: 1})
         self._slept = 0.0
         self._busy = Counter[str]()
@@ -325,7 +325,7 @@ class Cast(Machines):
 
     # --- commands
 
-    def folder_of(self, home: str) -> Home:
+    def folder_of(self, home: str) -> DataDirectory:
         """Return a computer's home folder."""
         if home not in self._folders:
             self._folders[home] = lay_out_home(self.circle, home, self.scratch / home / "capsa")
@@ -343,7 +343,7 @@ class Cast(Machines):
         """Return when that last ended; infinity while it goes on."""
         return math.inf if self._busy[home] else self._idle_since.get(home, 0.0)
 
-    async def command(self, how: Command, work: Callable[[HomeConnection], Awaitable[T]]) -> T | CapsaError | None:
+    async def command(self, how: Command, work: Callable[[CommandContext], Awaitable[T]]) -> T | CapsaError | None:
         """Run a function of `capsa.api`: return what it returns, its error, or None if it did not come to its end."""
         keys = None if how.locked else self.circle.members[how.home].keys
 

@@ -9,7 +9,7 @@ from typing import Final
 
 from capsa.api.copies.reconciliation import repair_copies
 from capsa.api.files.remove import Removal
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.snapshots.forget import SnapshotChoice, forget_snapshots
 from capsa.api.snapshots.listing import list_snapshots
 from capsa.errors import CapsaError
@@ -55,7 +55,7 @@ class Clearance:
                 return
         violated(Invariant.SPACE_RETURNS, f"after two repairs{' with --release-unneeded' * at_once}, {left}")
 
-    async def _run(self, home: str, work: Callable[[HomeConnection], Awaitable[object]]) -> None:
+    async def _run(self, home: str, work: Callable[[CommandContext], Awaitable[object]]) -> None:
         outcome = await self._cast.command(Command(home), work)
         if outcome is None or isinstance(outcome, CapsaError):
             violated(Invariant.SPACE_RETURNS, f"{home} cannot remove everything: {outcome!r}")
@@ -71,10 +71,10 @@ class Clearance:
         return ""
 
 
-async def _remove_files(connection: HomeConnection) -> object:
+async def _remove_files(connection: CommandContext) -> object:
     return [one async for one in Removal(["."], version=None, recursive=True).run(connection)]
 
 
-async def _forget_all(connection: HomeConnection) -> object:
+async def _forget_all(connection: CommandContext) -> object:
     ids = [one.id for one in await list_snapshots(connection)]
     return ids and await forget_snapshots(connection, SnapshotChoice(ids))

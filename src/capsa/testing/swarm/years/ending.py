@@ -9,13 +9,13 @@ from functools import partial
 from typing import Final
 
 from capsa.advice import Advice
-from capsa.api.backup.order import BackupSummary
+from capsa.api.backup.request import BackupSummary
 from capsa.api.copies.departure import undo_leaving
 from capsa.api.copies.reconciliation import repair_copies
 from capsa.api.copies.verification import CopyReport
 from capsa.api.files.remove import remove
 from capsa.api.health.verdict import Assessment, Health, assess
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.schedule.backups import store_settings
 from capsa.api.snapshots.forget import SnapshotChoice, forget_snapshots
 from capsa.api.snapshots.listing import list_snapshots
@@ -239,7 +239,7 @@ class Ending:
         if book.losses and isinstance(listed := await cast.command(Command(cast.living[-1]), list_snapshots), list):
             ids = sorted({*ids, *(one.id for one in listed if one.damaged and one.id not in whole)})
 
-        async def work(connection: HomeConnection) -> bool:
+        async def work(connection: CommandContext) -> bool:
             if ids:
                 book.forgotten.update(ids)
                 await forget_snapshots(connection, SnapshotChoice(ids))

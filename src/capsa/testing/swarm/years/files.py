@@ -11,7 +11,7 @@ from typing import Final
 from capsa.api.copies.offload import offload
 from capsa.api.files.put import NewFile, PutOptions, write_several
 from capsa.api.files.remove import Removal
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.results import FailedFile, OffloadedFile, RemovedFile
 from capsa.api.snapshots.create import make_snapshot
 from capsa.api.snapshots.forget import SnapshotChoice, forget_snapshots
@@ -55,7 +55,7 @@ class Files:
         cast, book, begun = self._cast, self._book, now()
         files = [NewFile(key, draw_content(chance), _MODIFIED) for key in chance.sample(KEYS, chance.randint(1, 3))]
 
-        async def work(connection: HomeConnection) -> bool:
+        async def work(connection: CommandContext) -> bool:
             puts = {file.key: book.begin_put(how.home, file.key, file.data) for file in files}
             options = PutOptions(new_version=True, wait=chance.random() < 0.7)
             for stored in await write_several(connection, files, options):
@@ -75,7 +75,7 @@ class Files:
         """Write two objects and delete a third, as the S3 frontend does for a bucket without versioning."""
         book, (*written, deleted) = self._book, chance.sample(OBJECTS, len(OBJECTS))
 
-        async def work(connection: HomeConnection) -> bool:
+        async def work(connection: CommandContext) -> bool:
             for key in written:
                 with book.removing(how.home, [key], of=self._cast.computers):
                     put = book.begin_put(how.home, key, draw_content(chance))
@@ -91,7 +91,7 @@ class Files:
         """Remove some keys, with all their versions."""
         book, keys = self._book, chance.sample(KEYS, chance.randint(1, 3))
 
-        async def work(connection: HomeConnection) -> bool:
+        async def work(connection: CommandContext) -> bool:
             with book.removing(how.home, keys, of=self._cast.computers) as removals:
                 async for one in Removal(keys, version=None, recursive=False).run(connection):
                     if isinstance(one, RemovedFile):
@@ -103,7 +103,7 @@ class Files:
     async def offload(self, how: Command, chance: random.Random, *, undo: bool = False) -> bool:
         """Offload all files, or fetch them back."""
 
-        async def work(connection: HomeConnection) -> bool:
+        async def work(connection: CommandContext) -> bool:
             outcomes = [one async for one in offload(connection, ["."], recursive=True, undo=undo)]
             return any(isinstance(one, OffloadedFile) for one in outcomes)
 
@@ -112,7 +112,7 @@ class Files:
     async def snapshot(self, how: Command, chance: random.Random) -> bool:
         """Make a snapshot of everything."""
 
-        async def work(connection: HomeConnection) -> bool:
+        async def work(connection: CommandContext) -> bool:
             return (await make_snapshot(connection)).complete
 
         return await self._cast.command(how, work) is True
@@ -120,7 +120,7 @@ class Files:
     async def forget(self, how: Command, chance: random.Random) -> bool:
         """Forget some snapshots, whichever computer made them."""
 
-        async def work(connection: HomeConnection) -> bool:
+        async def work(connection: CommandContext) -> bool:
             if ids := [one.id for one in await list_snapshots(connection) if chance.random() < 0.6]:
                 self._book.forgotten.update(ids)
                 await forget_snapshots(connection, SnapshotChoice(ids))
@@ -134,7 +134,7 @@ class Files:
         due, found = self._due(how.home, since), set[tuple[str, bytes]]()
         failures = list[CapsaError]()
 
-        async def work(connection: HomeConnection) -> bool:
+        async def work(connection: CommandContext) -> bool:
             reader = connection.reader(listed=True)
             for view in (await (await connection.contents()).look_up_all({key for key, _ in due})).values():
                 for version in (one for one in view.versions if (one.key, book.contents[one.digest]) in due):
@@ -169,7 +169,7 @@ class Files:
         return there & {(one.key, one.put.content) for one in stored}
 
 
-async def _object_view(connection: HomeConnection) -> ObjectView:
+async def _object_view(connection: CommandContext) -> ObjectView:
     async def look() -> Sight:
         return Sight(connection, await connection.contents())
 

@@ -13,7 +13,7 @@ from functools import partial
 from capsa.advice import Remedy
 from capsa.api.health.acknowledgement import acknowledge
 from capsa.api.health.warnings import Topic
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.schedule.targets import stop_using_target
 from capsa.api.snapshots.listing import list_snapshots
 from capsa.core.ids import format_id
@@ -63,8 +63,8 @@ class RemedyFollower:
             await self._upkeep.change_copies(how, self._chance, number)
 
     async def _forget_target(self, home: str, target: str) -> None:
-        async def forget(connection: HomeConnection) -> None:
-            async def unlocked() -> HomeConnection:
+        async def forget(connection: CommandContext) -> None:
+            async def unlocked() -> CommandContext:
                 return connection
 
             await stop_using_target(connection, target, unlocked)

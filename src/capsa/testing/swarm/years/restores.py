@@ -9,11 +9,11 @@ from __future__ import annotations
 import random
 import shutil
 
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.restore.plan import RestoreArguments
 from capsa.api.restore.run import restore_folder
 from capsa.api.snapshots.listing import Snapshot, list_snapshots
-from capsa.api.snapshots.point_in_time import look_back
+from capsa.api.snapshots.point_in_time import catalog_at
 from capsa.core.health.files import Safety
 from capsa.testing.swarm.violations import Invariant, violated
 from capsa.testing.swarm.years.book import Book
@@ -88,7 +88,7 @@ class Restores:
         cast, book, target = self._cast, self._book, self._cast.scratch / "restored"
         name = f"snapshot {snapshot.id[:8]} of {snapshot.prefix!r}"
 
-        async def work(connection: HomeConnection) -> str:
+        async def work(connection: CommandContext) -> str:
             for folder in await _top_folders(connection, snapshot):
                 done = await restore_folder(connection, folder, target, RestoreArguments(at=snapshot))
                 if done.failed:
@@ -114,9 +114,9 @@ class Restores:
         cast.reached.note(Seen.RESTORED)
 
 
-async def _top_folders(connection: HomeConnection, snapshot: Snapshot) -> list[str]:
+async def _top_folders(connection: CommandContext, snapshot: Snapshot) -> list[str]:
     """Return the folders of a snapshot: `restore` takes one at a time."""
     if snapshot.prefix:
         return [snapshot.prefix] if snapshot.files else []
-    contents = await (await look_back(connection, snapshot, "")).shown()
+    contents = await (await catalog_at(connection, snapshot, "")).shown()
     return sorted({view.key.partition("/")[0] async for view in contents.scan("")})

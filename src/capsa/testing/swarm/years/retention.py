@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.snapshots.listing import Snapshot, list_snapshots
 from capsa.testing.swarm.violations import Invariant, violated
 from capsa.testing.swarm.years.book import Book
@@ -22,7 +22,7 @@ class Retention:
         self._book = book
 
     @asynccontextmanager
-    async def applying(self, connection: HomeConnection, home: str, folder: str) -> AsyncIterator[None]:
+    async def applying(self, connection: CommandContext, home: str, folder: str) -> AsyncIterator[None]:
         """Allow keep rules to forget snapshots of a folder; if no other command runs, check which ones they forgot."""
         cast, book = self._cast, self._book
         book.ruled.add(folder)
@@ -50,5 +50,5 @@ class Retention:
         return {id_of(one) for one in cast.look(cast.members).snapshots() if others.has_snapshot(one)}
 
 
-async def _listed(connection: HomeConnection, folder: str) -> dict[str, Snapshot]:
+async def _listed(connection: CommandContext, folder: str) -> dict[str, Snapshot]:
     return {one.id: one for one in await list_snapshots(connection) if one.prefix == folder}

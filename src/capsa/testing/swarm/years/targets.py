@@ -17,7 +17,7 @@ from blake3 import blake3
 from msgspec import Struct
 
 from capsa.api.backup.targets import sync_targets
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.snapshots.listing import Snapshot, list_snapshots
 from capsa.api.targets.listing import ask_targets
 from capsa.api.targets.tasks import remove_target
@@ -118,7 +118,7 @@ class Targets:
         """Run `target sync`, and note which snapshots the drive has then."""
         node = format_id(self._cast.node(how.home))
 
-        async def work(connection: HomeConnection) -> bool:
+        async def work(connection: CommandContext) -> bool:
             own = {one.id: one for one in await list_snapshots(connection) if one.device == node and not one.damaged}
             done = await sync_targets(connection, check=chance.random() < 0.2)
             self._cast.tell(f"  {[(one.state, one.failure) for one in done]}")
@@ -142,7 +142,7 @@ class Targets:
         """Keep a copy of the drive as the faults have left it, and run `target remove` at each computer."""
         cast, book = self._cast, self._book
 
-        async def remove(connection: HomeConnection) -> None:
+        async def remove(connection: CommandContext) -> None:
             for line in await ask_targets(connection):
                 await remove_target(connection, line.id, force=True)
 
@@ -207,7 +207,7 @@ def _wear(drive: SimDrive, chance: random.Random) -> None:
             drive.objects[name] = data[:at] + bytes([data[at] ^ 1]) + data[at + 1 :]
 
 
-async def _digests(connection: HomeConnection) -> dict[str, bytes]:
+async def _digests(connection: CommandContext) -> dict[str, bytes]:
     """Read all current files; return the digests of their bytes, by key."""
     digests, reader = {}, connection.reader(listed=True)
     async for view in (await connection.contents()).scan(""):

@@ -14,7 +14,7 @@ from msgspec import Struct
 
 from capsa.api.files.bin import empty_bin, restore_at
 from capsa.api.files.remove import Removal
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.results import FailedFile
 from capsa.api.snapshots.forget import SnapshotChoice, forget_snapshots
 from capsa.api.snapshots.listing import list_snapshots
@@ -63,11 +63,11 @@ class Thief:
         is_overtaken = any(_is_overtaken(known, cast.knowledge(one)) for one, known in friends.items())
         self._past = _Past(time, at, friends, cast.look(cast.homes), is_overtaken)
 
-        async def remove(connection: HomeConnection) -> None:
+        async def remove(connection: CommandContext) -> None:
             async for _ in Removal(["."], version=None, recursive=True, from_snapshots=True).run(connection):
                 pass
 
-        async def forget(connection: HomeConnection) -> None:
+        async def forget(connection: CommandContext) -> None:
             if ids := [one.id for one in await list_snapshots(connection) if chance.random() < 0.7]:
                 book.forgotten.update(ids)
                 await forget_snapshots(connection, SnapshotChoice(ids))
@@ -87,7 +87,7 @@ class Thief:
         if past is None:
             return False
 
-        async def work(connection: HomeConnection) -> list[FailedFile]:
+        async def work(connection: CommandContext) -> list[FailedFile]:
             results = restore_at(connection, datetime.fromtimestamp(past.time, UTC))
             return [one async for one in results if isinstance(one, FailedFile)]
 

@@ -9,7 +9,7 @@ from typing import Final
 
 from capsa.api.copies.departure import leave
 from capsa.api.copies.eviction import evict
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.members.replacement import replace_computer
 from capsa.api.members.revoke import Revocation, revoke
 from capsa.client.catalog.recovery import recover
@@ -64,7 +64,7 @@ class Troubles:
         cast.recovering.add(home)
         cast.start(home)
 
-        async def work(connection: HomeConnection) -> bool:
+        async def work(connection: CommandContext) -> bool:
             for _ in range(_ADMISSION_SECONDS):
                 if (await connection.link.ask(Greet(), Greeted)).admitted:
                     return bool((await recover(connection.link, connection.owner())).answered)
@@ -82,7 +82,7 @@ class Troubles:
         cast = self._cast
         lost = [home for home in cast.computers if home in cast.lost - cast.recovering]
 
-        async def work(connection: HomeConnection) -> Revocation:
+        async def work(connection: CommandContext) -> Revocation:
             return (await replace_computer(connection, format_id(cast.node(lost[-1])))).revocation
 
         if not lost or not await self._revoke(how, lost[-1], work):
@@ -155,7 +155,7 @@ class Troubles:
         """Have a friend leave the network, with care or at once."""
         cast, home, at_once = self._cast, how.home, chance.random() < 0.3
 
-        async def work(connection: HomeConnection) -> bool:
+        async def work(connection: CommandContext) -> bool:
             return [one.left async for one in leave(connection, now=at_once)][-1]
 
         self.leaving.add(home)
@@ -170,7 +170,7 @@ class Troubles:
     async def evict(self, how: Command, chance: random.Random, *, undo: bool = False) -> bool:
         """Have a friend keep nothing more for the owner, or keep something again."""
 
-        async def work(connection: HomeConnection) -> bool:
+        async def work(connection: CommandContext) -> bool:
             await evict(connection, [format_id(self._cast.keys.owner)], undo=undo)
             return True
 
@@ -207,11 +207,11 @@ class Troubles:
         subject = cast.node(other) if other in cast.computers else cast.circle.members[other].keys.owner
         return await self._revoke(how, other, lambda connection: revoke(connection, format_id(subject)))
 
-    async def _revoke(self, how: Command, other: str, work: Callable[[HomeConnection], Awaitable[Revocation]]) -> bool:
+    async def _revoke(self, how: Command, other: str, work: Callable[[CommandContext], Awaitable[Revocation]]) -> bool:
         """Run a command that revokes a computer: it must fetch what only that one has, or else tell what is lost."""
         cast, verdicts, home = self._cast, self._verdicts, how.home
 
-        async def checked(connection: HomeConnection) -> bool:
+        async def checked(connection: CommandContext) -> bool:
             begun, before = now(), verdicts.listed(home)
             answered = all(cast.answers(one, since=begun - HEARD_SECONDS) for one in (home, other))
             with self._book.losing(other):

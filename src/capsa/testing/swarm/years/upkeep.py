@@ -8,7 +8,7 @@ from functools import partial
 from capsa.api.copies.compaction import Compaction, compact
 from capsa.api.copies.reconciliation import repair_copies
 from capsa.api.copies.verification import CopyReport, verify_copies
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.members.choices import set_copies
 from capsa.testing.swarm.violations import Invariant, violated
 from capsa.testing.swarm.years.book import Book
@@ -46,7 +46,7 @@ class Upkeep:
         """Run `copies` with a number; by default with 2 where one copy is wanted, and else with 1."""
         cast = self._cast
 
-        async def work(connection: HomeConnection) -> bool:
+        async def work(connection: CommandContext) -> bool:
             before = connection.facts.copies
             after = (await set_copies(connection, number or (2 if before == 1 else 1))).copies
             cast.copies.add(after)
@@ -57,6 +57,6 @@ class Upkeep:
         return await cast.command(Command(how.home), work) is True
 
 
-async def wanted_copies(connection: HomeConnection) -> int:
+async def wanted_copies(connection: CommandContext) -> int:
     """Return the owner's number of remote copies."""
     return connection.facts.copies

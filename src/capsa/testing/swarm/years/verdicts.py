@@ -19,7 +19,7 @@ from typing import Final
 
 from capsa.api.drill.run import drill
 from capsa.api.health.verdict import Health, ask_health
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.snapshots.listing import list_snapshots
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.drill import Drill, Outcome
@@ -56,7 +56,7 @@ class Verdicts:
         """Return a computer's verdict, if it gives one; raise a `ViolationError` if that is wrongly green."""
         cast, begun = self._cast, now()
 
-        async def work(connection: HomeConnection) -> Health:
+        async def work(connection: CommandContext) -> Health:
             listed, others = self.listed(home), self.others(home)
             health = await ask_health(connection)
             if health.safety is Safety.SAFE and not self._book.forks:
@@ -88,7 +88,7 @@ class Verdicts:
         """Drill, and return whether that passed. It asks the members, so no loss is excused."""
         cast, home = self._cast, how.home
 
-        async def work(connection: HomeConnection) -> Drill:
+        async def work(connection: CommandContext) -> Drill:
             listed, others = self.listed(home).files, self.others(home)
             done = await drill(connection)
             files = [one for one in self.listed(home).files if one in listed]

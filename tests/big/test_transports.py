@@ -9,7 +9,7 @@ import pytest
 
 from capsa.frontends.cli.demo.processes import NodeProcess, run_well
 from tests.big.network import wait_for
-from tests.big.one_road import ROAD
+from tests.big.one_transport import ROAD
 from tests.homes import stop_all
 
 pytestmark = pytest.mark.big
@@ -33,7 +33,9 @@ def test_every_file_comes_back_everywhere_though_each_member_has_another_road(tm
             run_well(tmp_path / road, "join", "--name", road, "--no-passphrase", stdin=invite.encode())
             only = {**os.environ, ROAD: road}
             nodes.append(
-                NodeProcess.started(tmp_path / road, "--listen", address, environment=only, module="tests.big.one_road")
+                NodeProcess.started(
+                    tmp_path / road, "--listen", address, environment=only, module="tests.big.one_transport"
+                )
             )
         for home in homes:
             wait_for(home, "peers", lambda told: [line["state"] for line in told["nodes"]] == ["alive"] * len(homes))

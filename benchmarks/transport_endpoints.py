@@ -1,4 +1,4 @@
-"""The two ends of a road, each a process of its own: `python -m benchmarks.road_ends listen|dial …`, for `roads.py`.
+"""The listening and the dialling process of `benchmarks.transports`.
 
 The one that dials asks for small answers, one after the other, then sends blocks. Both print JSON lines.
 """

@@ -1,4 +1,4 @@
-"""What each road between two nodes costs, over loopback and a slow line: `python -m benchmarks.roads [SCHEME ...]`.
+"""What each transport costs, on loopback and on a slow link: `python -m benchmarks.transports [SCHEME ...]`.
 
 For each transport, two sessions in processes of their own; for comparison, a bare socket. CPU time is that of both.
 With `--put`, whole nodes that listen by this transport only, and a `put` of that size: the share of the line it fills.
@@ -21,8 +21,8 @@ from benchmarks.figures import Unit
 from benchmarks.link import slow_link
 from benchmarks.network import network
 from benchmarks.processes import HERE, Place, telling_failures
-from benchmarks.road_ends import PLAIN
 from benchmarks.telling import binary
+from benchmarks.transport_endpoints import PLAIN
 from benchmarks.workloads.file import put
 from benchmarks.workloads.uplink import DELAY_SECONDS, LOSS, RATE
 from capsa.core.text.quantities import parse_size
@@ -45,7 +45,7 @@ def measure(scheme: str, near: Place, far: Place, *, pings: int, blocks: int) ->
     """Send so many blocks of 1 MiB from `near` to `far`, after so many questions and answers."""
 
     def start(place: Place, *words: str) -> subprocess.Popen[bytes]:
-        command = [*place.within, sys.executable, "-m", "benchmarks.road_ends", *words]
+        command = [*place.within, sys.executable, "-m", "benchmarks.transport_endpoints", *words]
         return subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
 
     with tempfile.TemporaryDirectory() as folder:
@@ -114,7 +114,7 @@ def compare_puts(title: str, schemes: Sequence[str], near: Place, far: Place, *,
 
 def main() -> None:
     roads = [PLAIN, *(scheme for scheme in SCHEMES if scheme != "iroh")]  # which sends multicast
-    parser = argparse.ArgumentParser(prog="python -m benchmarks.roads", description="Compare all transports.")
+    parser = argparse.ArgumentParser(prog="python -m benchmarks.transports", description="Compare all transports.")
     parser.add_argument("schemes", nargs="*", metavar="SCHEME", default=roads, help=f"of {', '.join(SCHEMES)}")
     parser.add_argument("--turns", type=int, default=3, help="how often each is measured; the best counts")
     parser.add_argument("--put", type=parse_size, metavar="SIZE", help="compare `put` of a file of this size instead")

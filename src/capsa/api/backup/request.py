@@ -14,7 +14,7 @@ from capsa.api.snapshots.listing import Snapshot
 from capsa.api.targets.tasks import TargetUpdate
 from capsa.client.scan.exclude_files import ExcludeFiles
 from capsa.client.scan.jobs import Progress, ignore_progress
-from capsa.core.schedule import FolderRule
+from capsa.core.schedule import BackupSettings
 
 Stage: TypeAlias = Literal["preparing", "storing", "copying", "finishing", "targets"]
 """What a backup does: scan the folder, store files, wait for remote copies, make the snapshot, or update targets."""
@@ -59,10 +59,10 @@ WATCHED: Final = RunPolicy(SnapshotRule.INTERIM)
 """For the runs over a watched folder between its snapshots."""
 
 
-class BackupOrder(Struct, frozen=True):
+class BackupRequest(Struct, frozen=True):
     """How a folder is backed up this time."""
 
-    rule: FolderRule
+    rule: BackupSettings
     policy: RunPolicy = MANUAL
     quiet_s: float = 0.0
     """The seconds without a change that the run waits for before it reads the folder."""

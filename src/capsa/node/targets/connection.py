@@ -73,7 +73,7 @@ class _OpenStore(Struct):
     """Whether it has failed, or the target has moved. Then it is opened again for its next user."""
 
 
-class Site(Component):
+class TargetConnection(Component):
     """One target. `spawn` starts a task that ends with the node at the latest.
 
     `key` is the owner's `state_key`; it is empty for the target of another member.

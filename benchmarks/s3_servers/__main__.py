@@ -18,10 +18,10 @@ from pathlib import Path
 from typing import TypeVar
 
 from benchmarks import ground
-from benchmarks.doors import systems
-from benchmarks.doors.client import BUCKET, S3, Line, connect, spread
-from benchmarks.doors.systems import System
 from benchmarks.processes import FailedError, telling_failures
+from benchmarks.s3_servers import systems
+from benchmarks.s3_servers.client import BUCKET, S3, Line, connect, spread
+from benchmarks.s3_servers.systems import System
 from capsa.api import Client, NewFile
 from capsa.core.batches import batched
 
@@ -219,7 +219,9 @@ async def crowd(doors: Sequence[System], options: argparse.Namespace) -> None:
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(prog="python -m benchmarks.doors", description="Compare S3 with other systems.")
+    parser = argparse.ArgumentParser(
+        prog="python -m benchmarks.s3_servers", description="Compare S3 with other systems."
+    )
     parser.add_argument("sections", nargs="*", metavar="SECTION", help=f"of {', '.join(SECTIONS)} (all but the last)")
     parser.add_argument("--only", action="append", help="a system: capsa, before, Garage or SeaweedFS")
     parser.add_argument("--before", type=Path, metavar="PROGRAM", help="an earlier capsa, whose HTTP API is measured")

@@ -7,7 +7,7 @@ from dataclasses import replace
 from typing import Final, Self
 
 from capsa.api.async_client import AsyncClient
-from capsa.api.home.connection import HomeConnection
+from capsa.api.home.connection import CommandContext
 from capsa.api.home.running_node import NODE_BESIDE
 from capsa.api.keystore.held import Opening
 from capsa.api.keystore.unattended import open_unattended
@@ -31,7 +31,7 @@ _UNATTENDED_SECONDS: Final = 300.0
 """How long keys from a file or the keychain are used, before it is looked whether that still opens them."""
 
 
-class Door(AsyncClient):
+class GatewayClient(AsyncClient):
     """Gives requests their views. Use it in an `async with` statement."""
 
     def __init__(self, home: str | os.PathLike[str]) -> None:
@@ -65,7 +65,7 @@ class Door(AsyncClient):
         key.check_valid(self.clock.now())
         return Guard(key, self.access_keys, self._backed_up, self.clock)
 
-    async def _looking_back(self, at: When | None, key: str) -> HomeConnection:
+    async def _looking_back(self, at: When | None, key: str) -> CommandContext:
         """Show only the owner's files: a key for programs does not reach what members publish."""
         connection = await super()._looking_back(at, key)
         return replace(connection, view=await connection.shown()) if SIGN in key else connection
@@ -77,7 +77,7 @@ class Door(AsyncClient):
             sight = connection.catalog.companion = Sight(connection, contents)
         return sight
 
-    async def _open_keys(self, connection: HomeConnection) -> Opening:
+    async def _open_keys(self, connection: CommandContext) -> Opening:
         keys = await open_unattended(connection)
         if not are_lent(connection.home, None):
             return Opening(keys)

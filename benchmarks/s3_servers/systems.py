@@ -10,11 +10,11 @@ from dataclasses import dataclass
 from pathlib import Path
 from urllib.parse import urlsplit
 
-from benchmarks.doors.client import BUCKET, S3, Api, Door, connect
 from benchmarks.network import HOLDERS, meet, members
 from benchmarks.peers import garage, seaweedfs
 from benchmarks.peers.daemons import daemons, free_ports
 from benchmarks.processes import HERE, Cpu, FailedError, Home, Node, Place, node
+from benchmarks.s3_servers.client import BUCKET, S3, Api, Door, connect
 from capsa.api.web.endpoint import read_token, saved_address
 
 

@@ -1,1 +1,0 @@
-"""S3 beside Garage, SeaweedFS and capsa's HTTP API, through one client: `python -m benchmarks.doors`."""
