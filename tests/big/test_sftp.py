@@ -203,7 +203,8 @@ def test_a_backup_continues_after_dropped_connections_and_its_unfinished_files_a
     assert ann.restored() == read(ann.docs)
 
 
-def test_a_full_server_says_so_and_keeps_the_last_backup(ann, sshd, small_disk):
+def test_a_full_server_says_so_and_keeps_the_last_backup(ann, sshd, small_disk, monkeypatch):
+    monkeypatch.setattr("capsa.api.targets.addresses.disk_of", lambda path: path.is_relative_to(small_disk))
     ann.backup("--to", url := sshd.url(small_disk))
     before = read(ann.docs)
     (ann.docs / "large").write_bytes(random.Random(0).randbytes(SMALL_DISK_SIZE))
