@@ -33,6 +33,7 @@ from capsa.node.blocks.fetcher import Fetcher
 from capsa.node.blocks.placement import Placement
 from capsa.node.context import Component, NodeContext
 from capsa.node.copies.audit import Auditor
+from capsa.node.copies.rebalancer import Rebalancer
 from capsa.node.copies.replicator import Replicator
 from capsa.node.copies.survey import Findings, Survey
 from capsa.node.peer_stack import PeerStack
@@ -70,6 +71,7 @@ class Offloader(Component):
         fetcher: Fetcher,
         replicator: Replicator,
         auditor: Auditor,
+        rebalancer: Rebalancer,
     ) -> None:
         super().__init__(context)
         self._store = context.storage.store
@@ -83,6 +85,7 @@ class Offloader(Component):
         self._fetcher = fetcher
         self._replicator = replicator
         self._auditor = auditor
+        self._rebalancer = rebalancer
         failure = "offloaded files lack copies, and cannot be fetched back"
         # By the end of the first pause, other nodes have been met.
         self._worker = PeriodicWorker(self._review, pause=self._timing.mend, log=_log, failure=failure)
@@ -320,7 +323,10 @@ class Offloader(Component):
         claims = await self._on_disk(self._offloaded.of_part, part.digest)
         sizes = freed_blocks(part, claims, self._config.page_size)
         sizes |= freed_blocks(part, await self._replicator.shed_claims(part.digest), offload.TINY_SIZE_MAX)
-        wanted, keeping = await self._unneeded(list(sizes), waiting=True)
+        kept_by = await self._segments.claims_on(list(sizes), self._config.owner)
+        wanted, keeping = await self._unneeded(kept_by, waiting=True)
+        shared = await self._find_shared(part, {block: kept_by[block] for block in kept_by if block not in wanted})
+        wanted |= shared
         if not wanted:
             return 0, {}
         indexes = [index for index, block in enumerate(part.ids) if block in wanted]
@@ -332,18 +338,28 @@ class Offloader(Component):
             indexes.sort(key=lambda index: (proven[index], part.blocks[index][2].claim in claims))
             places = {part.ids[index]: index for index in indexes}
             free = [block for block, index in places.items() if wanted[block].may_drop(proven[index])]
+            if asked := shared.keys() & free:
+                agreed, their_claims = await self._rebalancer.find_surplus(part, asked, hand_over=True)
+                free = [block for block in free if block in agreed or block not in asked]
+                keeping |= their_claims
             await self._segments.give_up(free, self._config.owner, sorted(keeping))
         finally:
             self._relied_on, self.in_doubt = b"", frozenset()
         short = {index: proven[index] for block, index in places.items() if not wanted[block].may_drop(proven[index])}
         return sum(sizes[block] for block in free), short
 
+    async def _find_shared(self, part: ClaimPart, kept_by: Mapping[BlockId, Set[ClaimId]]) -> dict[BlockId, Redundancy]:
+        """Return the blocks that would be `_unneeded` but for claims of other computers that have enough copies."""
+        if not kept_by or all(head.device == self._config.node for head in self._members.own_heads()):
+            return {}
+        surplus, their_claims = await self._rebalancer.find_surplus(part, kept_by.keys())
+        return (await self._unneeded({one: kept_by[one] - their_claims for one in sorted(surplus)}, waiting=True))[0]
+
     async def _unneeded(
-        self, blocks: Sequence[BlockId], *, waiting: bool = False
+        self, kept_by: Mapping[BlockId, Set[ClaimId]], *, waiting: bool = False
     ) -> tuple[dict[BlockId, Redundancy], set[ClaimId]]:
-        """Return those blocks here, or damaged here, that only offloaded claims keep, with the copies that each
+        """Return those blocks that are `kept_by` offloaded claims alone, with the copies that each
         should have; and these claims. With `waiting`, so do claims that are still to be shed."""
-        kept_by = await self._segments.claims_on(blocks, self._config.owner)
         claims = sorted(set[ClaimId]().union(*kept_by.values()))
         whole = await self._on_disk(self._offloaded.whole, claims)
         whole |= await self._shedding(claims) if waiting else {}
@@ -398,7 +414,8 @@ class Offloader(Component):
         """Return these damaged blocks but for those that this home offloaded: they are not wanted back."""
         unneeded: set[BlockId] = set()
         for some in batched(blocks, LIST_MAX):
-            unneeded |= (await self._unneeded(some))[0].keys()
+            kept_by = await self._segments.claims_on(some, self._config.owner)
+            unneeded |= (await self._unneeded(kept_by))[0].keys()
         return [block for block in blocks if block not in unneeded]
 
     # --- for other nodes

@@ -24,7 +24,7 @@ from capsa.core.control.copies import Evict, Evicted, OwnerSize
 from capsa.core.copies.holder_status import HolderStatus
 from capsa.core.copies.plan import Need
 from capsa.core.copies.redundancy import Redundancy
-from capsa.core.ids import ID_SIZE, BlockId, NodeId, OwnerId
+from capsa.core.ids import ID_SIZE, BlockId, ClaimId, NodeId, OwnerId
 from capsa.core.members.features import REPAIR
 from capsa.core.messages import LIST_MAX, GivenUp
 from capsa.errors import CapsaError, RefusedError
@@ -329,6 +329,37 @@ class Rebalancer(Component):
                 claims = [item.claim for each, _ in parts for item in each.items]
                 await self._storage.segments.give_up(sorted(free), part.owner, claims)
             return sum(part.sizes[block] for block in free)
+
+    async def find_surplus(
+        self, part: ClaimPart, blocks: Set[BlockId], *, hand_over: bool = False
+    ) -> tuple[set[BlockId], set[ClaimId]]:
+        """Return those blocks of an own part that the owner's other computers do not need here, and their claims.
+
+        This node stores all claims of those computers in order to count their copies. Such a claim keeps any block that
+        this computer stores with the same content, even if this node was never meant to hold it.
+
+        With `hand_over`, those computers also agree to count without this node. Until it has deleted the blocks, the
+        caller must then deny that it holds them. After any failure, the result is empty.
+        """
+        try:
+            free, surveyed = set(await self._store.claimed(sorted(blocks))), list[tuple[ClaimPart, _Elsewhere]]()
+            sharing = await self._storage.segments.parts_sharing(part.digest, sorted(blocks))
+            for digest in await self._on_disk(self._state.copies.unknown, sharing):
+                other = await self._storage.load_part(digest)
+                if not self._peers.members.is_own(other) and self._can_tell(other.home):
+                    found = await self._find_elsewhere(other, free, surplus=True)
+                    free -= _blocks_at(other, found.needed)
+                    surveyed.append((other, found))
+                else:
+                    free.difference_update(other.ids)
+            for other, found in surveyed if hand_over else ():
+                if indexes := [index for index in found.ready if other.ids[index] in free]:
+                    await self._let_go(other, found, indexes)
+        except CapsaError as error:
+            _log.debug("blocks that another computer claims stay here for now: %s", error.message)
+            return set(), set()
+        # The survey leaves out released claims, but a retention outlasts the release.
+        return free, {item.claim for other, _ in surveyed for item in other.items if not item.retain_until}
 
     async def _leave_behind(self, part: ClaimPart, departure: Backlog) -> set[int]:
         """Have others hold what is not deleted here, such as retained blocks; return the indexes that too few hold."""

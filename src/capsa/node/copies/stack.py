@@ -59,9 +59,11 @@ class ReplicationStack:
         self.auditor = Auditor(
             context, peers, placement, survey, self.replicator, inheritance, self.damage, self.releases
         )
-        self.offloader = Offloader(context, peers, placement, survey, fetcher, self.replicator, self.auditor)
-        self.orphans = OrphanRepair(context, peers, survey, copy_sender, self.releases)
         self.rebalancer = Rebalancer(context, peers, survey, copy_sender, self.pause)
+        self.offloader = Offloader(
+            context, peers, placement, survey, fetcher, self.replicator, self.auditor, self.rebalancer
+        )
+        self.orphans = OrphanRepair(context, peers, survey, copy_sender, self.releases)
         self.last_copies = LastCopies(context, peers, placement, survey, copy_sender)
         self.claim_recovery = ClaimRecovery(context, peers, survey, self.releases)
         self._serving = context.config.serving
