@@ -32,9 +32,9 @@ from capsa.node.state.tables import State
 from capsa.stores.tables import schema
 
 ROOT = Path(__file__).parents[1]
-PROTOCOL = ROOT / "docs" / "design" / "protocol.md"
-CONTROL_SOCKET = ROOT / "docs" / "design" / "control-socket.md"
-PEERS = ROOT / "docs" / "design" / "peers.md"
+PROTOCOL = ROOT / "docs" / "specifications" / "protocol.md"
+CONTROL_SOCKET = ROOT / "docs" / "specifications" / "control-socket.md"
+PEERS = ROOT / "docs" / "specifications" / "peers.md"
 PAGES = [
     *(ROOT / name for name in ("README.md", "CHANGELOG.md", "CONTRIBUTING.md", "benchmarks/README.md")),
     ROOT / "examples" / "README.md",
@@ -135,12 +135,12 @@ def test_the_protocol_lists_every_kind_of_error() -> None:
 
 @pytest.mark.parametrize("label", list(Label))
 def test_the_format_lists_every_label(label: Label) -> None:
-    text = (ROOT / "docs" / "design" / "format.md").read_text("utf-8")
+    text = (ROOT / "docs" / "specifications" / "format.md").read_text("utf-8")
     assert f"\n| `{label}` |" in text
 
 
 def test_the_format_says_what_every_vector_file_freezes() -> None:
-    text = (ROOT / "docs" / "design" / "format.md").read_text("utf-8")
+    text = (ROOT / "docs" / "specifications" / "format.md").read_text("utf-8")
     files = sorted((ROOT / "tests" / "vectors").glob("*.json"))
     assert files
     assert not [file.name for file in files if f"(../../tests/vectors/{file.name})" not in text]
@@ -253,7 +253,9 @@ def _index() -> tuple[int, apsw.Connection]:
 def test_the_tables_of_a_home_are_told(
     database: Callable[[], tuple[int, apsw.Connection]], begins: str, ends: str
 ) -> None:
-    section = (ROOT / "docs" / "design" / "format.md").read_text("utf-8").partition(begins)[2].partition(ends)[0]
+    section = (
+        (ROOT / "docs" / "specifications" / "format.md").read_text("utf-8").partition(begins)[2].partition(ends)[0]
+    )
     version, connection = database()
     tables = {str(name) for (name,) in connection.execute("SELECT name FROM sqlite_master WHERE type='table'")}
     assert f"`user_version` {version}," in section

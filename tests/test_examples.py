@@ -75,6 +75,6 @@ def test_each_example_runs_by_itself(tmp_path, code, output):
 @pytest.mark.steady
 def test_a_block_is_named_without_capsa(tmp_path: Path) -> None:
     (tmp_path / "BLOCK").write_bytes(b"Salve!")
-    [code] = examples("design/format.md")
+    [code] = examples("specifications/format.md")
     digest, name = run(code, tmp_path).split()
     assert format_block_id(BlockId(bytes.fromhex(digest))) == name

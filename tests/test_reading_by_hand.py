@@ -24,7 +24,7 @@ from tests.core.files.packed import pack_file, text
 from tests.stores.rigs import InlineWorkers
 from tests.variants import few
 
-PAGE = Path(__file__).parents[1] / "docs" / "reference" / "reading-by-hand.md"
+PAGE = Path(__file__).parents[1] / "docs" / "specifications" / "reading-by-hand.md"
 SHAPE = Shape(chunk_size=1024, fanout=4, inline_max=100)
 """Small, so that a short file has a tree of several levels."""
 

@@ -33,7 +33,7 @@ from capsa.core.wire.envelope import Codec, Type
 
 COPIES: Final = 3
 OVERHEAD: Final = 4 + 2 + 16
-"""Bytes of a frame and a record around a message (docs/design/protocol.md)."""
+"""Bytes of a frame and a record around a message (docs/specifications/protocol.md)."""
 _NOW: Final = 1_800_000_000
 _INVITED_EACH: Final = 3
 _GROUPS: Final = range(0, 65536, 4096)

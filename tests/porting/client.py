@@ -2,8 +2,8 @@
 
     capsa --home ann invite | python tests/porting/client.py CAP > file
 
-To write a node in another language, read this beside protocol.md and format.md in docs/design. It was written from
-these pages alone; each part names the sections that it follows. It checks what a client must: that the node is the
+To write a node in another language, read this beside protocol.md and format.md in docs/specifications. It was written
+from these pages alone; each part names the sections that it follows. It checks what a client must: that the node is the
 expected one, and each block the one it asked for.
 """
 

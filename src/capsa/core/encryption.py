@@ -1,4 +1,4 @@
-"""Encrypt chunks and pages into blocks that no peer can read (docs/design/format.md).
+"""Encrypt chunks and pages into blocks that no peer can read (docs/specifications/format.md).
 
 P = plaintext padded with zeros to its Padmé length; K = keyed BLAKE3(secret; length-prefixed label,
 suite and aad, then P); block = suite byte + AEAD(K, nonce 0, P, aad = label + suite). K depends on the

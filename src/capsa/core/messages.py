@@ -5,7 +5,7 @@ the kind names, and a bulk payload behind it (`capsa.core.wire.envelope`). Field
 ignored; what it reads is bounded by `BODY_SIZE_MAX`, `LIST_MAX` and `PAYLOAD_SIZE_MAX`.
 
 The messages for relays, probes, secrets and publications are in the modules of those subjects; those between a command
-and its node are in `capsa.core.control`. docs/design/protocol.md lists them all.
+and its node are in `capsa.core.control`. docs/specifications/protocol.md lists them all.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Sample objects, and their sidecars computed byte by byte from docs/design/format.md without capsa's parity code."""
+"""Sample objects, with sidecars computed from docs/specifications/format.md without capsa's parity code."""
 
 from __future__ import annotations
 

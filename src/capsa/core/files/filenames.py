@@ -1,7 +1,7 @@
 """Convert file names, which are any bytes but `/` and NUL, to parts of keys, which are text, and back.
 
-A byte that is not text is spelled by a character above U+10FE00 (docs/design/format.md). Programs that do not know
-this see an ordinary name.
+A byte that is not text is spelled by a character above U+10FE00 (docs/specifications/format.md). Programs that do not
+know this see an ordinary name.
 """
 
 from __future__ import annotations

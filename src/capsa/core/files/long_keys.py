@@ -1,4 +1,4 @@
-"""Shorten the keys of paths that are longer than a catalog allows (docs/design/format.md).
+"""Shorten the keys of paths that are longer than a catalog allows (docs/specifications/format.md).
 
 Such an entry is stored directly in its *anchor*, the innermost folder whose key leaves enough space, under a hash of
 the rest of its path. Its attributes have that rest (`capsa.core.catalog.disk_names`).

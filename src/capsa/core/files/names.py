@@ -1,4 +1,4 @@
-"""The keys of files: check path-like names, and normalise them (docs/design/format.md).
+"""The keys of files: check path-like names, and normalise them (docs/specifications/format.md).
 
 Keys are normalised when they are written, but read as they are: another Python's Unicode tables may normalise
 differently.

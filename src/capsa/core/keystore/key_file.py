@@ -1,4 +1,4 @@
-"""The keystore: an owner's entropy on the disk, in plain or encrypted with a passphrase (docs/design/format.md).
+"""The keystore: an owner's entropy on disk, optionally encrypted with a passphrase (docs/specifications/format.md).
 
 Argon2id (RFC 9106) derives the key from the passphrase.
 """

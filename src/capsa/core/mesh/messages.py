@@ -1,4 +1,4 @@
-"""The messages between two instances of `capsa.net.Peer`. docs/design/peers.md specifies them."""
+"""The messages between two instances of `capsa.net.Peer`. docs/specifications/peers.md specifies them."""
 
 from __future__ import annotations
 

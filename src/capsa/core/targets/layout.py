@@ -1,4 +1,4 @@
-"""What is stored on a target, and under which names (docs/design/format.md, "A target").
+"""What is stored on a target, and under which names (docs/specifications/format.md, "A target").
 
     capsa-target/target.json                    the descriptor
     capsa-target/ID/states/PREFIX-NUMBER-TIME   a state: the newest one of a prefix is its last finished update

@@ -1,4 +1,4 @@
-"""The format of the sidecar that has an object's parity (docs/design/format.md, "Parity").
+"""The format of the sidecar that has an object's parity (docs/specifications/format.md, "Parity").
 
 An object is cut into shards of one sector, which are dealt out to columns in turn. Each column has the two parity
 shards of `raid6`. A CRC-32 for each shard tells which shards are damaged. Shards have one numbering: first come those

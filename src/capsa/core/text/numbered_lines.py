@@ -1,7 +1,7 @@
 """A long armoured text on paper: short numbered lines, each with a check, so that a typing error is told by its line.
 
-` 7  sqazl kdgn5 2w4zd jnzt4 iagee alrvr 7sdry w3ufl  k2m` (docs/design/format.md). `capsa.core.text.armour` reads them
-back.
+` 7  sqazl kdgn5 2w4zd jnzt4 iagee alrvr 7sdry w3ufl  k2m` (docs/specifications/format.md). `capsa.core.text.armour`
+reads them back.
 """
 
 from __future__ import annotations

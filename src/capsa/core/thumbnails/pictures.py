@@ -1,4 +1,4 @@
-"""Which files are photos, what passes for a thumbnail, and how one is sealed (docs/design/format.md)."""
+"""Which files are photos, what passes for a thumbnail, and how one is sealed (docs/specifications/format.md)."""
 
 from __future__ import annotations
 

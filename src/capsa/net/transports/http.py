@@ -1,8 +1,9 @@
 """HTTP: `http://host:port/path`, and `https://` through TLS. It passes where nothing but web requests does.
 
-A connection is a row of requests (docs/design/protocol.md): those for what the listening side sends are answered piece
-by piece for some seconds each, the others carry up to 512 KiB of what the connecting side sends. So it works through
-web servers that keep requests back until they are complete, and, once that is found out, the same for answers.
+A connection is a row of requests (docs/specifications/protocol.md): those for what the listening side sends are
+answered piece by piece for some seconds each, the others carry up to 512 KiB of what the connecting side sends. So it
+works through web servers that keep requests back until they are complete, and, once that is found out, the same for
+answers.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """WebSocket: `ws://host:port/path`, and `wss://` through TLS. It passes where only a web site would.
 
-The bytes travel in binary messages (docs/design/protocol.md); how they are cut means nothing. A listener without a path
-accepts any.
+The bytes travel in binary messages (docs/specifications/protocol.md); how they are cut means nothing. A listener
+without a path accepts any.
 """
 
 from __future__ import annotations

@@ -1,6 +1,7 @@
 """Exchange lists of members with connected peers, and pass on news.
 
-A node that is given one address learns all members from the node there, and they learn of it (docs/design/protocol.md).
+A node that is given one address learns all members from the node there, and they learn of it
+(docs/specifications/protocol.md).
 """
 
 from __future__ import annotations

@@ -36,7 +36,7 @@ _NOISE_SIZE: Final = 2048
 
 
 def _announced(type_: Type, code: int, body: int, payload: int) -> bytes:
-    """Return an envelope that announces so many bytes (docs/design/protocol.md), and as many zeros."""
+    """Return an envelope that announces so many bytes (docs/specifications/protocol.md), and as many zeros."""
     head = bytes((type_, 0)) + code.to_bytes(2, "big") + bytes(4) + body.to_bytes(4, "big") + payload.to_bytes(4, "big")
     assert len(head) == ENVELOPE_SIZE
     return head + bytes(body + payload)
