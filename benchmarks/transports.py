@@ -34,7 +34,7 @@ _LINES: Final = {"50 ms": 0.0, "50 ms, one packet in 200 lost": LOSS}
 
 
 class Cost(NamedTuple):
-    """Of one road: bytes and round trips a second, and CPU seconds for 10⁹ bytes."""
+    """Of one transport: bytes and round trips a second, and CPU seconds for 10⁹ bytes."""
 
     rate: float
     round_trips: float
@@ -70,8 +70,8 @@ def _next(process: subprocess.Popen[bytes]) -> dict[str, Any]:
 def compare(
     title: str, schemes: Sequence[str], near: Place, far: Place, *, pings: int, blocks: int, turns: int
 ) -> None:
-    """Print a table of all roads. The best of all turns counts: other programs only make it slower."""
-    print(f"\n{title}\n{'road':6} {'MB/s':>8} {'round trips/s':>14} {'CPU-s/GB':>9} {'of tcp':>7}")
+    """Print a table of all transports. The best of all turns counts: other programs only make it slower."""
+    print(f"\n{title}\n{'scheme':6} {'MB/s':>8} {'round trips/s':>14} {'CPU-s/GB':>9} {'of tcp':>7}")
     plain = 0.0
     for scheme in schemes:
         costs = [measure(scheme, near, far, pings=pings, blocks=blocks) for _ in range(turns)]
@@ -87,7 +87,7 @@ def compare_puts(title: str, schemes: Sequence[str], near: Place, far: Place, *,
 
     A bare socket stands beside that, which only sends them.
     """
-    print(f"\nput of {binary(size)} over {title}\n{'road':6} {'of line':>8} {'CPU-s/GB':>9}")
+    print(f"\nput of {binary(size)} over {title}\n{'scheme':6} {'of line':>8} {'CPU-s/GB':>9}")
     for scheme in schemes:
         if scheme == PLAIN:
             cost = measure(PLAIN, near, far, pings=1, blocks=max(1, size // _BLOCK_SIZE))
@@ -113,9 +113,9 @@ def compare_puts(title: str, schemes: Sequence[str], near: Place, far: Place, *,
 
 
 def main() -> None:
-    roads = [PLAIN, *(scheme for scheme in SCHEMES if scheme != "iroh")]  # which sends multicast
+    schemes = [PLAIN, *(scheme for scheme in SCHEMES if scheme != "iroh")]  # which sends multicast
     parser = argparse.ArgumentParser(prog="python -m benchmarks.transports", description="Compare all transports.")
-    parser.add_argument("schemes", nargs="*", metavar="SCHEME", default=roads, help=f"of {', '.join(SCHEMES)}")
+    parser.add_argument("schemes", nargs="*", metavar="SCHEME", default=schemes, help=f"of {', '.join(SCHEMES)}")
     parser.add_argument("--turns", type=int, default=3, help="how often each is measured; the best counts")
     parser.add_argument("--put", type=parse_size, metavar="SIZE", help="compare `put` of a file of this size instead")
     parser.add_argument("--mbit", type=float, default=RATE * 8 / 1e6, help="the slow line's rate, in Mbit/s")

@@ -1,7 +1,7 @@
 """The architecture as failing tests: what the layers of import-linter cannot say. Reasons stand in the messages.
 
 What a module reaches is looked up as Python would: an alias, a module within a module and a name that another module
-passes on are all the same road.
+passes on are all treated alike.
 """
 
 from __future__ import annotations
@@ -373,7 +373,7 @@ def test_a_package_says_which_of_those_beside_it_it_uses(layer):
         "class A:\n    async def f(self): ...",
     ],
 )
-def test_what_is_impure_is_seen_whatever_the_road(source: str) -> None:
+def test_what_is_impure_is_seen_however_it_is_imported(source: str) -> None:
     assert _impurities(ast.parse(source))
 
 
@@ -390,7 +390,7 @@ def test_what_is_impure_is_seen_whatever_the_road(source: str) -> None:
         "from capsa.stores import segments",
     ],
 )
-def test_what_is_concrete_is_seen_whatever_the_road(source: str) -> None:
+def test_what_is_concrete_is_seen_however_it_is_imported(source: str) -> None:
     assert _choices(ast.parse(source))
 
 

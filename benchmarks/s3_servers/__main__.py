@@ -53,7 +53,7 @@ async def _rate(
     system: System, what: str, lines: int, items: Iterator[T], do: Callable[[Line, T], Awaitable[object]]
 ) -> None:
     cpu, began = system.cpu(), time.perf_counter()
-    done = await spread(system.door, lines, items, do)
+    done = await spread(system.endpoint, lines, items, do)
     seconds, used = time.perf_counter() - began, (system.cpu() - cpu).total
     _tell(system, f"{what}, {lines} at once", f"{done / seconds:,.1f} a second, {1000 * used / done:.2f} CPU-ms")
 
@@ -63,8 +63,8 @@ def _tell(system: System, what: str, figure: str) -> None:
 
 
 async def _fill(system: System, keys: Sequence[str], size: int = _SMALL) -> None:
-    if isinstance(system.door, S3):
-        await spread(system.door, 128, sorted(keys), lambda line, key: line.ask("PUT", key, os.urandom(size)))
+    if isinstance(system.endpoint, S3):
+        await spread(system.endpoint, 128, sorted(keys), lambda line, key: line.ask("PUT", key, os.urandom(size)))
         return
     assert system.node is not None
     with Client(system.node.home.root) as client:
@@ -74,7 +74,7 @@ async def _fill(system: System, keys: Sequence[str], size: int = _SMALL) -> None
 
 async def _read(system: System, keys: Sequence[str], seconds: float, among: str) -> None:
     drawn = (_CHANCE.choice(keys) for _ in count())
-    await spread(system.door, 16, _for(seconds / 2, drawn), lambda line, key: line.ask("HEAD", key))
+    await spread(system.endpoint, 16, _for(seconds / 2, drawn), lambda line, key: line.ask("HEAD", key))
     for method in ("GET", "HEAD"):
         for lines in (1, 16):
             await _rate(
@@ -92,33 +92,33 @@ async def _list(line: Line, folder: str) -> bytes:
     return await line.ask("GET", "", query={"list-type": "2", "prefix": f"{folder}/"})
 
 
-async def small(doors: Sequence[System], options: argparse.Namespace) -> None:
+async def small(servers: Sequence[System], options: argparse.Namespace) -> None:
     """Requests for 4 KB."""
     names = _names("small")
-    await _fill(doors[0], keys := [next(names) for _ in range(options.keys)])
-    for system in doors:
+    await _fill(servers[0], keys := [next(names) for _ in range(options.keys)])
+    for system in servers:
         await _read(system, keys, options.seconds, f"{len(keys):,}")
     for lines in (1, 16, 128):
-        for system in doors:
+        for system in servers:
             await _rate(system, "PUT", lines, _for(2 * options.seconds, names), _put_small)
 
 
-async def million(doors: Sequence[System], options: argparse.Namespace) -> None:
+async def million(servers: Sequence[System], options: argparse.Namespace) -> None:
     """Reads among many keys, which are stored in their order."""
     names = _names("many")
     keys = sorted(next(names) for _ in range(options.many))
-    await _fill(doors[-1], keys, 16)
-    await _fill(doors[0], read := _CHANCE.sample([f"{key}.4k" for key in keys], options.keys))
-    for system in doors:
+    await _fill(servers[-1], keys, 16)
+    await _fill(servers[0], read := _CHANCE.sample([f"{key}.4k" for key in keys], options.keys))
+    for system in servers:
         await _read(system, read, options.seconds, f"{len(keys):,}")
 
 
-async def removed(doors: Sequence[System], options: argparse.Namespace) -> None:
+async def removed(servers: Sequence[System], options: argparse.Namespace) -> None:
     """A listing of a folder whose keys were all removed, while a program goes on to make and remove one."""
-    system, names = doors[0], _names("locks")
+    system, names = servers[0], _names("locks")
     keys = sorted(next(names) for _ in range(options.removed))
     await _fill(system, keys, 16)
-    async with connect(system.door) as line:
+    async with connect(system.endpoint) as line:
         for some in batched(keys, 1000):
             objects = "".join(f"<Object><Key>{key}</Key></Object>" for key in some)
             await line.ask("POST", "", f"<Delete>{objects}</Delete>".encode(), {"delete": ""})
@@ -146,13 +146,13 @@ async def _settle(system: System) -> None:
             return
 
 
-async def large(doors: Sequence[System], options: argparse.Namespace) -> None:
+async def large(servers: Sequence[System], options: argparse.Namespace) -> None:
     """One large object in parts, and back in ranges, with a file on either side; for capsa, also by its commands."""
-    system, source, target = doors[0], options.room / "source", options.room / "target"
+    system, source, target = servers[0], options.room / "source", options.room / "target"
     numbers, size = range(1, options.size // _PART + 1), options.size // _PART * _PART
 
     async def put(key: str) -> None:
-        async with connect(system.door) as line:
+        async with connect(system.endpoint) as line:
             found = re.search(
                 "<UploadId>(.*)</UploadId>", (await line.ask("POST", key, query={"uploads": ""})).decode()
             )
@@ -164,9 +164,9 @@ async def large(doors: Sequence[System], options: argparse.Namespace) -> None:
             etags[number] = line.etag
 
         with source.open("rb") as file:
-            await spread(system.door, _PARTS_AT_ONCE, numbers, send)
+            await spread(system.endpoint, _PARTS_AT_ONCE, numbers, send)
         parts = "".join(f"<Part><PartNumber>{one}</PartNumber><ETag>{etags[one]}</ETag></Part>" for one in numbers)
-        async with connect(system.door) as line:
+        async with connect(system.endpoint) as line:
             end = f"<CompleteMultipartUpload>{parts}</CompleteMultipartUpload>"
             if b"<Error>" in (answer := await line.ask("POST", key, end.encode(), upload)):
                 raise FailedError(answer.decode())
@@ -182,7 +182,7 @@ async def large(doors: Sequence[System], options: argparse.Namespace) -> None:
             os.posix_fadvise(file.fileno(), start, _PART, os.POSIX_FADV_DONTNEED)  # the disk begins, as in `capsa get`
 
         with target.open("wb") as file:
-            await spread(system.door, _PARTS_AT_ONCE, numbers, fetch)
+            await spread(system.endpoint, _PARTS_AT_ONCE, numbers, fetch)
             os.fsync(file.fileno())
 
     ways: dict[str, Callable[[], Awaitable[object]]] = {
@@ -207,13 +207,16 @@ async def large(doors: Sequence[System], options: argparse.Namespace) -> None:
             source.unlink()
 
 
-async def crowd(doors: Sequence[System], options: argparse.Namespace) -> None:
+async def crowd(servers: Sequence[System], options: argparse.Namespace) -> None:
     """The memory of the node while 128 objects of 8 MiB come at once."""
-    system, names = doors[0], _names("crowd")
+    system, names = servers[0], _names("crowd")
     assert system.node is not None
     system.node.forget_peak()
     await spread(
-        system.door, 128, [next(names) for _ in range(128)], lambda line, key: line.ask("PUT", key, os.urandom(_PART))
+        system.endpoint,
+        128,
+        [next(names) for _ in range(128)],
+        lambda line, key: line.ask("PUT", key, os.urandom(_PART)),
     )
     _tell(system, "128 uploads of 8 MiB at once", f"{system.node.peak_bytes / 1e6:.0f} MB in the node")
 
@@ -246,8 +249,8 @@ def main() -> None:
         for section in options.sections or SECTIONS[:-1]:
             for name, (start, offered) in starts.items():
                 if section in offered and name in (options.only or starts):
-                    with start(options.room / name) as doors:
-                        asyncio.run(sections[section](doors, options))
+                    with start(options.room / name) as servers:
+                        asyncio.run(sections[section](servers, options))
                     shutil.rmtree(options.room / name)
 
 

@@ -23,7 +23,7 @@ _BUFFER = 4 * 1024 * 1024
 T = TypeVar("T")
 
 
-class Door(Protocol):
+class Endpoint(Protocol):
     """Where requests go, and how they are written."""
 
     @property
@@ -76,8 +76,8 @@ def _signing_key(secret: str, scope: str) -> bytes:
 class Line:
     """One connection."""
 
-    def __init__(self, door: Door, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        self._door, self._reader, self._writer = door, reader, writer
+    def __init__(self, endpoint: Endpoint, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        self._endpoint, self._reader, self._writer = endpoint, reader, writer
         self._head = b""
 
     @property
@@ -90,7 +90,7 @@ class Line:
         self, method: str, key: str, body: bytes = b"", query: Mapping[str, str] | None = None, headers: str = ""
     ) -> bytes:
         """Return the body of the answer; `FailedError` unless it is a success."""
-        head = f"{self._door.head(method, key, query or {})}{headers}content-length:{len(body)}\r\n\r\n".encode()
+        head = f"{self._endpoint.head(method, key, query or {})}{headers}content-length:{len(body)}\r\n\r\n".encode()
         for data in (head + body,) if len(body) < _BUFFER else (head, body):
             self._writer.write(data)
         await self._writer.drain()
@@ -111,22 +111,22 @@ class Line:
 
 
 @asynccontextmanager
-async def connect(door: Door) -> AsyncIterator[Line]:
-    host, _, port = door.place.rpartition(":")
+async def connect(endpoint: Endpoint) -> AsyncIterator[Line]:
+    host, _, port = endpoint.place.rpartition(":")
     reader, writer = await asyncio.open_connection(host, int(port), limit=_BUFFER)
     try:
-        yield Line(door, reader, writer)
+        yield Line(endpoint, reader, writer)
     finally:
         writer.close()
 
 
-async def spread(door: Door, lines: int, items: Iterable[T], do: Callable[[Line, T], Awaitable[object]]) -> int:
+async def spread(endpoint: Endpoint, lines: int, items: Iterable[T], do: Callable[[Line, T], Awaitable[object]]) -> int:
     """Do something for each item, on so many connections at once; return how many there were."""
     left, done = iter(items), 0
 
     async def work() -> None:
         nonlocal done
-        async with connect(door) as line:
+        async with connect(endpoint) as line:
             for item in left:
                 await do(line, item)
                 done += 1

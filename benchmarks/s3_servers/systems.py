@@ -14,16 +14,16 @@ from benchmarks.network import HOLDERS, meet, members
 from benchmarks.peers import garage, seaweedfs
 from benchmarks.peers.daemons import daemons, free_ports
 from benchmarks.processes import HERE, Cpu, FailedError, Home, Node, Place, node
-from benchmarks.s3_servers.client import BUCKET, S3, Api, Door, connect
+from benchmarks.s3_servers.client import BUCKET, S3, Api, Endpoint, connect
 from capsa.api.web.endpoint import read_token, saved_address
 
 
 @dataclass(frozen=True)
 class System:
-    """A door, what all processes behind it have used, and the node that answers if it is capsa's."""
+    """An endpoint, what all processes behind it have used, and the node that answers if it is capsa's."""
 
     name: str
-    door: Door
+    endpoint: Endpoint
     cpu: Callable[[], Cpu]
     node: Node | None = None
 

@@ -123,12 +123,12 @@ class Network:
     def join(self) -> Machine:
         """Have a new member admitted by its inviter's node, from which it learns all."""
         member, said = self.library.admit()
-        door = self.up[0]
-        new = self._add(member, door.knowledge.after(tuple(said)))
-        self._open(new, door)
+        inviter = self.up[0]
+        new = self._add(member, inviter.knowledge.after(tuple(said)))
+        self._open(new, inviter)
         for other in self.machines.values():
             new.table.learn(other.node, self.library.record_of(other.member), self.now)
-        self.learn(door, tuple(said))
+        self.learn(inviter, tuple(said))
         return new
 
     def learn(self, machine: Machine, blobs: tuple[bytes, ...], source: NodeId | None = None) -> None:

@@ -56,10 +56,10 @@ async def test_an_album_is_not_replaced_by_another_folder_of_its_name(ann):
 
 
 async def test_programs_do_not_reach_albums(house, ann):
-    async with GatewayClient(house.network.root / "bob") as door:
-        assert not (await door.browse("@ann/Rome/")).files
+    async with GatewayClient(house.network.root / "bob") as gateway:
+        assert not (await gateway.browse("@ann/Rome/")).files
         with pytest.raises(NotFoundError):
-            await door.read("@ann/Rome/sea.txt")
+            await gateway.read("@ann/Rome/sea.txt")
 
 
 async def test_a_search_goes_on_through_the_albums_of_others(ann, bob):

@@ -324,27 +324,28 @@ def test_import_capsa_imports_nothing_else() -> None:
     assert done.stdout.strip() == "[]"
 
 
-async def test_a_face_lives_as_long_as_the_node(root: Path) -> None:
+@pytest.mark.parametrize("keyword", ["frontends", "faces"])
+async def test_a_frontend_lives_as_long_as_the_node(root: Path, keyword: str) -> None:
     seen: list[str] = []
 
-    async def face(home: capsa.AsyncClient) -> None:
+    async def frontend(home: capsa.AsyncClient) -> None:
         seen.append((await home.status()).health)
         raise InterruptedError
 
     with pytest.raises(InterruptedError):
-        await capsa.run_node(root, faces=[face], listen=["tcp://127.0.0.1:0"], capacity="1GB")
+        await capsa.run_node(root, listen=["tcp://127.0.0.1:0"], capacity="1GB", **{keyword: [frontend]})
     assert seen == ["alone"]
 
 
-async def test_a_node_within_a_program_starts_again_with_its_faces_and_ends(root: Path) -> None:
+async def test_a_node_within_a_program_starts_again_with_its_frontends_and_ends(root: Path) -> None:
     began: asyncio.Queue[str] = asyncio.Queue()
 
-    async def face(client: capsa.AsyncClient) -> None:
+    async def frontend(client: capsa.AsyncClient) -> None:
         began.put_nowait((await client.status()).health)
         await asyncio.Event().wait()
 
     async with asyncio.TaskGroup() as group:
-        group.create_task(capsa.run_node(root, faces=[face], listen=[], capacity=0))
+        group.create_task(capsa.run_node(root, frontends=[frontend], listen=[], capacity=0))
         await began.get()
         await restart_node(root)
         await began.get()

@@ -9,9 +9,9 @@ from typing import Final
 from capsa.frontends.cli import main
 from capsa.net.transports import table
 
-ROAD: Final = "CAPSA_TEST_ROAD"
+SCHEME_VARIABLE: Final = "CAPSA_TEST_SCHEME"
 
 if __name__ == "__main__":
-    road = os.environ[ROAD]
-    vars(table)["SCHEMES"] = {road: table.SCHEMES[road]}
+    scheme = os.environ[SCHEME_VARIABLE]
+    vars(table)["SCHEMES"] = {scheme: table.SCHEMES[scheme]}
     sys.exit(main())

@@ -41,7 +41,7 @@ http {{
 }}
 """
 PLAIN_HTTP = "location = /capsa {{ proxy_pass http://127.0.0.1:8080; {} }}"
-ROADS = {
+SITES = {
     "ws": example("nginx for WebSockets"),
     "grpc": example("nginx for gRPC"),
     "http": PLAIN_HTTP.format(""),
@@ -69,14 +69,14 @@ def web_site(folder: Path, certificate: str, location: str) -> Iterator[None]:
 
 
 @pytest.mark.usefixtures("own_loopback")
-@pytest.mark.parametrize("road", ROADS)
-def test_files_come_back_through_a_web_site(room: Path, road: str) -> None:
-    scheme = road.partition(",")[0]
+@pytest.mark.parametrize("setup", SITES)
+def test_files_come_back_through_a_web_site(room: Path, setup: str) -> None:
+    scheme = setup.partition(",")[0]
     path = "" if scheme == "grpc" else "/capsa"
     tls = make_certificate(room)
     ann, ben = room / "ann", room / "ben"
     nodes = []
-    with web_site(room / "site", tls.certificate, ROADS[road]):
+    with web_site(room / "site", tls.certificate, SITES[setup]):
         try:
             run_well(ann, "init", "--name", "ann", "--copies", "1", "--no-passphrase")
             behind = (

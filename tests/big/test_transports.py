@@ -1,4 +1,4 @@
-"""A node that listens on four roads, and members that have one of them each."""
+"""A node that listens on four transports, and members that have one of them each."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ import pytest
 
 from capsa.frontends.cli.demo.processes import NodeProcess, run_well
 from tests.big.network import wait_for
-from tests.big.one_transport import ROAD
+from tests.big.one_transport import SCHEME_VARIABLE
 from tests.homes import stop_all
 
 pytestmark = pytest.mark.big
@@ -22,19 +22,19 @@ LISTEN = {
 SIZE = 4 * 1024 * 1024
 
 
-def test_every_file_comes_back_everywhere_though_each_member_has_another_road(tmp_path: Path) -> None:
+def test_every_file_comes_back_everywhere_though_each_member_has_another_transport(tmp_path: Path) -> None:
     ann = tmp_path / "ann"
-    homes = [ann, *(tmp_path / road for road in LISTEN)]
+    homes = [ann, *(tmp_path / scheme for scheme in LISTEN)]
     run_well(ann, "init", "--name", "ann", "--copies", str(len(LISTEN)), "--no-passphrase")
     nodes = [NodeProcess.started(ann, *(word for address in LISTEN.values() for word in ("--listen", address)))]
     try:
-        for road, address in LISTEN.items():
+        for scheme, address in LISTEN.items():
             invite = run_well(ann, "invite").last["invite"]
-            run_well(tmp_path / road, "join", "--name", road, "--no-passphrase", stdin=invite.encode())
-            only = {**os.environ, ROAD: road}
+            run_well(tmp_path / scheme, "join", "--name", scheme, "--no-passphrase", stdin=invite.encode())
+            only = {**os.environ, SCHEME_VARIABLE: scheme}
             nodes.append(
                 NodeProcess.started(
-                    tmp_path / road, "--listen", address, environment=only, module="tests.big.one_transport"
+                    tmp_path / scheme, "--listen", address, environment=only, module="tests.big.one_transport"
                 )
             )
         for home in homes:

@@ -60,7 +60,7 @@ class NaiveTrust:
         return {
             fact.body.device: fact.signer
             for fact in self.certificates
-            if fact.signer in self.members and self._verdict(fact.signer, fact.body.device) is None
+            if fact.signer in self.members and self._ruling(fact.signer, fact.body.device) is None
         }
 
     def _let_in(self) -> set[KeyStatus]:
@@ -82,7 +82,7 @@ class NaiveTrust:
             and (not expires or said.admitted <= expires)
             and any(
                 certificate.body.device == admission.signer
-                and self._stays(admission.name, self._verdict(certificate.signer, admission.signer))
+                and self._stays(admission.name, self._ruling(certificate.signer, admission.signer))
                 and self._may_say(certificate.signer, admission.name, inviting=False)
                 for certificate in self.certificates
             )
@@ -95,19 +95,19 @@ class NaiveTrust:
         )
 
     def _kept(self, inviter: bytes, owner: bytes) -> Kept:
-        verdict = self._verdict(self.founder, owner) or self._verdict(inviter, owner)
-        return frozenset(verdict.body.keeps) if verdict else None
+        ruling = self._ruling(self.founder, owner) or self._ruling(inviter, owner)
+        return frozenset(ruling.body.keeps) if ruling else None
 
-    def _verdict(self, signer: bytes, subject: bytes) -> Fact[Revocation] | None:
+    def _ruling(self, signer: bytes, subject: bytes) -> Fact[Revocation] | None:
         """The newest revocation of a subject by a signer, unless the founder has put that out, and not kept it."""
         said = [fact for fact in self.revocations if (fact.signer, fact.body.subject) == (signer, subject)]
         if signer != self.founder:
-            said = [fact for fact in said if self._stays(fact.name, self._verdict(self.founder, signer))]
+            said = [fact for fact in said if self._stays(fact.name, self._ruling(self.founder, signer))]
         newest = max(said, key=lambda fact: (fact.body.created, fact.name), default=None)
         return None if subject == self.founder else newest
 
-    def _stays(self, statement: bytes, verdict: Fact[Revocation] | None) -> bool:
-        return verdict is None or statement in verdict.body.keeps
+    def _stays(self, statement: bytes, ruling: Fact[Revocation] | None) -> bool:
+        return ruling is None or statement in ruling.body.keeps
 
 
 def _of(kind: type[B], facts: Iterable[Fact[Body]]) -> list[Fact[B]]:

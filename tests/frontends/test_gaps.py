@@ -1,4 +1,4 @@
-"""What each face does while the newest list of files from another computer of the owner cannot be read."""
+"""What each frontend does while the newest list of files from another computer of the owner cannot be read."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Each face stores a file with real nodes: it reads the file back, and another member gets it without the owner."""
+"""Each frontend stores a file with real nodes: it reads the file back, and another member gets it without the owner."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""All roads between two nodes, from the product's own table: a new transport is in every test that uses these.
+"""All transports between two nodes, from the product's own table: a new transport is in every test that uses these.
 
 All but `iroh`, whose package sends multicast: `tests/big/test_iroh.py` tests it in a network of its own.
 """
@@ -14,7 +14,7 @@ from capsa.net.base import Transport
 from capsa.net.transports.table import SCHEMES
 from tests.net.certificates import make_certificate
 
-Road = Callable[[Path], tuple[Transport, str]]
+TransportMaker = Callable[[Path], tuple[Transport, str]]
 """Makes a transport, whose files may lie in a folder, and an address to listen at."""
 
 _PATHS: Final = {"ws": "/capsa", "http": "/capsa"}
@@ -27,4 +27,6 @@ def _make(scheme: str, folder: Path) -> tuple[Transport, str]:
 WITHOUT_TLS: Final = [scheme for scheme in SCHEMES if f"{scheme}s" in SCHEMES or scheme in {"tcp", "iroh"}]
 """The schemes of transports that need no certificate."""
 
-ROADS: Final[Mapping[str, Road]] = {scheme: partial(_make, scheme) for scheme in SCHEMES if scheme != "iroh"}
+TRANSPORTS: Final[Mapping[str, TransportMaker]] = {
+    scheme: partial(_make, scheme) for scheme in SCHEMES if scheme != "iroh"
+}

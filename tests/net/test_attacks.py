@@ -22,7 +22,7 @@ from capsa.net.session import Session
 from capsa.net.transports.tcp import TcpTransport
 from capsa.testing.sessions import MESSAGES
 from capsa.testing.transports import Recorder, pattern
-from tests.net.all_transports import ROADS, Road
+from tests.net.all_transports import TRANSPORTS, TransportMaker
 from tests.net.cast import Meddler, make_pool, running
 from tests.net.memory_network import MemoryNetwork
 
@@ -139,17 +139,17 @@ async def _not_member(pool: Pool) -> None:
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("road", ROADS.values(), ids=ROADS)
-async def test_hundreds_of_silent_and_babbling_sockets_lock_nobody_out(road: Road, tmp_path: Path) -> None:
-    transport, address = road(tmp_path)
+@pytest.mark.parametrize("maker", TRANSPORTS.values(), ids=TRANSPORTS)
+async def test_hundreds_of_silent_and_babbling_sockets_lock_nobody_out(maker: TransportMaker, tmp_path: Path) -> None:
+    transport, address = maker(tmp_path)
     far, near = make_pool("far", transport), make_pool("near", transport)
     async with running(far, near):
         listener = await far.listen(address)
-        door = f"tcp://127.0.0.1:{urlsplit(listener.address).port}"
+        tcp_address = f"tcp://127.0.0.1:{urlsplit(listener.address).port}"
         strangers = [Recorder() for _ in range(600)]
         noise = random.Random(2)
         for number, stranger in enumerate(strangers):
-            connection = await TcpTransport().dial(door, stranger)
+            connection = await TcpTransport().dial(tcp_address, stranger)
             if number % 2:
                 connection.write(memoryview(noise.randbytes(noise.randrange(1, 5000))))
         session = await near.dial(listener.address)
@@ -161,7 +161,7 @@ async def test_hundreds_of_silent_and_babbling_sockets_lock_nobody_out(road: Roa
             await stranger.end()
 
 
-async def test_one_host_gets_its_share_of_the_door_only() -> None:
+async def test_one_host_gets_its_share_of_the_listener_only() -> None:
     accept_limiter = AcceptLimiter()
 
     class Remote:

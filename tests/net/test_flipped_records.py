@@ -10,7 +10,7 @@ import pytest
 from capsa.core.messages import Ping, Pong
 from capsa.core.wire.records import RECORD_OVERHEAD, RECORD_SIZE_MAX
 from capsa.errors import LostConnectionError, ProtocolError
-from tests.net.all_transports import ROADS, Road
+from tests.net.all_transports import TRANSPORTS, TransportMaker
 from tests.net.cast import Meddler, make_pool, running
 from tests.net.line import Side, join, settle
 from tests.variants import few
@@ -37,8 +37,8 @@ async def test_no_bit_of_a_record_may_change(bit: int) -> None:
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("road", ROADS.values(), ids=ROADS)
-async def test_no_byte_of_an_answer_may_change_on_any_road(road: Road, tmp_path: Path) -> None:
+@pytest.mark.parametrize("maker", TRANSPORTS.values(), ids=TRANSPORTS)
+async def test_no_byte_of_an_answer_may_change_on_any_transport(maker: TransportMaker, tmp_path: Path) -> None:
     place = -1  # of the byte that is changed in what the node sends; none at first
 
     def change(data: memoryview) -> bytes:
@@ -47,7 +47,7 @@ async def test_no_byte_of_an_answer_may_change_on_any_road(road: Road, tmp_path:
             sent[place % len(sent)] ^= 0x10
         return bytes(sent)
 
-    transport, address = road(tmp_path)
+    transport, address = maker(tmp_path)
     near, far = make_pool("near", transport), make_pool("far", Meddler(transport, change))
     async with running(near, far):
         listener = await far.listen(address)

@@ -21,7 +21,7 @@ from capsa.testing.transports import (
     Recorder,
     Server,
     TransportCheck,
-    check_accepted_connections_outlive_the_door,
+    check_accepted_connections_outlive_the_listener,
     opened,
 )
 from tests.net.certificates import make_certificate
@@ -30,7 +30,7 @@ from tests.variants import few
 
 CHECKS = {check.__name__: check for check in TRANSPORT_CHECKS}
 THROUGH_SERVERS = {
-    name: check for name, check in CHECKS.items() if check is not check_accepted_connections_outlive_the_door
+    name: check for name, check in CHECKS.items() if check is not check_accepted_connections_outlive_the_listener
 }
 """A server connects anew for each request."""
 

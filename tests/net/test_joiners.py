@@ -12,7 +12,7 @@ from tests.net.cast import NETWORK, SECRET, CountedEntropy, device, make_pool, r
 from tests.net.memory_network import MemoryNetwork
 
 
-class Doorman(SharedSecret):
+class Admitter(SharedSecret):
     """Takes everybody for a joiner."""
 
     def check(self, role: Role, static_public: bytes, payload: bytes) -> Peer:
@@ -23,8 +23,8 @@ def test_a_joiner_is_asked_to_leave() -> None:
     async def outstay() -> None:
         network = MemoryNetwork()
         joiner = make_pool("a", network)
-        doorman = Doorman(device("b"), NETWORK, SECRET)
-        member = Pool({"memory": network}, doorman, echo, entropy=CountedEntropy("b"), messages=MESSAGES)
+        admitter = Admitter(device("b"), NETWORK, SECRET)
+        member = Pool({"memory": network}, admitter, echo, entropy=CountedEntropy("b"), messages=MESSAGES)
         async with running(joiner, member):
             await member.listen("memory:b")
             session = await joiner.dial("memory:b")

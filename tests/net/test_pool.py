@@ -289,7 +289,7 @@ def test_a_session_is_replaced_after_a_day_though_it_is_in_use() -> None:
     run(main())
 
 
-class Doorman(SharedSecret):
+class Admitter(SharedSecret):
     """Takes everybody for a joiner."""
 
     def check(self, role: Role, static_public: bytes, payload: bytes) -> Peer:
@@ -300,10 +300,10 @@ async def test_a_joiner_is_served_but_not_listed() -> None:
     network = MemoryNetwork()
     opened: list[Session] = []
     a = make_pool("a", network)
-    doorman = Doorman(device("b"), NETWORK, SECRET)
+    admitter = Admitter(device("b"), NETWORK, SECRET)
     b = Pool(
         {"memory": network},
-        doorman,
+        admitter,
         echo,
         entropy=CountedEntropy("b"),
         messages=MESSAGES,

@@ -1,4 +1,4 @@
-"""Roads of web traffic use the proxies that the environment names. The only addresses here are this computer's."""
+"""The transports over HTTP use the proxies that the environment names. The only addresses here are this computer's."""
 
 from __future__ import annotations
 

@@ -19,18 +19,18 @@ from capsa.net.session import Session
 from capsa.net.transports.unix import UnixTransport
 from capsa.testing.sessions import MESSAGES, SESSION_CHECKS, Joiner, SessionCheck, echo
 from capsa.testing.transports import pattern
-from tests.net.all_transports import ROADS, Road
+from tests.net.all_transports import TRANSPORTS, TransportMaker
 from tests.net.cast import Trickle, joined_by_control, joined_by_pools
 from tests.net.memory_network import MemoryNetwork
 from tests.variants import few
 
 
-def _by_road(road: Road, folder: Path) -> Joiner:
-    return partial(joined_by_pools, *road(folder))
+def _by_transport(maker: TransportMaker, folder: Path) -> Joiner:
+    return partial(joined_by_pools, *maker(folder))
 
 
 JOINERS: dict[str, Callable[[Path], Joiner]] = {
-    **{f"pools over {scheme}": partial(_by_road, road) for scheme, road in ROADS.items()},
+    **{f"pools over {scheme}": partial(_by_transport, maker) for scheme, maker in TRANSPORTS.items()},
     "control over unix": lambda folder: partial(joined_by_control, UnixTransport(), f"unix:{folder / 'sock'}"),
     "pools over memory": lambda folder: partial(joined_by_pools, MemoryNetwork(), "memory:far"),
     "control over memory": lambda folder: partial(joined_by_control, MemoryNetwork(), "memory:control"),

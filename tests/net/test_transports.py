@@ -19,7 +19,7 @@ from capsa.net.throttle import limit_transports
 from capsa.net.transports.tcp import TcpTransport, format_address, has_host, parse_address
 from capsa.net.transports.unix import UnixTransport
 from capsa.testing.transports import TRANSPORT_CHECKS, Recorder, TransportCheck, opened, paired
-from tests.net.all_transports import ROADS, Road
+from tests.net.all_transports import TRANSPORTS, TransportMaker
 from tests.net.memory_network import MemoryNetwork
 
 
@@ -27,17 +27,17 @@ def limited(transport: Transport, rate: int) -> Transport:
     return limit_transports({"": transport}, upload=rate, download=rate)[""]
 
 
-MAKERS: dict[str, Road] = {
-    "memory": lambda folder: (MemoryNetwork(), "memory:door"),
+MAKERS: dict[str, TransportMaker] = {
+    "memory": lambda folder: (MemoryNetwork(), "memory:server"),
     "unix": lambda folder: (UnixTransport(), f"unix:{folder / 'sock'}"),
     "limited": lambda folder: (limited(TcpTransport(), 200 * 10**6), "tcp://127.0.0.1:0"),
-    **ROADS,
+    **TRANSPORTS,
 }
 
 
 @pytest.mark.parametrize("maker", MAKERS.values(), ids=MAKERS)
 @pytest.mark.parametrize("check", TRANSPORT_CHECKS, ids=lambda check: check.__name__)
-async def test_a_transport_keeps_its_contract(check: TransportCheck, maker: Road, tmp_path: Path) -> None:
+async def test_a_transport_keeps_its_contract(check: TransportCheck, maker: TransportMaker, tmp_path: Path) -> None:
     await check(*maker(tmp_path))
 
 
@@ -77,8 +77,8 @@ def test_a_mapped_ipv4_name_is_printed_as_ipv4() -> None:
 
 
 async def test_a_tcp_listener_names_its_real_port() -> None:
-    async with opened(TcpTransport(), "tcp://127.0.0.1:0") as door:
-        assert parse_address(door.listener.address)[1] > 0
+    async with opened(TcpTransport(), "tcp://127.0.0.1:0") as server:
+        assert parse_address(server.listener.address)[1] > 0
 
 
 @pytest.mark.parametrize("scheme", ["tcp", "unix"])
@@ -89,9 +89,9 @@ async def test_who_comes_while_descriptors_have_run_out_waits(
     told: asyncio.Queue[str] = asyncio.Queue()
     asyncio.get_running_loop().set_exception_handler(lambda _, context: told.put_nowait(context["message"]))
     monkeypatch.setattr(constants, "ACCEPT_RETRY_DELAY", 0.01)
-    async with opened(*MAKERS[scheme](tmp_path)) as door:
+    async with opened(*MAKERS[scheme](tmp_path)) as server:
         soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
-        name = door.listener.address
+        name = server.listener.address
         family, where = (
             (socket.AF_INET, parse_address(name)) if scheme == "tcp" else (socket.AF_UNIX, name.removeprefix("unix:"))
         )
@@ -105,7 +105,7 @@ async def test_who_comes_while_descriptors_have_run_out_waits(
             finally:
                 resource.setrlimit(resource.RLIMIT_NOFILE, (soft, hard))
             visitor.sendall(b"still there")
-            await door.until(lambda: [one.data for one in door.accepted] == [b"still there"])
+            await server.until(lambda: [one.data for one in server.accepted] == [b"still there"])
 
 
 async def test_a_foreign_address_is_refused() -> None:

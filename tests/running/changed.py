@@ -16,7 +16,7 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 COMMANDS = "capsa.frontends.cli.commands"
-FRONT_DOORS = {"capsa", "capsa.frontends.cli"}
+ENTRY_POINTS = {"capsa", "capsa.frontends.cli"}
 """These lead to all modules, and so say nothing about what a test is for."""
 OTHER_FOLDERS = {"examples": "tests/examples", "docs": "tests", "src/capsa/frontends/http/page": "tests/browser"}
 """The folders of the tests for files that no test imports."""
@@ -57,7 +57,7 @@ def select_tests(root: Path, changed: Sequence[Path], depth: int) -> list[Path]:
     mirrors = {Path("tests", *name.split(".")[1:-1]) for name in affected if name.startswith("capsa.")}
     mirrors |= {Path(tests) for top, tests in OTHER_FOLDERS.items() for path in changed if path.is_relative_to(top)}
     for _ in range(depth):
-        affected |= {user for name in affected for user in users[name]} - FRONT_DOORS
+        affected |= {user for name in affected for user in users[name]} - ENTRY_POINTS
     while more := {user for name in affected for user in users[name] if user.startswith("tests.")} - affected:
         affected |= more
     tests = (path for path in paths if path.parts[0] == "tests" and path.name.startswith("test_"))

@@ -11,7 +11,7 @@ import pytest
 
 from capsa.api.backup.request import MANUAL, SCHEDULED, BackupRequest, SnapshotRule
 from capsa.api.backup.run import run_with_hooks
-from capsa.api.health.verdict import ask_health
+from capsa.api.health.assessment import ask_health
 from capsa.api.home.node_status import ask_status
 from capsa.api.restore.run import restore_folder
 from capsa.api.snapshots.listing import list_snapshots
@@ -42,7 +42,7 @@ class Backups(Friends):
         order = BackupRequest(
             BackupSettings(str(self.docs), "docs", mirror=ALL_MAY_GO, movable=True, **rule),
             MANUAL if by_hand else SCHEDULED,
-            meant=True,
+            acknowledged=True,
         )
         done = await self.at("ann", run_with_hooks, order)
         if done.snapshot:

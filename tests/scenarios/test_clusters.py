@@ -15,7 +15,7 @@ from capsa.api.copies.verification import verify_copies
 from capsa.api.copies.wait import wait_for_copies
 from capsa.api.files.bin import restore_at
 from capsa.api.files.remove import remove
-from capsa.api.health.verdict import assess
+from capsa.api.health.assessment import assess
 from capsa.api.results import Copies
 from capsa.client.scan.jobs import PutOptions
 from capsa.core.control.commands import BinEmptied, EmptyBin
@@ -176,7 +176,7 @@ def test_a_lost_writer_is_named_if_no_node_can_take_the_place_of_its_local_copy(
         await servers.catch_up()
         for home in ("n2", "n3"):
             assert await servers.command(home, lambda home: wait_for_copies(home, [], 0, on_silent=named.append))
-            assert "Your computer n1 has been off" in (await servers.command(home, assess)).verdict.sentence
+            assert "Your computer n1 has been off" in (await servers.command(home, assess)).health_status.sentence
 
     named = []
     in_cluster(story, copies=1, repairs_soon=True)

@@ -11,7 +11,7 @@ from capsa.core.ids import BlockId, block_id
 from capsa.testing.world.inspection import holdings
 from capsa.testing.world.sources import START
 from capsa.testing.world.world import World, simulate
-from tests.scenarios.keepers import BIN, ROUND, YEAR, Keepers
+from tests.scenarios.short_bins import BIN, ROUND, YEAR, ShortBinNetwork
 
 GONE_AFTER = BIN + 3 * ROUND
 """Seconds from a release until everybody has discarded what it set free."""
@@ -21,24 +21,24 @@ GONE_AFTER = BIN + 3 * ROUND
 @pytest.mark.parametrize("seed", range(2))
 def test_what_was_released_goes_from_everywhere_after_its_days_and_nothing_else(seed: int) -> None:
     async def main(world: World) -> None:
-        keepers = Keepers(world, ["ann", "ben", "cat", "dan"])
-        await keepers.circle.gather()
-        kept, retained, released = keepers.new_blocks(), keepers.new_blocks(), keepers.new_blocks()
+        net = ShortBinNetwork(world, ["ann", "ben", "cat", "dan"])
+        await net.circle.gather()
+        kept, retained, released = net.new_blocks(), net.new_blocks(), net.new_blocks()
         shared = [*released, kept[0]]
-        await keepers.keep(kept)
-        ended = [await keepers.keep(retained, retain_until=int(START) + 350), await keepers.keep(shared)]
-        await keepers.release(*ended)
+        await net.keep(kept)
+        ended = [await net.keep(retained, retain_until=int(START) + 350), await net.keep(shared)]
+        await net.release(*ended)
         await asyncio.sleep(BIN - ROUND)
-        assert await keepers.copies(released) == 9, "not before its days are over"
-        assert sum([await keepers.bins(name) for name in keepers.names]) == 9
+        assert await net.copies(released) == 9, "not before its days are over"
+        assert sum([await net.bins(name) for name in net.names]) == 9
         await asyncio.sleep(GONE_AFTER - BIN + ROUND)
-        assert await keepers.copies(released) == 0
-        assert await keepers.copies([*kept, *retained]) == 18
+        assert await net.copies(released) == 0
+        assert await net.copies([*kept, *retained]) == 18
         await asyncio.sleep(max(0.0, 350 - asyncio.get_running_loop().time()))
-        assert await keepers.copies(retained) == 9
+        assert await net.copies(retained) == 9
         await asyncio.sleep(GONE_AFTER)
-        assert await keepers.copies(retained) == 0
-        assert await keepers.copies(kept) == 9
+        assert await net.copies(retained) == 0
+        assert await net.copies(kept) == 9
 
     simulate(main, seed)
 
@@ -50,26 +50,26 @@ def test_no_clock_a_year_off_ends_a_retention(wrong: list[str], offset: int) -> 
     """Two years of retention are left; before, during and after, the wrong clocks count one more or one less."""
 
     async def main(world: World) -> None:
-        keepers = Keepers(world, ["ann", "ben", "cat", "dan"])
-        await keepers.circle.gather()
-        retained, released = keepers.new_blocks(), keepers.new_blocks()
+        net = ShortBinNetwork(world, ["ann", "ben", "cat", "dan"])
+        await net.circle.gather()
+        retained, released = net.new_blocks(), net.new_blocks()
         until = int(START) + YEAR // 2
-        claims = [await keepers.keep(retained, retain_until=until), await keepers.keep(released)]
-        await keepers.release(*claims)
+        claims = [await net.keep(retained, retain_until=until), await net.keep(released)]
+        await net.release(*claims)
         for name in wrong:
-            keepers.clock(name, offset)
+            net.clock(name, offset)
         await asyncio.sleep(GONE_AFTER)
         for name in wrong[:1]:
-            await keepers.circle.host(name).restart()
+            await net.circle.host(name).restart()
         await asyncio.sleep(GONE_AFTER)
         most_are_wrong_together = len(wrong) == 3 and offset == YEAR
         if not most_are_wrong_together:  # three of four who agree on a time are believed
-            assert await keepers.copies(retained) == 9
+            assert await net.copies(retained) == 9
         for name in wrong:
-            keepers.clock(name, 0.0)
+            net.clock(name, 0.0)
         await asyncio.sleep(GONE_AFTER)
-        assert await keepers.copies(released) == 0
-        assert most_are_wrong_together or await keepers.copies(retained) == 9
+        assert await net.copies(released) == 0
+        assert most_are_wrong_together or await net.copies(retained) == 9
 
     simulate(main, 1)
 
@@ -78,24 +78,24 @@ def test_no_clock_a_year_off_ends_a_retention(wrong: list[str], offset: int) -> 
 @pytest.mark.parametrize("offset", [-YEAR, YEAR], ids=["behind", "ahead"])
 def test_a_node_alone_keeps_what_was_ever_retained_and_counts_a_bins_days_itself(offset: int) -> None:
     async def main(world: World) -> None:
-        keepers = Keepers(world, ["ann"], copies=0)
-        keepers.circle.start()
-        retained, released = keepers.new_blocks(), keepers.new_blocks()
-        claims = [await keepers.keep(retained, retain_until=int(START) + 10), await keepers.keep(released)]
-        await keepers.release(*claims)
-        keepers.clock("ann", min(0, offset))
+        net = ShortBinNetwork(world, ["ann"], copies=0)
+        net.circle.start()
+        retained, released = net.new_blocks(), net.new_blocks()
+        claims = [await net.keep(retained, retain_until=int(START) + 10), await net.keep(released)]
+        await net.release(*claims)
+        net.clock("ann", min(0, offset))
         await asyncio.sleep(2 * ROUND)
-        assert await keepers.bins("ann") == 3
-        keepers.clock("ann", max(0, offset))
+        assert await net.bins("ann") == 3
+        net.clock("ann", max(0, offset))
         await asyncio.sleep(BIN / 2)
-        await keepers.circle.host("ann").restart()
+        await net.circle.host("ann").restart()
         await asyncio.sleep(BIN / 4)
-        assert await keepers.copies(released) == 3, "so long it was not in the bin, whatever the clock says"
+        assert await net.copies(released) == 3, "so long it was not in the bin, whatever the clock says"
         await asyncio.sleep(BIN)
-        assert await keepers.copies(released) == 0
-        assert await keepers.copies(retained) == 3
-        assert (await keepers.empty_bin("ann")).blocks == 0
-        assert await keepers.copies(retained) == 3
+        assert await net.copies(released) == 0
+        assert await net.copies(retained) == 3
+        assert (await net.empty_bin("ann")).blocks == 0
+        assert await net.copies(retained) == 3
 
     simulate(main, 1)
 
@@ -103,20 +103,20 @@ def test_a_node_alone_keeps_what_was_ever_retained_and_counts_a_bins_days_itself
 @pytest.mark.full
 def test_a_cluster_of_one_owner_frees_retained_data_once_a_member_without_capacity_is_online() -> None:
     async def main(world: World) -> None:
-        keepers = Keepers(world, ["ann", "ben"], copies=1)
-        circle, keepers.names = keepers.circle, ["ann", "server"]
+        net = ShortBinNetwork(world, ["ann", "ben"], copies=1)
+        circle, net.names = net.circle, ["ann", "server"]
         circle.add(circle.another("server", of="ann", via="ann"))
         circle.change("server", timing=circle.members["ann"].config.timing)
         circle.change("ben", capacity=0)
-        circle.start(*keepers.names)
-        await circle.met(*keepers.names)
-        retained = keepers.new_blocks()
-        await keepers.release(await keepers.keep(retained, retain_until=int(START) + 10))
+        circle.start(*net.names)
+        await circle.met(*net.names)
+        retained = net.new_blocks()
+        await net.release(await net.keep(retained, retain_until=int(START) + 10))
         await asyncio.sleep(2 * GONE_AFTER)
-        assert await keepers.copies(retained) == 6
+        assert await net.copies(retained) == 6
         circle.start("ben")
         await asyncio.sleep(2 * GONE_AFTER)
-        assert await keepers.copies(retained) == 0
+        assert await net.copies(retained) == 0
 
     simulate(main, 1)
 
@@ -124,20 +124,20 @@ def test_a_cluster_of_one_owner_frees_retained_data_once_a_member_without_capaci
 @pytest.mark.full
 def test_nothing_is_collected_while_many_others_are_gone_at_once() -> None:
     async def main(world: World) -> None:
-        keepers = Keepers(world, ["ann", "ben", "cat", "dan", "eve"])
-        await keepers.circle.gather()
-        released = keepers.new_blocks()
-        claim = await keepers.keep(released)
+        net = ShortBinNetwork(world, ["ann", "ben", "cat", "dan", "eve"])
+        await net.circle.gather()
+        released = net.new_blocks()
+        claim = await net.keep(released)
         for name in ("dan", "eve"):
-            await keepers.circle.cut_power(name)
+            await net.circle.cut_power(name)
         await asyncio.sleep(ROUND)
-        await keepers.release(claim)
+        await net.release(claim)
         await asyncio.sleep(GONE_AFTER)
-        assert [await keepers.bins(name) for name in ("ann", "ben", "cat")] == [0, 0, 0]
-        assert await keepers.held("ann", released) == 3
-        keepers.circle.start("dan", "eve")
+        assert [await net.bins(name) for name in ("ann", "ben", "cat")] == [0, 0, 0]
+        assert await net.held("ann", released) == 3
+        net.circle.start("dan", "eve")
         await asyncio.sleep(GONE_AFTER + ROUND)
-        assert await keepers.copies(released) == 0
+        assert await net.copies(released) == 0
 
     simulate(main, 1)
 
@@ -145,20 +145,20 @@ def test_nothing_is_collected_while_many_others_are_gone_at_once() -> None:
 @pytest.mark.full
 def test_a_holder_that_was_away_learns_of_the_release_and_collects_then() -> None:
     async def main(world: World) -> None:
-        keepers = Keepers(world, ["ann", "ben", "cat", "dan"], copies=3)
-        await keepers.circle.gather()
-        kept, released = keepers.new_blocks(), keepers.new_blocks()
-        await keepers.keep(kept)
-        claim = await keepers.keep(released)
-        await keepers.circle.cut_power("ben")
-        await keepers.release(claim)
+        net = ShortBinNetwork(world, ["ann", "ben", "cat", "dan"], copies=3)
+        await net.circle.gather()
+        kept, released = net.new_blocks(), net.new_blocks()
+        await net.keep(kept)
+        claim = await net.keep(released)
+        await net.circle.cut_power("ben")
+        await net.release(claim)
         await asyncio.sleep(GONE_AFTER)
-        keepers.circle.start("ben")
-        await keepers.circle.met()
-        assert [await keepers.held(name, released) for name in keepers.names] == [3, 3, 3, 3]
+        net.circle.start("ben")
+        await net.circle.met()
+        assert [await net.held(name, released) for name in net.names] == [3, 3, 3, 3]
         await asyncio.sleep(GONE_AFTER)
-        assert await keepers.copies(released) == 0
-        assert await keepers.copies(kept) == 12
+        assert await net.copies(released) == 0
+        assert await net.copies(kept) == 12
 
     simulate(main, 1)
 
@@ -166,32 +166,32 @@ def test_a_holder_that_was_away_learns_of_the_release_and_collects_then() -> Non
 @pytest.mark.full
 def test_emptying_the_bin_is_for_now_and_for_all_but_what_is_kept() -> None:
     async def main(world: World) -> None:
-        keepers = Keepers(world, ["ann", "ben", "cat", "dan"], copies=3)
-        await keepers.circle.gather()
-        kept, retained, released = keepers.new_blocks(), keepers.new_blocks(), keepers.new_blocks()
-        await keepers.keep(kept)
+        net = ShortBinNetwork(world, ["ann", "ben", "cat", "dan"], copies=3)
+        await net.circle.gather()
+        kept, retained, released = net.new_blocks(), net.new_blocks(), net.new_blocks()
+        await net.keep(kept)
         claims = [
-            await keepers.keep(retained, retain_until=int(START) + YEAR),
-            await keepers.keep([*released, kept[0]]),
+            await net.keep(retained, retain_until=int(START) + YEAR),
+            await net.keep([*released, kept[0]]),
         ]
-        await keepers.release(*claims)
+        await net.release(*claims)
         await asyncio.sleep(1.0)
-        for name in keepers.names:
-            emptied = await keepers.empty_bin(name)
+        for name in net.names:
+            emptied = await net.empty_bin(name)
             assert (emptied.blocks, emptied.size_bytes, emptied.left) == (3, sum(map(len, released)), 0)
-            assert (await keepers.empty_bin(name)).blocks == 0
-            keepers.clock(name, 2 * YEAR)
-            assert (await keepers.empty_bin(name)).blocks == 0
-            keepers.clock(name, 0.0)
-            assert await keepers.held(name, released) == 0
-        assert await keepers.copies([*kept, *retained]) == 24
+            assert (await net.empty_bin(name)).blocks == 0
+            net.clock(name, 2 * YEAR)
+            assert (await net.empty_bin(name)).blocks == 0
+            net.clock(name, 0.0)
+            assert await net.held(name, released) == 0
+        assert await net.copies([*kept, *retained]) == 24
 
     simulate(main, 1)
 
 
-async def still_there(keepers: Keepers, name: str, blocks: Sequence[BlockId]) -> bool:
+async def still_there(net: ShortBinNetwork, name: str, blocks: Sequence[BlockId]) -> bool:
     """Whether a stopped member has all of these on its disk, under claims and with the right bytes."""
-    found = {block for _, block in await holdings(keepers.circle, name, keepers.home)}
+    found = {block for _, block in await holdings(net.circle, name, net.home)}
     return found >= set(blocks)
 
 
@@ -199,30 +199,30 @@ async def still_there(keepers: Keepers, name: str, blocks: Sequence[BlockId]) ->
 @pytest.mark.parametrize("seed", range(3))
 def test_power_failures_during_collection_cost_nothing_that_is_kept(seed: int) -> None:
     async def main(world: World) -> None:
-        keepers = Keepers(world, ["ann", "ben", "cat", "dan"], copies=3)
-        await keepers.circle.gather()
-        kept, released = keepers.new_blocks(12), keepers.new_blocks(40)
+        net = ShortBinNetwork(world, ["ann", "ben", "cat", "dan"], copies=3)
+        await net.circle.gather()
+        kept, released = net.new_blocks(12), net.new_blocks(40)
         mixed = [block for pair in zip(kept, released, strict=False) for block in pair]
-        await keepers.keep(kept)
-        claims = [await keepers.keep(mixed), await keepers.keep(released)]
-        await keepers.release(*claims)
+        await net.keep(kept)
+        claims = [await net.keep(mixed), await net.keep(released)]
+        await net.release(*claims)
         deadline = asyncio.get_running_loop().time() + 2 * GONE_AFTER
         while asyncio.get_running_loop().time() < deadline:
-            name = world.chance.choice(keepers.names)
-            host = keepers.circle.host(name)
+            name = world.chance.choice(net.names)
+            host = net.circle.host(name)
             host.fail_power_after(world.chance.randint(1, 30))
             await asyncio.sleep(world.chance.uniform(10, 2 * ROUND))
             host.disk.power_fails_at = None
             if not host.running:
                 await host.ended()
                 host.start()
-        await keepers.circle.met()
+        await net.circle.met()
         await asyncio.sleep(2 * GONE_AFTER)
         free = [block for block in released if block not in kept]
-        assert await keepers.copies(free) == 0
-        for name in keepers.names:
-            await keepers.circle.cut_power(name)
-            assert await still_there(keepers, name, [block_id(block) for block in kept])
+        assert await net.copies(free) == 0
+        for name in net.names:
+            await net.circle.cut_power(name)
+            assert await still_there(net, name, [block_id(block) for block in kept])
 
     simulate(main, seed)
 
@@ -233,25 +233,25 @@ def test_bytes_that_are_put_again_while_they_are_collected_stay(seed: int) -> No
     """A put that was acknowledged has its blocks, whether it came before, during or after their collection."""
 
     async def main(world: World) -> None:
-        keepers = Keepers(world, ["ann", "ben", "cat", "dan"], copies=3)
-        await keepers.circle.gather()
-        blocks = keepers.new_blocks(8)
-        claim = await keepers.keep(blocks)
+        net = ShortBinNetwork(world, ["ann", "ben", "cat", "dan"], copies=3)
+        await net.circle.gather()
+        blocks = net.new_blocks(8)
+        claim = await net.keep(blocks)
         for _ in range(6):
-            await keepers.release(claim)
+            await net.release(claim)
             await asyncio.sleep(world.chance.choice([BIN, ROUND, 5.0]) + world.chance.uniform(0.0, 2 * ROUND))
-            emptying = [world.own(_quietly(keepers, name), "emptying") for name in keepers.names]
+            emptying = [world.own(_quietly(net, name), "emptying") for name in net.names]
             await asyncio.sleep(world.chance.uniform(0.0, 0.2))
-            claim = await keepers.keep(blocks)
+            claim = await net.keep(blocks)
             await asyncio.wait(emptying)
-            await keepers.circle.completed("ann", within=120)
-            assert await keepers.copies(blocks) == 32
-        for name in keepers.names:
-            await keepers.circle.cut_power(name)
-            assert await still_there(keepers, name, [block_id(block) for block in blocks])
+            await net.circle.completed("ann", within=120)
+            assert await net.copies(blocks) == 32
+        for name in net.names:
+            await net.circle.cut_power(name)
+            assert await still_there(net, name, [block_id(block) for block in blocks])
 
     simulate(main, seed)
 
 
-async def _quietly(keepers: Keepers, name: str) -> None:
-    await keepers.empty_bin(name)
+async def _quietly(net: ShortBinNetwork, name: str) -> None:
+    await net.empty_bin(name)

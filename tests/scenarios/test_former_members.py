@@ -14,13 +14,13 @@ from capsa.core.signatures import Signed, encode_signed
 from capsa.testing.world.members import TIMING
 from capsa.testing.world.sources import START
 from capsa.testing.world.world import World, simulate
-from tests.scenarios.keepers import BIN, ROUND, YEAR, Keepers
+from tests.scenarios.short_bins import BIN, ROUND, YEAR, ShortBinNetwork
 
 KEPT = 200.0
 OTHERS = ["ann", "cat", "dan"]
 
 
-class Outcasts(Keepers):
+class Outcasts(ShortBinNetwork):
     """A network founded by Ann. Cat has invited Eve, whose files lie there until Cat revokes her."""
 
     def __init__(self, world: World) -> None:
@@ -69,33 +69,33 @@ class Outcasts(Keepers):
 @pytest.mark.parametrize("trouble", ["clocks", "restarts"])
 def test_a_revoked_owners_files_stay_for_their_time_and_go_then(trouble: str) -> None:
     async def main(world: World) -> None:
-        keepers = Outcasts(world)
-        await keepers.begin()
-        kept, retained = keepers.new_blocks(), keepers.new_blocks()
-        await keepers.keep(kept)
-        await keepers.keep(retained, retain_until=int(START) + 600)
-        await keepers.revoke()
+        net = Outcasts(world)
+        await net.begin()
+        kept, retained = net.new_blocks(), net.new_blocks()
+        await net.keep(kept)
+        await net.keep(retained, retain_until=int(START) + 600)
+        await net.revoke()
         revoked_at = asyncio.get_running_loop().time()
-        assert (await keepers.circle.put("eve", {"new": b"new"}))["new"].durable == 1
+        assert (await net.circle.put("eve", {"new": b"new"}))["new"].durable == 1
         if trouble == "clocks":
-            keepers.clock("cat", YEAR)
+            net.clock("cat", YEAR)
             await asyncio.sleep(KEPT / 3)
-            keepers.clock("cat", 0)
-            keepers.clock("dan", -YEAR)
+            net.clock("cat", 0)
+            net.clock("dan", -YEAR)
             await asyncio.sleep(KEPT / 3)
-            keepers.clock("dan", 0)
+            net.clock("dan", 0)
         else:
             for _ in range(4):
                 await asyncio.sleep(KEPT / 6)
                 for name in OTHERS:
-                    await keepers.circle.host(name).restart()
+                    await net.circle.host(name).restart()
         await asyncio.sleep(revoked_at + KEPT + BIN - ROUND - asyncio.get_running_loop().time())
-        assert await keepers.left(kept) == await keepers.left(retained) == 9, "not before their time"
+        assert await net.left(kept) == await net.left(retained) == 9, "not before their time"
         await asyncio.sleep(KEPT + 4 * ROUND)
-        assert await keepers.left(kept) == 0
-        assert await keepers.left(retained) == 9
+        assert await net.left(kept) == 0
+        assert await net.left(retained) == 9
         await asyncio.sleep(600)
-        assert await keepers.left(retained) == 0
+        assert await net.left(retained) == 0
 
     simulate(main, 1)
 
@@ -104,19 +104,19 @@ def test_a_revoked_owners_files_stay_for_their_time_and_go_then(trouble: str) ->
 @pytest.mark.parametrize("in_time", [True, False], ids=["in time", "while all lies in the bin"])
 def test_who_is_let_in_again_finds_everything(in_time: bool) -> None:
     async def main(world: World) -> None:
-        keepers = Outcasts(world)
-        await keepers.begin()
-        kept = keepers.new_blocks()
-        await keepers.keep(kept)
-        await keepers.revoke()
+        net = Outcasts(world)
+        await net.begin()
+        kept = net.new_blocks()
+        await net.keep(kept)
+        await net.revoke()
         await asyncio.sleep(KEPT - 2 * ROUND if in_time else KEPT + 3 * ROUND)
-        binned = sum([await keepers.bins(name) for name in OTHERS])
+        binned = sum([await net.bins(name) for name in OTHERS])
         assert binned == (0 if in_time else 9)
-        await keepers.let_in()
+        await net.let_in()
         await asyncio.sleep(KEPT + 2 * BIN)
-        assert await keepers.left(kept) == 9
-        assert sum([await keepers.bins(name) for name in OTHERS]) == 0
-        await keepers.circle.met()
-        await keepers.circle.completed("eve", within=60.0)
+        assert await net.left(kept) == 9
+        assert sum([await net.bins(name) for name in OTHERS]) == 0
+        await net.circle.met()
+        await net.circle.completed("eve", within=60.0)
 
     simulate(main, 1)

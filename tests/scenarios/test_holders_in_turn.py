@@ -11,7 +11,7 @@ import pytest
 from capsa.api.backup.request import BackupRequest
 from capsa.api.backup.run import run_with_hooks
 from capsa.api.health.acknowledgement import acknowledge
-from capsa.api.health.verdict import ask_health
+from capsa.api.health.assessment import ask_health
 from capsa.api.members.replacement import replace_computer
 from capsa.api.members.revoke import revoke
 from capsa.api.restore.run import restore_folder
@@ -23,7 +23,7 @@ from capsa.errors import IncompleteError, UnreachableError
 from capsa.testing.world.inspection import lose_store
 from capsa.testing.world.world import simulate
 from tests.scenarios.friends import QUICK
-from tests.scenarios.shedding import FILM, MIB, Family, full
+from tests.scenarios.without_local_copy import FILM, MIB, Family, full
 
 pytestmark = pytest.mark.gate
 MIXED = {"film.mov": 8 * MIB, **{f"{number % 3}/note {number}": 200_000 for number in range(40)}}

@@ -141,7 +141,7 @@ def scenario(friends, *, copies=1, seed=0):
 
 @pytest.mark.gate
 @pytest.mark.parametrize("capacity", [0, pytest.param(10**9, marks=pytest.mark.full)])
-def test_an_heir_makes_the_missing_copy_on_its_own_disk_and_uploads_nothing(capacity):
+def test_a_remaining_computer_makes_the_missing_copy_on_its_own_disk_and_uploads_nothing(capacity):
     @scenario("ben")
     async def _(estate):
         await estate.add(capacity=capacity)
@@ -179,67 +179,67 @@ def test_what_holders_have_made_up_for_stays_with_them_until_it_is_asked_for():
 
 @pytest.mark.full
 @pytest.mark.parametrize("seed", range(3))
-@pytest.mark.parametrize("heirs", [{"laptop": 0}, {"laptop": 10**9}, {"laptop": 10**9, "server": 10**9}], ids=str)
-def test_heirs_and_holders_come_to_rest_with_all_copies(heirs, seed):
+@pytest.mark.parametrize("remaining", [{"laptop": 0}, {"laptop": 10**9}, {"laptop": 10**9, "server": 10**9}], ids=str)
+def test_remaining_computers_and_holders_come_to_rest_with_all_copies(remaining, seed):
     @scenario("ben cat dan", seed=seed)
     async def _(estate):
-        for name, capacity in heirs.items():
+        for name, capacity in remaining.items():
             await estate.add(name, capacity=capacity)
         await estate.revoke()
         await asyncio.sleep(SETTLED)
         assert await estate.is_quiet()
-        for name in heirs:
+        for name in remaining:
             assert (await estate.offload(at=name)).error is None
         await asyncio.sleep(SETTLED)
         assert await estate.is_quiet()
-        assert [(await estate.status(name)).underreplicated for name in heirs] == [0] * len(heirs)
+        assert [(await estate.status(name)).underreplicated for name in remaining] == [0] * len(remaining)
         assert min(await estate.on_disks(await claim_of(estate.circle, "laptop", "film"))) == 2
 
 
 @pytest.mark.full
 @pytest.mark.parametrize("seed", range(4))
 @pytest.mark.parametrize("copies", [0, 1])
-def test_two_heirs_that_offload_at_once_lose_nothing(copies, seed, monkeypatch):
+def test_two_remaining_computers_that_offload_at_once_lose_nothing(copies, seed, monkeypatch):
     Witness(monkeypatch, copies + 1)
 
     @scenario("ben", copies=1, seed=seed)
     async def _(estate):
-        circle, heirs = estate.circle, ("laptop", "server")
+        circle, remaining = estate.circle, ("laptop", "server")
         film = estate.world.chance.randbytes(FILM)
         await circle.put("ann", {"rare": film}, PutOptions(copies=copies))
         if not copies:
             assert (await estate.offload("rare", "ann")).error is None
-        for name in heirs:
+        for name in remaining:
             await estate.add(name)
         await estate.revoke()
         await asyncio.sleep(10)
-        for name in heirs:
+        for name in remaining:
             assert (await estate.offload("rare", name, undo=True)).error is None
         await asyncio.sleep(SETTLED)
-        await asyncio.gather(*(estate.offload("rare", name) for name in heirs))
+        await asyncio.gather(*(estate.offload("rare", name) for name in remaining))
         await asyncio.sleep(SETTLED)
         assert await estate.is_quiet()
         assert await circle.get_key("laptop", "rare") == film
 
 
 @pytest.mark.full
-def test_two_heirs_that_leave_at_once_do_not_count_on_each_other():
+def test_two_remaining_computers_that_leave_at_once_do_not_count_on_each_other():
     @scenario("ben")
     async def _(estate):
-        heirs = ("laptop", "server")
-        for name in heirs:
+        remaining = ("laptop", "server")
+        for name in remaining:
             await estate.add(name)
         await estate.revoke()
         await asyncio.sleep(10)
-        for name in heirs:
+        for name in remaining:
             assert (await estate.offload(at=name, undo=True)).error is None
         await estate.circle.cut_power("ben")
         await asyncio.sleep(QUICK.repair_after + 20)
-        assert [await estate.counts(at=name) for name in heirs] == [(2, 2, "here")] * 2
-        await asyncio.gather(*(estate.ask(Leave(LeaveStep.BEGIN), LeaveReply, name) for name in heirs))
+        assert [await estate.counts(at=name) for name in remaining] == [(2, 2, "here")] * 2
+        await asyncio.gather(*(estate.ask(Leave(LeaveStep.BEGIN), LeaveReply, name) for name in remaining))
         await asyncio.sleep(SETTLED)
-        verdicts = [judge_readiness(await estate.ask(Leave(LeaveStep.ASK), LeaveReply, name)) for name in heirs]
-        assert verdicts != [Readiness.READY] * 2
+        readiness = [judge_readiness(await estate.ask(Leave(LeaveStep.ASK), LeaveReply, name)) for name in remaining]
+        assert readiness != [Readiness.READY] * 2
 
 
 @pytest.mark.full
@@ -330,7 +330,7 @@ def test_nothing_is_uploaded_in_place_of_a_member_that_is_off_for_the_night():
 
 
 @pytest.mark.full
-def test_an_heir_that_starts_with_members_still_to_ask_does_not_say_that_it_is_done():
+def test_a_remaining_computer_that_starts_with_members_still_to_ask_does_not_say_that_it_is_done():
     @scenario("ben")
     async def _(estate):
         await estate.add(capacity=0)
@@ -345,7 +345,7 @@ def test_an_heir_that_starts_with_members_still_to_ask_does_not_say_that_it_is_d
 
 
 @pytest.mark.full
-def test_an_heir_is_inherited_from_in_turn():
+def test_a_remaining_computer_is_inherited_from_in_turn():
     @scenario("ben")
     async def _(estate):
         await estate.add(capacity=0)
@@ -359,7 +359,7 @@ def test_an_heir_is_inherited_from_in_turn():
 
 @pytest.mark.full
 @pytest.mark.parametrize("when", ["before", "after"])
-def test_a_release_that_an_heir_missed_brings_nothing_back(when):
+def test_a_release_that_a_remaining_computer_missed_brings_nothing_back(when):
     @scenario("ben")
     async def _(estate):
         claim = await claim_of(estate.circle, "ann", "film")
@@ -405,7 +405,7 @@ def test_what_fits_nowhere_is_short_and_the_disk_keeps_room_for_new_files():
 
 
 @pytest.mark.full
-def test_a_small_heir_leaves_a_large_inheritance_to_the_members():
+def test_a_small_remaining_computer_leaves_a_large_inheritance_to_the_members():
     @scenario("ben cat")
     async def _(estate):
         circle = estate.circle
@@ -448,7 +448,7 @@ def test_holders_are_not_asked_for_everything_again_and_again_where_members_are_
 
 
 @pytest.mark.full
-def test_an_heir_that_lost_its_store_fetches_its_copies_again():
+def test_a_remaining_computer_that_lost_its_store_fetches_its_copies_again():
     @scenario("ben")
     async def _(estate):
         await estate.add(capacity=0)
@@ -463,7 +463,7 @@ def test_an_heir_that_lost_its_store_fetches_its_copies_again():
 
 @pytest.mark.full
 @pytest.mark.parametrize("steps", range(5, 200, 15))
-def test_an_heir_that_dies_on_the_way_goes_on(steps):
+def test_a_remaining_computer_that_dies_on_the_way_goes_on(steps):
     @scenario("ben")
     async def _(estate):
         await estate.add(capacity=0)

@@ -12,7 +12,7 @@ from capsa.api.copies.reconciliation import repair_copies, verify_and_count
 from capsa.api.drill.run import drill
 from capsa.api.drill.unattended import UnattendedDrill
 from capsa.api.health.acknowledgement import acknowledge
-from capsa.api.health.verdict import ask_health, assess
+from capsa.api.health.assessment import ask_health, assess
 from capsa.api.members.lost_catalogs import acknowledge_lost_catalogs
 from capsa.api.members.replacement import replace_computer
 from capsa.api.members.revoke import revoke
@@ -55,7 +55,7 @@ def test_nothing_reports_success_until_the_loss_is_acknowledged(tmp_path, replac
         assert (await ann.update("new", locked=True)).may_lack_inherited
         assert (await ann.at("new", verify_and_count)).lost_catalogs == ("ann",)
         assert (await ann.at("new", repair_copies)).lost_catalogs == ("ann",)
-        assert WARNING in (await ann.at("new", assess)).verdict.problems[Problem.DAMAGE]
+        assert WARNING in (await ann.at("new", assess)).health_status.problems[Problem.DAMAGE]
         await ann.at("new", acknowledge)
         await restart(ann)
         health = await health_of(ann, locked=True)

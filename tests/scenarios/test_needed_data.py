@@ -22,7 +22,7 @@ from capsa.api.files.put import NewFile, put_folder, write_several
 from capsa.api.files.remove import Removal
 from capsa.api.files.run_snapshot import RunSnapshot
 from capsa.api.files.shares import share, view_shared
-from capsa.api.health import verdict
+from capsa.api.health import assessment
 from capsa.api.home.node_status import ask_status
 from capsa.api.members.choices import set_copies
 from capsa.api.members.revoke import revoke
@@ -80,7 +80,7 @@ full = partial(pytest.param, marks=pytest.mark.full)
 
 @pytest.mark.parametrize("checker", ["ann", full("laptop")])
 def test_the_loss_of_a_file_that_only_a_snapshot_shows_is_found_and_named(among, monkeypatch, checker):
-    monkeypatch.setattr(verdict, "_QUICK_ENTRIES_MAX", 1)
+    monkeypatch.setattr(assessment, "_QUICK_ENTRIES_MAX", 1)
 
     @among()
     async def story(net):
@@ -100,7 +100,7 @@ def test_the_loss_of_a_file_that_only_a_snapshot_shows_is_found_and_named(among,
         assert not (await net.at(checker, verify_copies, "docs/note")).damaged_snapshots
         assert await net.damaged(checker) == [showing]
         await asyncio.sleep(20)
-        status = (await net.at(checker, verdict.assess)).verdict
+        status = (await net.at(checker, assessment.assess)).health_status
         assert status.safety == "lost" and f"Snapshot {showing[:8]} is damaged" in status.sentence
         await net.at("ann", verify_and_count)
         assert (await net.at("ann", lambda home: ask_summary(home.link))).count.damaged == (showing,)
@@ -853,7 +853,7 @@ def test_the_hook_learns_that_a_backup_could_not_repair_its_snapshot(among, monk
 
 @pytest.mark.full
 def test_the_status_follows_a_verification_of_a_large_catalog(among, monkeypatch):
-    monkeypatch.setattr(verdict, "_QUICK_ENTRIES_MAX", 1)
+    monkeypatch.setattr(assessment, "_QUICK_ENTRIES_MAX", 1)
 
     @among()
     async def story(net):
@@ -868,10 +868,10 @@ def test_the_status_follows_a_verification_of_a_large_catalog(among, monkeypatch
         await net.at("ann", release)
         await net.put("ann", "other", 100)
         assert (await net.at("ann", verify_and_count)).verification.lacking == ("docs/photo",)
-        assert (await net.at("ann", verdict.assess)).verdict.safety != "safe"
+        assert (await net.at("ann", assessment.assess)).health_status.safety != "safe"
         await net.back_up()
         assert not (await net.at("ann", verify_and_count)).missing
-        assert (await net.at("ann", verdict.assess)).verdict.safety == "safe"
+        assert (await net.at("ann", assessment.assess)).health_status.safety == "safe"
 
 
 def test_what_if_counts_the_metadata_that_opens_a_snapshot(among, monkeypatch):

@@ -30,7 +30,7 @@ async def stored_elsewhere(world, how):
     await circle.gather()
 
     async def store(client):
-        await client.put(FILES, replace(BACKUP, local_copy=how != "shed"))
+        await client.put(FILES, replace(BACKUP, local_copy=how != "without local copy"))
         if how == "offloaded":
             contents = await client.files.catalog.contents()
             offloader = FileOffloader(client.link, contents, home=client.files.device, small=PAGE_SIZE)
@@ -57,7 +57,7 @@ async def copies(client):
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("how", ["shed", "offloaded"])
+@pytest.mark.parametrize("how", ["without local copy", "offloaded"])
 def test_compaction_keeps_the_copies_and_leaves_no_pack_on_this_disk(how):
     async def main(world):
         circle = await stored_elsewhere(world, how)
@@ -87,7 +87,7 @@ def test_survey_downloads_no_pack_while_all_are_in_use():
         assert survey.usage.packs.keys().isdisjoint(call.args[0] for call in fetch.call_args_list)
 
     async def main(world):
-        await (await stored_elsewhere(world, "shed")).run("ann", work)
+        await (await stored_elsewhere(world, "without local copy")).run("ann", work)
 
     simulate(main, 0)
 

@@ -8,7 +8,7 @@ import pytest
 
 from capsa.api.copies.compaction import compact
 from capsa.api.copies.reconciliation import repair_copies
-from capsa.api.health.verdict import ask_health
+from capsa.api.health.assessment import ask_health
 from capsa.api.members.lost_catalogs import acknowledge_lost_catalogs
 from capsa.api.members.replacement import replace_computer
 from capsa.api.members.revoke import revoke

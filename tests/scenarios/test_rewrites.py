@@ -131,7 +131,7 @@ def test_forgetting_removes_older_versions_although_snapshots_did_not_follow_the
     alone(work)
 
 
-def test_version_that_two_heirs_moved_at_once_can_be_named():
+def test_version_that_two_remaining_computers_moved_at_once_can_be_named():
     async def work(client):
         await store_in_sparse_pack(client)
         await compact(client)

@@ -13,7 +13,7 @@ from capsa.api.copies.what_if import predict
 from capsa.api.desktop.bin_rows import list_rows
 from capsa.api.drill.run import drill
 from capsa.api.files.bin import empty_bin, list_bin
-from capsa.api.health.verdict import ask_health
+from capsa.api.health.assessment import ask_health
 from capsa.api.members.revoke import revoke
 from capsa.api.search.find import find_files
 from capsa.api.snapshots.create import make_snapshot

@@ -7,7 +7,7 @@ import asyncio
 import pytest
 
 from capsa.api.drill.run import drill
-from capsa.api.health.verdict import ask_health
+from capsa.api.health.assessment import ask_health
 from capsa.api.members.loss import foresee
 from capsa.api.members.revoke import revoke
 from capsa.api.targets.listing import list_targets

@@ -1,6 +1,6 @@
 """A network of real processes under load, while whatever can go wrong does; then all is healed, and judged.
 
-    python -m tests.torture [--minutes 20] [--seed N] [--folder DIR] [--road ws]
+    python -m tests.torture [--minutes 20] [--seed N] [--folder DIR] [--transport ws]
 
 The seed decides which troubles come when; it is printed. Everything runs in namespaces of its own, for processes,
 mounts and networks, and is gone with them however this ends.
@@ -30,16 +30,18 @@ def main() -> None:
     parser.add_argument("--minutes", type=float, default=20.0, help="for how long, without set-up and judgement")
     parser.add_argument("--seed", type=int, default=random.getrandbits(32), help="decides which troubles come when")
     parser.add_argument("--folder", type=Path, help="a new folder to work in, which is kept")
-    parser.add_argument("--road", choices=WITHOUT_TLS, default="tcp", help="the transport by which all nodes listen")
+    parser.add_argument(
+        "--transport", choices=WITHOUT_TLS, default="tcp", help="the transport by which all nodes listen"
+    )
     options = parser.parse_args()
-    print(f"{options.minutes:g} minutes of torture, --seed {options.seed} --road {options.road}", flush=True)
+    print(f"{options.minutes:g} minutes of torture, --seed {options.seed} --transport {options.transport}", flush=True)
     account = Account()
     began = time.monotonic()
     with ExitStack() as stack:
         folder = options.folder or Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="capsa-torture-")))
         folder.mkdir(parents=True, exist_ok=True)
         try:
-            asyncio.run(play(folder.absolute(), options.seed, options.minutes * 60, account, options.road))
+            asyncio.run(play(folder.absolute(), options.seed, options.minutes * 60, account, options.transport))
         except KeyboardInterrupt:
             raise SystemExit(130) from None
         except BaseException:

@@ -43,10 +43,12 @@ class Machine:
     """One machine: its `home` lies on its `disk`, what its user works with on the `desk`.
 
     `within` are the words that run something in its network; `clock_library` puts clocks wrong (`wrong_clock.c`). The
-    node listens by the transport `road`.
+    node listens by the given `transport`.
     """
 
-    def __init__(self, folder: Path, within: Sequence[str], clock_library: Path, account: Account, road: str) -> None:
+    def __init__(
+        self, folder: Path, within: Sequence[str], clock_library: Path, account: Account, transport: str
+    ) -> None:
         self.name = folder.name
         self.disk = folder / "disk"
         self.home = self.disk / "home"
@@ -60,7 +62,7 @@ class Machine:
         self._clock = folder / "clock"
         self._clock_library = clock_library
         self._account = account
-        self._up = ("up", "--capacity", str(_CAPACITY), "--listen", f"{road}://0.0.0.0:{PORT}")
+        self._up = ("up", "--capacity", str(_CAPACITY), "--listen", f"{transport}://0.0.0.0:{PORT}")
         for place in (self.disk, self.desk):
             place.mkdir(parents=True)
         self._clock.write_bytes(bytes(8))

@@ -46,12 +46,12 @@ def _is_well(told: Mapping[str, object], members: int) -> bool:
 
 
 @asynccontextmanager
-async def network(folder: Path, account: Account, road: str) -> AsyncIterator[Network]:
+async def network(folder: Path, account: Account, transport: str) -> AsyncIterator[Network]:
     """A network whose nodes run, and have met; all processes are gone afterwards."""
     clock_library = compile_clock(folder)
 
     def machine(street: Lan, name: str) -> Machine:
-        return Machine(folder / name, street.machine(name, {}).within, clock_library, account, road)
+        return Machine(folder / name, street.machine(name, {}).within, clock_library, account, transport)
 
     with lan(folder / "lan") as street:
         members = {name: machine(street, name) for name in MEMBERS}

@@ -19,12 +19,12 @@ WORKPLACES: Final = {"letters": "ann", "photos": "ann", "books": "ben"}
 """What people work on, one thing after the other, and on whose machine."""
 
 
-async def play(folder: Path, seed: int, seconds: float, account: Account, road: str) -> None:
+async def play(folder: Path, seed: int, seconds: float, account: Account, transport: str) -> None:
     """Work and suffer in `folder` for so long; raises `WrongError` if something that is promised does not hold.
 
-    `road` is the scheme of the addresses at which nodes listen.
+    `transport` is the scheme of the addresses at which nodes listen.
     """
-    async with network(folder, account, road) as net:
+    async with network(folder, account, transport) as net:
         people = [Person(net.members[name], prefix, seed, account) for prefix, name in WORKPLACES.items()]
         watch = Watch(list(net.members.values()))
         async with asyncio.TaskGroup() as group:

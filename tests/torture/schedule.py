@@ -14,7 +14,7 @@ SMALL_DISK: Final = "ben"
 LANES: Final[Mapping[str, Sequence[str]]] = {
     "processes": ("node killed", "commands killed"),
     "machine": ("disk full", "clock wrong", "few descriptors"),
-    "network": ("cut off", "deaf", "split", "packets lost", "slow line", "crowd at the door"),
+    "network": ("cut off", "deaf", "split", "packets lost", "slow line", "connection flood"),
 }
 """In a lane one trouble follows the other; those of different lanes come at once."""
 

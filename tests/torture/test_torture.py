@@ -101,8 +101,10 @@ def test_sockets_that_an_outage_brings_are_a_leak_only_if_they_stay() -> None:
 
 
 @pytest.mark.big
-@pytest.mark.parametrize(("road", "minutes"), [(road, "3" if road == "tcp" else "1") for road in WITHOUT_TLS])
-def test_minutes_of_torture(road: str, minutes: str) -> None:
-    words = [sys.executable, "-m", "tests.torture", "--minutes", minutes, "--seed", "2026", "--road", road]
+@pytest.mark.parametrize(
+    ("transport", "minutes"), [(transport, "3" if transport == "tcp" else "1") for transport in WITHOUT_TLS]
+)
+def test_minutes_of_torture(transport: str, minutes: str) -> None:
+    words = [sys.executable, "-m", "tests.torture", "--minutes", minutes, "--seed", "2026", "--transport", transport]
     done = subprocess.run(words, cwd=ROOT, capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stdout + done.stderr

@@ -120,7 +120,7 @@ async def _slow_line(net: Network, machine: Machine, badly: float) -> AsyncItera
 
 
 @asynccontextmanager
-async def _crowd_at_the_door(net: Network, machine: Machine, badly: float) -> AsyncIterator[None]:
+async def _connection_flood(net: Network, machine: Machine, badly: float) -> AsyncIterator[None]:
     async with crowded(machine, net.stranger, net.card):
         yield
 
@@ -137,5 +137,5 @@ _TROUBLES: Final[Mapping[str, _Harm]] = {
     "split": _split,
     "packets lost": _packets_lost,
     "slow line": _slow_line,
-    "crowd at the door": _crowd_at_the_door,
+    "connection flood": _connection_flood,
 }

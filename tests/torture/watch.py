@@ -16,7 +16,7 @@ from tests.torture.machines import Machine
 _LOOK_SECONDS: Final = 2.0
 _QUARTER_LOOKS_MIN: Final = 15
 _RESIDENT_MIB_MAX: Final = 128
-"""An idle node has 47 MiB. At some time it takes, and keeps, 25 for crowds at its door and 16 or more for bulk messages
+"""An idle node has 47 MiB. At some time it takes, and keeps, 25 for connection floods and 16 or more for bulk messages
 (`capsa.net.memory`): when, is chance, so that growth says little, and what it comes to says all."""
 _THREADS_MORE: Final = 1
 _DESCRIPTORS_MORE: Final = 4

@@ -1,4 +1,4 @@
-"""What can be wrong between machines: packets that do not arrive, slow lines, and a crowd at somebody's door."""
+"""What can be wrong between machines: packets that do not arrive, slow lines, and a flood of connections."""
 
 from __future__ import annotations
 
@@ -54,6 +54,6 @@ async def crowded(machine: Machine, stranger: Machine, card: str) -> AsyncIterat
         yield
     finally:
         if crowd.returncode is not None:
-            raise WrongError(f"The crowd at {machine.name}'s door went home with {crowd.returncode}.")
+            raise WrongError(f"The connection flood at {machine.name} exited with status {crowd.returncode}.")
         send_signal(crowd, signal.SIGKILL)
         await crowd.wait()

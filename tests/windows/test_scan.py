@@ -108,7 +108,7 @@ def test_a_root_is_named_after_its_drive_or_share(path, name):
 def test_patterns_are_understood_as_they_are_typed_and_in_a_schedule(top, pattern, excluded):
     typed = Exclusions([pattern.format(top=top.upper())], ["docs"])
     assert FILES - files(top, typed.of("docs")).keys() == excluded
-    assert FILES - files(top, Exclusions(typed.as_meant("docs"), [top]).of(top)).keys() == excluded
+    assert FILES - files(top, Exclusions(typed.resolved_patterns("docs"), [top]).of(top)).keys() == excluded
 
 
 def test_exclude_files_take_drive_letters_and_backslashes(top):

@@ -49,9 +49,9 @@ if TYPE_CHECKING:
     from capsa.api.files.bin import EmptiedBin
     from capsa.api.files.open_file import AsyncStoredFile
     from capsa.api.files.put import NewFile, PutArguments
+    from capsa.api.health.assessment import Health
     from capsa.api.health.figures import Figures, Flow, NodeFigures, TargetFigures
     from capsa.api.health.status import BucketUsage, JoinedCopies, PeerCounts, RepairWork, SlowedMember, Status
-    from capsa.api.health.verdict import Health
     from capsa.api.home.create import create_home, join
     from capsa.api.home.router import Router
     from capsa.api.members.choices import CopyPolicy
@@ -220,7 +220,7 @@ _PLACES: Final = (
     "results",
     "health.status",
     "health.figures",
-    "health.verdict",
+    "health.assessment",
     "copies.holders",
     "open_home",
     "files.put",

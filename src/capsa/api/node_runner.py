@@ -48,7 +48,7 @@ __all__ = ["LOCK_SECONDS", "Beside", "Ready", "completed", "run_home", "run_node
 LOCK_SECONDS: Final = 10.0
 """How long a node waits for a program that holds its home without one."""
 
-Face: TypeAlias = Callable[["AsyncClient"], Awaitable[None]]
+Frontend: TypeAlias = Callable[["AsyncClient"], Awaitable[None]]
 """Something that shows a home, such as a web page: it runs as long as the node."""
 Beside: TypeAlias = Callable[[], Awaitable[None]]
 """A task that runs beside a node: from when that is ready until it is to end."""
@@ -57,7 +57,7 @@ Beside: TypeAlias = Callable[[], Awaitable[None]]
 async def run_node(
     home: str | os.PathLike[str] | None = None,
     *,
-    faces: Sequence[Face] = (),
+    frontends: Sequence[Frontend] = (),
     listen: Sequence[str] | None = None,
     peers: Sequence[str] | None = None,
     advertise: Sequence[str] | None = None,
@@ -71,17 +71,20 @@ async def run_node(
     map_port: bool | None = None,
     transports: Sequence[Transport] = (),
     ready: Callable[[Sequence[str]], None] = lambda addresses: None,
+    faces: Sequence[Frontend] = (),
 ) -> None:
     """Run the home's node until cancelled, or ended by `capsa stop`, as `capsa up` does.
 
     `ready` is called with the addresses it listens on, and again after `capsa restart`.
 
-    What is left out is as `capsa.toml` says. Each of `faces` is given the home, open, once the node is ready. One that
-    returns is done; one that raises ends the node, and its error is raised here.
+    What is left out is as `capsa.toml` says. Each of `frontends` is given the home, open, once the node is ready. One
+    that returns is done; one that raises ends the node, and its error is raised here.
 
     `map_port` is remembered. The first True allows the present router to forward the port, and no later one.
 
     `transports` are used beside the built-in and the installed ones.
+
+    `faces` is the former name of `frontends`.
     """
     root, plugins = home_folder(home), tuple(transports)
     schemes = make_transports(TlsFiles(), given=plugins)
@@ -101,19 +104,19 @@ async def run_node(
     if map_port is not None:
         await asyncio.to_thread(apply_option, DataDirectory.open(root).root, map_port)
     save_address(root, "")  # this node has no page
-    beside = [_shown(face, root) for face in faces]
+    beside = [_shown(frontend, root) for frontend in (*frontends, *faces)]
     while await run_home(
         root, completed(given, root), lambda is_ready: ready(is_ready.listen), beside=beside, plugins=plugins
     ):
         pass
 
 
-def _shown(face: Face, root: Path) -> Beside:
+def _shown(frontend: Frontend, root: Path) -> Beside:
     async def show() -> None:
-        from capsa.api.async_client import AsyncClient  # here, since `capsa up` shows no faces
+        from capsa.api.async_client import AsyncClient  # here, since `capsa up` passes no frontends
 
         async with AsyncClient(root) as client:
-            await face(client)
+            await frontend(client)
 
     return show
 

@@ -11,9 +11,9 @@ from typing import Self, Unpack
 from capsa.api.catalog.gaps import OnIncomplete, may_be_incomplete
 from capsa.api.copies import eviction, what_if
 from capsa.api.copies.departure import Departure, leave
+from capsa.api.health.assessment import Health, ask_health
 from capsa.api.health.figures import Figures, Flow, ask_figures, check_room, find_failure, watch_traffic
 from capsa.api.health.status import Status, read_status, watch_events
-from capsa.api.health.verdict import Health, ask_health
 from capsa.api.home.connection import SETTLE_SECONDS, CommandContext, connect_home
 from capsa.api.home.folder import home_folder, note_words_shown
 from capsa.api.home.router import Router, ask_router, set_router

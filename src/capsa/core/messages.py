@@ -455,7 +455,7 @@ class PartReport(msgspec.Struct, frozen=True, array_like=True):
     """The blocks that each of the requested nodes is known to have."""
     offloaded: BlockBits = b""
     """The blocks of which the part's home keeps no local copy."""
-    shed: BlockBits = b""
+    without_local_copy: BlockBits = b""
     """The offloaded blocks for which no other node replaces that copy."""
     has_receipts: bool = False
     """Whether the report includes the receipts of the part's home."""

@@ -29,24 +29,24 @@ else:
 
         def __init__(self, descriptor: int) -> None:
             self._descriptor = descriptor
-            self._door, self._bell = os.pipe()
+            self._wake_reader, self._wake_writer = os.pipe()
 
         def read(self, size: int, /) -> bytes:
             """Wait for data and return at most `size` bytes; none at the end, or after `wake`."""
-            ready, _, _ = select.select([self._descriptor, self._door], [], [])
-            return b"" if self._door in ready else os.read(self._descriptor, size)
+            ready, _, _ = select.select([self._descriptor, self._wake_reader], [], [])
+            return b"" if self._wake_reader in ready else os.read(self._descriptor, size)
 
         def is_ready(self, seconds: float) -> bool:
             """Wait up to `seconds` for input, and return whether a read would now return at once."""
-            return bool(select.select([self._descriptor, self._door], [], [], seconds)[0])
+            return bool(select.select([self._descriptor, self._wake_reader], [], [], seconds)[0])
 
         def wake(self) -> None:
             """End a read that waits, and every later one, as if the input had ended."""
-            os.write(self._bell, b"!")
+            os.write(self._wake_writer, b"!")
 
         def __del__(self) -> None:
-            os.close(self._bell)
-            os.close(self._door)
+            os.close(self._wake_writer)
+            os.close(self._wake_reader)
 
 
 def has_parent_ended(seconds: float) -> bool:

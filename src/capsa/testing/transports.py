@@ -300,7 +300,7 @@ async def check_writes_after_the_end_are_dropped(transport: Transport, address: 
         assert there.data == b""
 
 
-async def check_accepted_connections_outlive_the_door(transport: Transport, address: str) -> None:
+async def check_accepted_connections_outlive_the_listener(transport: Transport, address: str) -> None:
     server = Server(1024)
     server.listener = await transport.listen(address, server.accept)
     here = Recorder()
@@ -319,7 +319,7 @@ async def check_accepted_connections_outlive_the_door(transport: Transport, addr
     await there.end()
 
 
-async def check_a_door_opens_again(transport: Transport, address: str) -> None:
+async def check_a_listener_opens_again(transport: Transport, address: str) -> None:
     for _ in range(2):
         async with paired(transport, address) as (here, there):
             await here.write(b"again")
@@ -398,10 +398,14 @@ TRANSPORT_CHECKS: tuple[TransportCheck, ...] = (
     check_a_clogged_connection_can_be_aborted,
     check_a_connection_may_be_ended_when_it_is_writable,
     check_writes_after_the_end_are_dropped,
-    check_accepted_connections_outlive_the_door,
-    check_a_door_opens_again,
+    check_accepted_connections_outlive_the_listener,
+    check_a_listener_opens_again,
     check_an_address_is_taken_once,
     check_malformed_addresses,
     check_many_connections,
     check_a_cancelled_dial_leaves_nothing,
 )
+
+# Earlier releases had these names, by which the tests of a transport may select or leave out a check.
+check_accepted_connections_outlive_the_door: Final = check_accepted_connections_outlive_the_listener
+check_a_door_opens_again: Final = check_a_listener_opens_again

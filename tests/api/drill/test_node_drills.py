@@ -50,7 +50,7 @@ async def test_a_node_drills_once_its_keys_are_open(tmp_path, monkeypatch, caplo
         await change_passphrase(ann, ann.keystore(), secret_of("owner ann"), "secret", workers)
         workers.close()
         where = {"listen": ["tcp://127.0.0.1:0"], "peers": [network.address("ben")]}
-        node = group.create_task(capsa.run_node(ann.root, faces=[story], **where))
+        node = group.create_task(capsa.run_node(ann.root, frontends=[story], **where))
         await done.wait()
         node.cancel()
 

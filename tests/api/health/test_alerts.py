@@ -20,7 +20,7 @@ from capsa.api.schedule.status import write_troubles
 from capsa.core.health.alarms import Alarm, AlarmEvent, Problem, Trouble
 from capsa.core.health.alerts import Service, alert_of
 from capsa.core.health.files import Safety
-from capsa.core.health.verdict import Verdict
+from capsa.core.health.status import HealthStatus
 from capsa.errors import UnreachableError, UsageError
 from capsa.net.tls import server_context
 from capsa.net.transports.proxies import Proxy
@@ -47,8 +47,12 @@ def home(tmp_path, server):
 
 async def look(home, problems, safety=Safety.WORKING, passed_s=900.0):
     """Look once, as each process that the node starts does."""
-    verdict = Verdict(safety, " ".join(problems.values()), "", "ok", (), problems, tuple(check_alerts(home.root)))
-    await RemoteAlarms(home.root, Destinations.of(read_settings(home.root)), AtOnce()).look(problems, passed_s, verdict)
+    health_status = HealthStatus(
+        safety, " ".join(problems.values()), "", "ok", (), problems, tuple(check_alerts(home.root))
+    )
+    await RemoteAlarms(home.root, Destinations.of(read_settings(home.root)), AtOnce()).look(
+        problems, passed_s, health_status
+    )
 
 
 async def test_a_problem_and_its_end_are_told_once_without_names_and_pings_stop_meanwhile(home, server):
@@ -86,7 +90,7 @@ async def test_a_friend_who_is_away_stops_no_ping_until_that_lasts_but_a_risk_do
 @pytest.mark.gate
 async def test_no_ping_is_sent_until_the_recovery_words_were_shown(server, tmp_path, monkeypatch):
     async def pings(*, were_shown):
-        monkeypatch.setattr("capsa.api.health.verdict.were_words_shown", lambda root: were_shown)
+        monkeypatch.setattr("capsa.api.health.assessment.were_words_shown", lambda root: were_shown)
         to = Destinations.of(HomeSettings(healthcheck_url=server.url(CHECK)))
         await RemoteAlarms(tmp_path / "ann", to, AtOnce()).ask_node(900.0)
         return len(server.bodies(CHECK))

@@ -69,7 +69,7 @@ def test_a_mistake_in_the_settings_does_not_hide_the_backups(pictures):
     assert not faults(pictures)
 
 
-def test_a_disk_that_hangs_holds_up_no_verdict_and_is_asked_once(pictures, monkeypatch):
+def test_a_disk_that_hangs_holds_up_no_health_status_and_is_asked_once(pictures, monkeypatch):
     asked, answers, scandir = Event(), Event(), os.scandir
 
     def hang(path):

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from capsa.api.health.verdict import assess
+from capsa.api.health.assessment import assess
 from capsa.core.health.alerts import is_all_well
 from tests.scenarios.household import USB
 from tests.scenarios.targets import tell  # noqa: F401 - a fixture
@@ -14,11 +14,11 @@ pytestmark = pytest.mark.full
 
 @pytest.fixture(autouse=True)
 def _words_were_shown(monkeypatch):
-    monkeypatch.setattr("capsa.api.health.verdict.were_words_shown", lambda root: True)
+    monkeypatch.setattr("capsa.api.health.assessment.were_words_shown", lambda root: True)
 
 
 async def is_pinged(ann):
-    return is_all_well((await ann.at("ann", assess, None)).verdict, {})
+    return is_all_well((await ann.at("ann", assess, None)).health_status, {})
 
 
 def test_pings_stop_while_a_backup_has_reached_no_target(tell):  # noqa: F811

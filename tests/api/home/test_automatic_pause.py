@@ -13,7 +13,7 @@ import pytest
 from capsa import AsyncClient, create_home
 from capsa.api.desktop.backups import add_backup
 from capsa.api.desktop.preferences import NewPreferences, change_preferences, read_preferences
-from capsa.api.health.verdict import assess
+from capsa.api.health.assessment import assess
 from capsa.api.home.connection import connect_home
 from capsa.api.home.node_status import ask_transfers
 from capsa.api.home.settings import read_settings
@@ -63,7 +63,7 @@ async def test_a_paused_holder_takes_nothing_and_is_not_taken_for_full_lying_or_
             assert (await bob.status()).blocks == before
         status = await ann.status()
         assert status.underreplicated and status.alive == 1 and not (status.refusing or status.distrusted)
-        assert [keeper.name for keeper in status.keepers] == ["bob"]
+        assert [holder.name for holder in status.holders] == ["bob"]
         laptop.reports = Conditions()
         await complete(ann)  # at once: by itself, Ann's node would try again only after ten minutes
 
@@ -164,9 +164,9 @@ async def test_the_rules_change_at_once_and_an_overdue_backup_is_still_a_problem
             await add_backup(bob := replace(locked, opened=network.owner("bob")), str(folder))
             [rule] = read_settings(root).scheduled
             write_records(root, KeptRecords({rule.key: FolderHistory(kept=time.time() - 3 * DAY, folder=rule.folder)}))
-            verdict = (await assess(bob)).verdict
-            assert verdict.safety == "risk"
-            assert "backups are paused, because the connection is metered" in verdict.problems[Problem.BACKUP]
+            health_status = (await assess(bob)).health_status
+            assert health_status.safety == "risk"
+            assert "backups are paused, because the connection is metered" in health_status.problems[Problem.BACKUP]
             await change_preferences(bob, NewPreferences(pause_on_metered=False, pause_on_battery=0))
             assert (await read_preferences(bob)).pause_reason is None
     assert (read_settings(root).pause_on_metered, read_settings(root).pause_on_battery) == (False, 0)

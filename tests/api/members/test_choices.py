@@ -32,7 +32,7 @@ async def test_no_computer_says_safe_while_the_chosen_copies_are_missing(tmp_pat
         assert (await ann.write("b", b"b")).copies.wanted == (await ann.move("a", "c"))[0].copies.wanted == 3
 
 
-async def test_the_verdict_names_a_pause(tmp_path):
+async def test_the_health_status_names_a_pause(tmp_path):
     async with household(tmp_path) as house, AsyncClient(house.network.root / "ann") as ann:
         await adjust_node(connection := await house.connect("ann"), pause_seconds=3600)
         await ann.write("a", b"a")

@@ -12,8 +12,8 @@ from dataclasses import replace
 import pytest
 
 import capsa
+from capsa.api.health.assessment import ask_health
 from capsa.api.health.doctor.network_checks import check_network
-from capsa.api.health.verdict import ask_health
 from capsa.api.home.recovery_phrase import phrase_of
 from capsa.api.members import loss, replacement
 from capsa.api.members.network import ask_peers

@@ -42,7 +42,7 @@ def test_only_the_home_corrects_what_is_known_and_only_of_silent_nodes(sender, s
         (HolderStatus.OFFLINE, {}, CopyStatus(2, 2, offline=1)),
         (HolderStatus.LOST, {}, CopyStatus(1, 2, at_home=False)),
         (HolderStatus.OFFLINE, {"offloaded": 1}, CopyStatus(1, 2, at_home=False)),
-        (HolderStatus.LOST, {"offloaded": 1, "shed": 1}, CopyStatus(1, 1, at_home=False)),
+        (HolderStatus.LOST, {"offloaded": 1, "without_local_copy": 1}, CopyStatus(1, 1, at_home=False)),
     ],
 )
 def test_the_wanted_copies_do_not_depend_on_whether_the_writer_answers(home, kept, expected):

@@ -72,7 +72,7 @@ def test_changes_of_ordinary_days_do_not_add_up():
     assert not after({"a.b": 15, "a..b": 15}, watch, NOW + 3 * DAY).hit
 
 
-def test_a_problem_lasts_until_it_was_meant():
+def test_a_problem_lasts_until_it_was_acknowledged():
     histories, watch = {"a.-": 30, "a.b": 25}, WATCH
     for day in range(1, 5):
         watch = after(histories, watch, NOW + day * DAY)

@@ -137,8 +137,8 @@ def test_a_snapshot_whose_list_of_files_may_be_on_an_absent_target_is_not_damage
     assert ann("verify")[0] == 5
 
 
-@pytest.mark.parametrize(("has_read_error", "verdict"), [(False, (True, [])), (True, (False, ["usb"]))])
-def test_a_snapshot_is_damaged_once_the_target_was_searched_for_its_listing(ann, monkeypatch, has_read_error, verdict):
+@pytest.mark.parametrize(("has_read_error", "expected"), [(False, (True, [])), (True, (False, ["usb"]))])
+def test_a_snapshot_is_damaged_once_the_target_was_searched_for_its_listing(ann, monkeypatch, has_read_error, expected):
     ann.back_up()
     read = ListingPages.read.__func__
 
@@ -153,7 +153,7 @@ def test_a_snapshot_is_damaged_once_the_target_was_searched_for_its_listing(ann,
     if has_read_error:
         monkeypatch.setattr(TargetConnection, "_search", AsyncMock(side_effect=DiskError("The target cannot be read.")))
     snapshot = ann.last("snapshots")[1]
-    assert (snapshot["damaged"], snapshot.get("unchecked", [])) == verdict
+    assert (snapshot["damaged"], snapshot.get("unchecked", [])) == expected
 
 
 def test_a_catalog_that_may_be_on_an_absent_target_is_not_lost(ann):

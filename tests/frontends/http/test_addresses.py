@@ -37,7 +37,7 @@ def test_a_node_without_a_page_leaves_no_address(tmp_path: Path) -> None:
         raise InterruptedError
 
     with pytest.raises(InterruptedError):
-        asyncio.run(capsa.run_node(home, faces=[look], listen=[]))
+        asyncio.run(capsa.run_node(home, frontends=[look], listen=[]))
     assert told == [""]
 
 

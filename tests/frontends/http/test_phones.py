@@ -1,4 +1,4 @@
-"""The door for phones of a running node."""
+"""The endpoint for phones of a running node."""
 
 from __future__ import annotations
 
@@ -10,34 +10,34 @@ from pathlib import Path
 import pytest
 
 from capsa.frontends.http import phones
-from capsa.frontends.http.phones import Door, Phones
+from capsa.frontends.http.phones import PhoneEndpoint, Phones
 
 
 @pytest.mark.gate
-async def test_a_door_that_closes_can_be_opened_again(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_an_endpoint_that_closes_can_be_opened_again(monkeypatch: pytest.MonkeyPatch) -> None:
     told: list[str] = []
 
-    def open_door(root: Path) -> Door:
+    def open_endpoint(root: Path) -> PhoneEndpoint:
         told.append("opened")
-        return Door(socket.socket(), "", ssl.create_default_context(), "")
+        return PhoneEndpoint(socket.socket(), "", ssl.create_default_context(), "")
 
-    async def answer(door: Door) -> None:
+    async def answer(endpoint: PhoneEndpoint) -> None:
         try:
             await asyncio.Event().wait()
         finally:  # a phone that plays a film is given a moment
             for _ in range(99):
                 await asyncio.sleep(0)
-            door.listener.close()
+            endpoint.listener.close()
             told.append("closed")
 
-    monkeypatch.setattr(phones, "open_door", open_door)
+    monkeypatch.setattr(phones, "open_endpoint", open_endpoint)
     async with asyncio.TaskGroup() as tasks:
-        door = Phones(Path(), tasks, answer)
-        first, _ = await door.open(60)
-        assert (await door.open(60))[0] is first
-        door.close()
-        door.close()
-        second, _ = await door.open(60)
+        access = Phones(Path(), tasks, answer)
+        first, _ = await access.open(60)
+        assert (await access.open(60))[0] is first
+        access.close()
+        access.close()
+        second, _ = await access.open(60)
         assert second is not first
-        door.close()
+        access.close()
     assert told == ["opened", "closed", "opened", "closed"]

@@ -46,7 +46,7 @@ def _a_theft_is_undone(plan: YearsPlan) -> bool:
 
 YEARS: Final[tuple[Mutant, ...]] = (
     mutant(
-        "the verdict leaves out the files of other computers",
+        "the health status leaves out the files of other computers",
         {Invariant.GREEN_IS_TRUE, Invariant.LOSS_TOLD},
         Edit(
             "client/needs/count.py",

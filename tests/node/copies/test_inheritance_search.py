@@ -1,4 +1,4 @@
-"""What an heir keeps of its search stays as it is."""
+"""What a remaining computer keeps of its search stays as it is."""
 
 from __future__ import annotations
 

@@ -233,7 +233,7 @@ async def test_a_holder_that_loses_a_pack_misses_one_block_and_is_asked_for_all_
             assert at_home or len(asked(Claim)[1].indexes) == 100
 
 
-async def test_an_heir_needs_room_for_a_pack_once(tmp_path):
+async def test_a_remaining_computer_needs_room_for_a_pack_once(tmp_path):
     async with live(tmp_path, "") as network:
         part = part_on(network, "ann", [PACK], range(100))
     claims, fetcher = set(claims_of(part)), AsyncMock()
@@ -246,7 +246,7 @@ async def test_an_heir_needs_room_for_a_pack_once(tmp_path):
     config = SimpleNamespace(timing=None, page_size=1000)
     context = stub_context(config, workers=InlineWorkers(), store=store, segments=segments, state=state)
     peers = SimpleNamespace(liveness=None, links=None, members=None)
-    heir = Inheritance(context, peers, survey=None, fetcher=fetcher, sender=None, releases=None)
-    heir.count_here, segments.parts_sharing.return_value = AsyncMock(), []
-    assert await heir.bring_home(part, claims) == len(PACK)
+    inheritance = Inheritance(context, peers, survey=None, fetcher=fetcher, sender=None, releases=None)
+    inheritance.count_here, segments.parts_sharing.return_value = AsyncMock(), []
+    assert await inheritance.bring_home(part, claims) == len(PACK)
     assert {claim for _, claim in fetcher.fetch_into.call_args.args[1]} == claims

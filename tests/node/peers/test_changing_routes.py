@@ -1,4 +1,4 @@
-"""Nodes leave a dear road when a cheaper one opens, and one that has ended."""
+"""Nodes leave an expensive route when a cheaper one opens, and one that has ended."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ QUICK = replace(FAST, cheaper=0.2)
 SIZE = 600_000
 
 
-class Door(Transport):
+class Firewall(Transport):
     """A transport that cannot dial these addresses (by default: any) while it is shut."""
 
     def __init__(self, *addresses: str) -> None:
@@ -41,7 +41,7 @@ class Door(Transport):
 
     async def dial(self, address: str, receiver: Receiver) -> Connection:
         if self.shut and (address in self._addresses or not self._addresses):
-            raise UnreachableError(f"Cannot connect to {address}: this door is shut.")
+            raise UnreachableError(f"Cannot connect to {address}: this firewall is shut.")
         return await self._transport.dial(address, receiver)
 
 
@@ -52,15 +52,15 @@ async def connected(client: Client, other: str, scheme: str) -> bool:
 
 
 @pytest.mark.full
-async def test_a_cheaper_road_is_taken_when_it_opens_while_files_are_fetched(tmp_path: Path) -> None:
-    door = Door()
+async def test_a_cheaper_route_is_taken_when_it_opens_while_files_are_fetched(tmp_path: Path) -> None:
+    firewall = Firewall()
     async with live(tmp_path, "", copies=0) as network:
         await network.up("ann", listen=("ws://127.0.0.1:0/capsa", "tcp://127.0.0.1:0"))
-        await network.up("ben", listen=(), tcp=door.wrap, timing=QUICK)
+        await network.up("ben", listen=(), tcp=firewall.wrap, timing=QUICK)
         async with network.client("ann") as ann, network.client("ben") as ben:
             await until(lambda: connected(ben, "ann", "ws"))
             stored = await ann.put(write(tmp_path / "film", noise(SIZE)), "film")
-            door.shut, fetched = False, 0
+            firewall.shut, fetched = False, 0
             while not fetched or not await connected(ben, "ann", "tcp"):
                 fetched += 1
                 assert await ben.get(stored, tmp_path / f"back {fetched}") == noise(SIZE)
@@ -74,15 +74,15 @@ async def test_a_relay_is_left_when_the_node_itself_can_be_dialled(
     async with live(tmp_path, "", copies=1) as network:
         await network.up("ann", relay=8)
         await network.up("ben")
-        door = Door(network.address("ben"))
-        await network.up("cleo", listen=(), tcp=door.wrap, timing=QUICK)
+        firewall = Firewall(network.address("ben"))
+        await network.up("cleo", listen=(), tcp=firewall.wrap, timing=QUICK)
         async with network.client("cleo") as cleo:
             await until(lambda: connected(cleo, "ben", "relay"))
-            door.shut = False
+            firewall.shut = False
             await until(lambda: connected(cleo, "ben", "tcp"))
 
 
-class Laptop(Door):
+class Laptop(Firewall):
     """A transport whose connections go silent, both ways, once `size` bytes have come; later ones work."""
 
     def __init__(self, size: int) -> None:

@@ -1,4 +1,4 @@
-"""Nodes with different roads between them."""
+"""Nodes with different transports between them."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ async def test_a_file_comes_back_on_both_sides_of_the_web(address: str, tmp_path
 
 
 @pytest.mark.gate
-async def test_each_road_keeps_its_port(tmp_path: Path) -> None:
+async def test_each_transport_keeps_its_port(tmp_path: Path) -> None:
     listen = (WEB, "tcp://127.0.0.1:0")
     async with live(tmp_path, "ann") as network:
         await network.down("ann")
@@ -42,7 +42,7 @@ async def test_each_road_keeps_its_port(tmp_path: Path) -> None:
 
 
 @pytest.mark.gate
-async def test_a_road_that_a_node_does_not_know_is_passed_over(tmp_path: Path) -> None:
+async def test_a_transport_that_a_node_does_not_know_is_passed_over(tmp_path: Path) -> None:
     async with live(tmp_path, "ann") as network:
         here = network.address("ann")
         await network.down("ann")
@@ -54,7 +54,7 @@ async def test_a_road_that_a_node_does_not_know_is_passed_over(tmp_path: Path) -
 
 
 @pytest.mark.gate
-async def test_a_newcomer_comes_to_use_the_cheapest_road(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_newcomer_comes_to_use_the_cheapest_transport(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(dialler, "STAGGER_SECONDS", PATIENCE_SECONDS)  # however busy the machine is
     async with live(tmp_path, "ann") as network:
         await network.down("ann")
@@ -71,7 +71,9 @@ async def test_a_newcomer_comes_to_use_the_cheapest_road(tmp_path: Path, monkeyp
 
 
 @pytest.mark.gate
-async def test_a_newcomer_is_told_how_to_use_the_only_road(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
+async def test_a_newcomer_is_told_how_to_use_the_only_transport(
+    tmp_path: Path, caplog: pytest.LogCaptureFixture
+) -> None:
     async with live(tmp_path, "ann") as network:
         network.newcomer("cid")
         await network.up("cid", bootstrap=("pigeon://loft:1/ann",))

@@ -138,16 +138,16 @@ async def test_a_command_that_only_reads_leaves_the_prefix_alone(rig, bucket):
 
 @virtual
 async def test_a_successor_takes_over_and_the_old_node_stops_for_good(rig, bucket):
-    heir, blocks = BucketRig(bucket, node=2, predecessors=[1]), []
+    replacement, blocks = BucketRig(bucket, node=2, predecessors=[1]), []
 
     async def work(old):
         blocks.extend(await keep(old, 1))
-        async with running(heir.make()) as store:
+        async with running(replacement.make()) as store:
             blocks.extend(await keep(store, 2))
 
     assert "belongs to node" in await serve(rig.make(), work)
     assert "belongs to node" in await serve(rig.make())
-    await check_bucket_has(heir, blocks)
+    await check_bucket_has(replacement, blocks)
 
 
 @virtual

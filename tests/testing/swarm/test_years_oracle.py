@@ -18,10 +18,10 @@ from capsa.testing.swarm.years.backups import Backups
 from capsa.testing.swarm.years.book import Book
 from capsa.testing.swarm.years.cast import HEARD_SECONDS, Cast, Command
 from capsa.testing.swarm.years.files import Files
+from capsa.testing.swarm.years.health_checks import HealthChecks
 from capsa.testing.swarm.years.life import live_years
 from capsa.testing.swarm.years.plans import YearsPlan
 from capsa.testing.swarm.years.troubles import Troubles
-from capsa.testing.swarm.years.verdicts import Verdicts
 
 pytestmark = pytest.mark.full
 
@@ -37,7 +37,7 @@ def play(steps, *, desks=("home",), friends=("ben",)):
         async def live(self):
             cast, book = self.cast, Book(self.cast)
             await cast.gather()
-            await steps(cast, book, Troubles(cast, book, Verdicts(cast, book)), random.Random(1))
+            await steps(cast, book, Troubles(cast, book, HealthChecks(cast, book)), random.Random(1))
 
     account = live_years(YearsPlan(1, len(friends), desks, friends, one_folder=True, acts=()), Life)
     assert not account.invariant, account.found

@@ -337,7 +337,7 @@ def test_malformed_addresses_are_refused(address: str) -> None:
 
 @pytest.mark.gate
 @simulated
-async def test_doors_are_refused_where_they_are_taken_or_not_ours(pair: Pair) -> None:
+async def test_listening_addresses_are_refused_where_they_are_taken_or_not_ours(pair: Pair) -> None:
     ben = pair.network.transport("ben")
     listener = await ben.listen("sim://ben:0", Reader)
     assert listener.address == "sim://ben:49152"

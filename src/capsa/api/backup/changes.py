@@ -17,7 +17,7 @@ from capsa.api.results import Copies, remote_copies
 from capsa.api.targets.listing import ask_coverage, ask_targets
 from capsa.client.changes.additions import FolderState, find_added, read_state
 from capsa.client.copies.counts import each_copies
-from capsa.client.encode.shedder import can_be_shed
+from capsa.client.encode.local_copy_dropper import can_drop_local_copy
 from capsa.client.files.blocks import unless_unreadable
 from capsa.client.scan.jobs import Job, Stored
 from capsa.client.scan.scanner import CHANGES_MAX, Scan
@@ -171,7 +171,7 @@ class FolderChanges:
         async for one in each_copies(connection.link, contents, rule.key + SEPARATOR, home=home, prove=False):
             if not scan.is_unchanged(one.version.key):
                 continue
-            stays_here = not (local_copy or one.offloaded) and can_be_shed(Stored.kept(one.version, one))
+            stays_here = not (local_copy or one.offloaded) and can_drop_local_copy(Stored.kept(one.version, one))
             waits_for_copies = one.under_replicated and cached.drops_local_copies
             if not (one.counted and one.durable) or (stays_here and not waits_for_copies):
                 scan.compare_all()

@@ -47,7 +47,9 @@ _WAITING_SHARE: Final = 10
 async def run_pipeline(connection: CommandContext, order: BackupRequest, sources: PutSources) -> BackupSummary:
     """Store what has changed in a folder, make its snapshot, and forget old ones."""
     rule, policy, deletions = order.rule, order.policy, Deletions(connection, order, sources)
-    snapshot = await RunSnapshot.open(connection, sources, rule.folder, interim=order.is_interim, meant=order.meant)
+    snapshot = await RunSnapshot.open(
+        connection, sources, rule.folder, interim=order.is_interim, acknowledged=order.acknowledged
+    )
     is_brief = order.is_interim or order.dry_run
     losses = await (glance_at_losses(connection) if is_brief else find_losses(connection, snapshot.before))
 
@@ -130,7 +132,7 @@ class _Ending(Struct):
         await snapshot.check_not_emptied()  # the folder may have been deleted while it was read
         if not order.policy.waits_for_each_file and (tally.differs or summary.stored):
             await self._wait_for_copies()
-        if tally.is_mass_change and not order.meant:
+        if tally.is_mass_change and not order.acknowledged:
             change = FolderChange(snapshot.key, tally.changed + tally.gone, tally.files)
             note_folder_change(self.connection.home.root, change)
             summary.pinned = await snapshot.pin_before()

@@ -68,7 +68,7 @@ class BackupRequest(Struct, frozen=True):
     """The seconds without a change that the run waits for before it reads the folder."""
     had: int = 0
     """How many files the folder had at the last run. If it is empty now, it is refused, also without a snapshot."""
-    meant: bool = False
+    acknowledged: bool = False
     """Whether to allow an empty folder or a mass change, without pinning the last snapshot."""
     dry_run: bool = False
     reread: bool = False

@@ -90,7 +90,9 @@ async def run_with_hooks(connection: CommandContext, order: BackupRequest) -> Ba
 
 async def _run(connection: CommandContext, order: BackupRequest) -> BackupSummary:
     rule = order.rule
-    sources = sources_of(connection.home.root, rule, order.exclude_files, had=order.had, may_be_empty=order.meant)
+    sources = sources_of(
+        connection.home.root, rule, order.exclude_files, had=order.had, may_be_empty=order.acknowledged
+    )
     sources = replace(sources, replaces=rule.mirror is not None or not order.policy.is_limited_by_schedule)
     sources = await with_unfinished_restores(connection, rule, sources)
     done = await run_pipeline(connection, order, sources)
@@ -220,5 +222,5 @@ async def name_holders(connection: CommandContext, done: BackupSummary) -> None:
     done.full = tuple(one.name for one in status.refusing) if done.exit_code else ()
     done.holders = tuple(
         roster.device_name(NodeId(one.node)) if one.owner == connection.home.owner else one.name
-        for one in status.keepers
+        for one in status.holders
     )

@@ -80,12 +80,12 @@ async def find_other_places(connection: CommandContext) -> tuple[str, ...]:
     """Return the names of the members, or else of the independent targets, that can replace the local copy."""
     if (room := await ask_room(connection.link)) and room.to_targets:
         return tuple(line.name for line in protecting(await ask_targets(connection)))
-    return tuple(dict.fromkeys(one.name for one in (await ask_status(connection.link)).keepers))
+    return tuple(dict.fromkeys(one.name for one in (await ask_status(connection.link)).holders))
 
 
 async def drop_local_copy(connection: CommandContext, key: str) -> int:
     """Delete the local copy of a stored folder as far as its other copies are verified; return the bytes that stay."""
-    return await connection.files().shedder.shed_folder(key)
+    return await connection.files().dropper.drop_folder(key)
 
 
 async def fetch_local_copy(connection: CommandContext, key: str, progress: Progress) -> bool:
@@ -128,7 +128,7 @@ async def _choose(connection: CommandContext, sources: PutSources, size: int | N
     sample = [version for key in sources.keys for version in await _first_versions(contents, key)][:BATCH_MAX]
     if (room := await ask_room(connection.link, [version.claim for version in sample])) is None:
         return True
-    if room.shed and _RETURNS not in earlier:
+    if room.without_local_copy and _RETURNS not in earlier:
         # A recovery also leaves content on the target alone, which says nothing about what the owner wants.
         was_recovered = not any(earlier) and any(version.dot.device != connection.home.node for version in sample)
         if not (room.to_targets and (was_recovered or earlier == {_KEEPS})):

@@ -194,13 +194,13 @@ class _Pass:
         if within is None:
             self._add(self._metadata)
         asked = KeyRanges(within or [KeyRange()])
-        meant = bits_of(
+        selected = bits_of(
             place
             for place, one in enumerate(needed.snapshots)
             if any(map(asked.within, KeyRange.of_folder(one.prefix)))
         )
-        damaged = needed.select((self._damaged | needed.pages.lost) & meant)
-        report.unchecked_snapshots = (needed.pages.out_of_reach & meant).bit_count()
+        damaged = needed.select((self._damaged | needed.pages.lost) & selected)
+        report.unchecked_snapshots = (needed.pages.out_of_reach & selected).bit_count()
         report.missing += report.unchecked_snapshots
         report.damaged_snapshots = tuple(replace(Snapshot.of(one), damaged=True) for one in damaged)
         report.left = report.missing

@@ -23,7 +23,7 @@ from capsa.client.changes.detector import LinkClashError, What
 from capsa.client.claim.journal import Journal, Origin
 from capsa.client.commit.changes import ClashError
 from capsa.client.commit.removal import Removed, Remover
-from capsa.client.encode.shedder import can_be_shed
+from capsa.client.encode.local_copy_dropper import can_drop_local_copy
 from capsa.client.puts.file_writer import FileWriter
 from capsa.client.scan.jobs import Job, Progress, PutOptions, Stored
 from capsa.client.scan.sources import FileLockedError, Source
@@ -176,7 +176,7 @@ class PutRun:
                 if stored.growing or stored.is_left_short:
                     findings.doubt(stored.key)
                 if stored.size and stored.local and not self._options.local_copy:
-                    findings.has_waiting |= can_be_shed(stored, to_targets=True)
+                    findings.has_waiting |= can_drop_local_copy(stored, to_targets=True)
             yield stored
         await self._origins.flush(files.journal)
 

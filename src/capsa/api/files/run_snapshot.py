@@ -85,15 +85,21 @@ class RunSnapshot:
         """The keys of the disks in the folder that are not mounted, and keep their files."""
         self.interims: list[StoredSnapshot] = []
         """The interim snapshots that this one replaces."""
-        self._is_interim = self._is_meant = self._follows_interim = self._lacks_later = False
+        self._is_interim = self._is_acknowledged = self._follows_interim = self._lacks_later = False
 
     @classmethod
     async def open(
-        cls, connection: CommandContext, sources: PutSources, path: str, *, interim: bool = False, meant: bool = False
+        cls,
+        connection: CommandContext,
+        sources: PutSources,
+        path: str,
+        *,
+        interim: bool = False,
+        acknowledged: bool = False,
     ) -> RunSnapshot:
         """Find the snapshot before, and the disks that it had and that are away now.
 
-        Unless this one is `interim`, it is compared with the last regular snapshot. If the owner `meant` all
+        Unless this one is `interim`, it is compared with the last regular snapshot. If the owner `acknowledged` all
         changes, the folder may be empty, and disks that are away do not keep their files.
         """
         key, here = sources.key_of(path), connection.home.node
@@ -103,11 +109,11 @@ class RunSnapshot:
         run = cls(connection, sources, path, next((one for one in earlier if interim or not one.interim), None))
         run.interims = [one for one in earlier if one.interim and one.maker == here]
         run._is_interim, run._follows_interim = interim, any(one.interim for one in earlier[:1])
-        run._is_meant = meant
+        run._is_acknowledged = acknowledged
         run._continues = await find_continued(connection, key, series)
         run._checkpoint = await read_checkpoint(await connection.contents(), here, key)
         mounts = run._findings.mounts.setdefault(path, Mounts(path))
-        before = None if meant else run.before
+        before = None if acknowledged else run.before
         if before and before.run and (before.maker, before.run.folder) == (here, portable(path)):
             run.away = sorted(set(before.run.disks) - run._disks(mounts).keys())
         return run
@@ -118,7 +124,7 @@ class RunSnapshot:
         The same goes for a source that is a single file and has lost its content, and for a folder that a new
         marker of `--exclude-if-present` excludes completely.
         """
-        if self._sources.streams or self._is_meant:
+        if self._sources.streams or self._is_acknowledged:
             return
         remedy = at_terminal("If that is intended, run: `capsa backup --acknowledge {path}`", path=shown(self._path))
         if self.before and self.before.record.size:

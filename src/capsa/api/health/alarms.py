@@ -15,8 +15,8 @@ from typing import Final
 import msgspec
 
 from capsa.api.health.alerts import Destinations, deliver
+from capsa.api.health.assessment import assess
 from capsa.api.health.notifications import notification
-from capsa.api.health.verdict import assess
 from capsa.api.home.connection import watch_node
 from capsa.api.home.folder import DataDirectory
 from capsa.api.keystore.unlock import VARIABLE
@@ -25,7 +25,7 @@ from capsa.api.schedule.status import TROUBLES_FILE, read_troubles, write_troubl
 from capsa.core.health.alarms import RETRY_S, Alarm, Problem, judge, unheard, with_unknown
 from capsa.core.health.alerts import PING, Alert, alert_of, is_all_well
 from capsa.core.health.records import UNREADABLE_RECORD
-from capsa.core.health.verdict import Verdict
+from capsa.core.health.status import HealthStatus
 from capsa.core.text.times import rfc3339
 from capsa.errors import CapsaError
 from capsa.platform.processes import kill_group, start_group
@@ -70,20 +70,22 @@ class Alarms:
     async def ask_node(self, passed_s: float) -> None:
         """Ask the node how it is, and `look` at that."""
         async with watch_node(self._root) as connection:
-            verdict = (await assess(connection, None)).verdict
-        await self.look(self._problems_of(verdict), passed_s, verdict)
+            health_status = (await assess(connection, None)).health_status
+        await self.look(self._problems_of(health_status), passed_s, health_status)
 
-    def _problems_of(self, verdict: Verdict) -> Mapping[Problem, str]:
-        return verdict.problems
+    def _problems_of(self, health_status: HealthStatus) -> Mapping[Problem, str]:
+        return health_status.problems
 
-    async def look(self, seen: Mapping[Problem, str], passed_s: float, verdict: Verdict | None = None) -> None:
+    async def look(
+        self, seen: Mapping[Problem, str], passed_s: float, health_status: HealthStatus | None = None
+    ) -> None:
         """Note what is wrong, after the node ran for so many seconds, and run the command for what is to be told."""
         before = self._troubles
-        if verdict is not None and any(finding.name == UNREADABLE_RECORD for finding in verdict.findings):
+        if health_status is not None and any(finding.name == UNREADABLE_RECORD for finding in health_status.findings):
             seen = with_unknown(before, seen)
         self._troubles, alarms = judge(before, seen, self._clock.now(), passed_s)
         for alarm in alarms:  # one after the other, so that there is never more than one command
-            if not await self._tell(alarm, verdict):
+            if not await self._tell(alarm, health_status):
                 trouble = self._troubles.get(alarm.problem) or before[alarm.problem]
                 self._troubles[alarm.problem] = unheard(trouble, alarm, self._retry_s)
         if alarms or self._troubles != before:
@@ -92,7 +94,7 @@ class Alarms:
     def _words(self, alarm: Alarm) -> Sequence[str]:
         return self._command
 
-    async def _tell(self, alarm: Alarm, verdict: Verdict | None) -> bool:
+    async def _tell(self, alarm: Alarm, health_status: HealthStatus | None) -> bool:
         """Run the command; return whether it succeeded."""
         facts = {
             "problem": alarm.problem.value,
@@ -101,8 +103,12 @@ class Alarms:
             "since": rfc3339(alarm.since),
             "home": str(self._root),
         }
-        if verdict is not None:
-            facts |= {"safety": verdict.safety.value, "sentence": verdict.sentence, "advice": verdict.advice}
+        if health_status is not None:
+            facts |= {
+                "safety": health_status.safety.value,
+                "sentence": health_status.sentence,
+                "advice": health_status.advice,
+            }
         inherited = {name: value for name, value in os.environ.items() if name != VARIABLE}
         environment = {**inherited, **{f"CAPSA_{name.upper()}": value for name, value in facts.items()}}
         try:
@@ -133,8 +139,8 @@ class DesktopAlarms(Alarms):
     _file = "notified.json"
     _retry_s = 3600.0  # the screen may be locked at this time of every day
 
-    def _problems_of(self, verdict: Verdict) -> Mapping[Problem, str]:
-        return verdict.web_problems
+    def _problems_of(self, health_status: HealthStatus) -> Mapping[Problem, str]:
+        return health_status.web_problems
 
     def _words(self, alarm: Alarm) -> Sequence[str]:
         return notification(self._command[0], alarm)
@@ -150,12 +156,14 @@ class RemoteAlarms(Alarms):
         super().__init__(root, (), workers)
         self._to = to
 
-    async def look(self, seen: Mapping[Problem, str], passed_s: float, verdict: Verdict | None = None) -> None:
-        await super().look(seen, passed_s, verdict)
-        if verdict is not None and is_all_well(verdict, self._troubles):
+    async def look(
+        self, seen: Mapping[Problem, str], passed_s: float, health_status: HealthStatus | None = None
+    ) -> None:
+        await super().look(seen, passed_s, health_status)
+        if health_status is not None and is_all_well(health_status, self._troubles):
             await self._send(PING)
 
-    async def _tell(self, alarm: Alarm, verdict: Verdict | None) -> bool:
+    async def _tell(self, alarm: Alarm, health_status: HealthStatus | None) -> bool:
         return await self._send(alert_of(alarm, DataDirectory.open(self._root).name))
 
     async def _send(self, alert: Alert) -> bool:

@@ -27,7 +27,7 @@ from capsa.core.text.quantities import count_of
 from capsa.errors import CapsaError
 
 _LOOK_SECONDS: Final = 0.2
-_DOORS: Final = {"s3": "S3", "dav": "WebDAV"}
+_GATEWAYS: Final = {"s3": "S3", "dav": "WebDAV"}
 _LOOK_THERE: Final = advise("Run `capsa status` there.", web="Open capsa on that computer.")
 _LOOK_THERE_OR_UNLOCK: Final = advise(
     "Run `capsa status` there, or here after `capsa unlock`: it may be over.", web="Open capsa on that computer."
@@ -46,7 +46,7 @@ def check_backups(
     if not known and records.folders:
         findings += _check_settings(home)
     until, needed = math.inf, [next_run_by(*one) for one in known]
-    if doors := " and ".join(title for name, title in _DOORS.items() if saved_address(home.root, name)):
+    if gateways := " and ".join(title for name, title in _GATEWAYS.items() if saved_address(home.root, name)):
         needed.append(now)
     if needed and keys is not None and keys.passphrase:
         from capsa.api.keystore.keychain import recall_keys  # here, since few homes need them
@@ -55,13 +55,13 @@ def check_backups(
         until = keys.until.timestamp() if keys.until else 0.0
         if has_own_way(home) or (until <= max(now, *needed) and recall_keys(home)):
             until = math.inf
-    if doors and until <= now:
+    if gateways and until <= now:
         remedy = advise(
             "Run `capsa unlock`, or see `capsa help unlock` for permanent options.",
             web="Under Settings, let capsa unlock your keys.",
         )
         findings.append(
-            Finding("backup", Level.ERROR, f"Programs are refused by {doors}: the keys are locked.", remedy)
+            Finding("backup", Level.ERROR, f"Programs are refused by {gateways}: the keys are locked.", remedy)
         )
     for rule, history in known:
         # The command of `before` may mount the folder.

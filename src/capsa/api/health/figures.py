@@ -8,15 +8,15 @@ from typing import Final
 
 from msgspec import Struct
 
-from capsa.api.health.verdict import assess
+from capsa.api.health.assessment import assess
 from capsa.api.home.connection import CommandContext
 from capsa.api.home.node_status import ask_peers, ask_status, ask_transfers, ask_unfinished
 from capsa.api.targets.listing import ask_targets
 from capsa.core.control.status import Examine, Examined, NodeTransfers, PeerLine, StatusReply
 from capsa.core.copies.grades import ShortLine
 from capsa.core.health.files import Safety
+from capsa.core.health.status import HealthStatus
 from capsa.core.health.totals import total_short
-from capsa.core.health.verdict import Verdict
 from capsa.core.ids import format_id
 from capsa.core.meters import Meter
 from capsa.errors import NoSpaceError
@@ -109,7 +109,7 @@ class Sample(Struct, frozen=True):
     traffic: dict[bytes, Traffic]
     disk_free: int
     disk_size: int
-    verdict: Verdict
+    health_status: HealthStatus
 
     def of(self, node: bytes) -> Traffic:
         """Return what was exchanged with one node."""
@@ -141,7 +141,7 @@ class Sampler:
             traffic=traffic,
             disk_free=disk.free,
             disk_size=disk.size,
-            verdict=assessment.verdict,
+            health_status=assessment.health_status,
         )
 
     async def measure(self, nodes: Iterable[bytes] = ()) -> dict[bytes, Traffic]:
@@ -171,7 +171,7 @@ async def ask_figures(connection: CommandContext) -> Figures:
     sample = await Sampler(connection).take()
     status, examined = sample.status, await connection.link.ask(Examine(), Examined)
     return Figures(
-        health=sample.verdict.health,
+        health=sample.health_status.health,
         failure=status.failure,
         full=status.full,
         blocks=status.blocks,
@@ -184,7 +184,7 @@ async def ask_figures(connection: CommandContext) -> Figures:
         disk_size=sample.disk_size,
         disk_free=sample.disk_free,
         nodes=tuple(_figures_of(peer, sample.of(peer.node)) for peer in sample.peers if peer.node != sample.node),
-        safety=sample.verdict.safety,
+        safety=sample.health_status.safety,
         targets=tuple(
             TargetFigures(line.id, line.name, line.parity.corrected, line.parity.unprotected)
             for line in await ask_targets(connection)

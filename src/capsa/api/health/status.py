@@ -9,8 +9,8 @@ from datetime import datetime
 from msgspec import Struct
 from msgspec.structs import asdict, replace
 
+from capsa.api.health.assessment import Assessment, assess
 from capsa.api.health.backups import targets_left_behind
-from capsa.api.health.verdict import Assessment, assess
 from capsa.api.home.adjustments import paused_until
 from capsa.api.home.connection import CommandContext
 from capsa.api.home.folder import DataDirectory
@@ -37,7 +37,7 @@ from capsa.api.web.endpoint import saved_address
 from capsa.client.catalog.current import ask_heads
 from capsa.core.control.status import BucketLine, CareReply
 from capsa.core.health.files import Safety
-from capsa.core.health.verdict import Notice
+from capsa.core.health.status import Notice
 from capsa.core.ids import format_id
 from capsa.core.members.named_nodes import AwayLine
 from capsa.core.pause import PauseReason
@@ -186,7 +186,7 @@ async def read_report(connection: CommandContext) -> StatusReport:
     status = await _ask_status(connection, found)
     care = await ask_care(connection.link)
     return StatusReport(
-        status, found.keys, care, found.facts.status.away, found.verdict.notices, await is_standalone(connection)
+        status, found.keys, care, found.facts.status.away, found.health_status.notices, await is_standalone(connection)
     )
 
 
@@ -197,7 +197,7 @@ async def _ask_status(connection: CommandContext, found: Assessment) -> Status:
 
 def status_of(assessment: Assessment, home: DataDirectory, now: float, version: str = "") -> Status:
     """Return a verdict and the node's reply as programs see them."""
-    verdict, reply = assessment.verdict, assessment.facts.status
+    health_status, reply = assessment.health_status, assessment.facts.status
     s3, dav = ((reply.serving and saved_address(home.root, name)) or None for name in ("s3", "dav"))
     return Status(
         node=format_id(home.node),
@@ -205,8 +205,8 @@ def status_of(assessment: Assessment, home: DataDirectory, now: float, version: 
         network=format_id(home.network),
         running=reply.serving,
         admitted=reply.admitted,
-        health=verdict.health,
-        reasons=verdict.reasons,
+        health=health_status.health,
+        reasons=health_status.reasons,
         blocks=reply.blocks,
         bytes=reply.size_bytes,
         underreplicated=reply.underreplicated,
@@ -232,9 +232,9 @@ def status_of(assessment: Assessment, home: DataDirectory, now: float, version: 
         copied=JoinedCopies(reply.joining, moment_if(reply.joined)),
         slowed=tuple(SlowedMember(format_id(one.owner), one.name, one.work) for one in reply.slowed),
         watched=tuple(watched_folders(home.root)),
-        safety=verdict.safety,
-        sentence=verdict.sentence,
-        advice=verdict.advice,
+        safety=health_status.safety,
+        sentence=health_status.sentence,
+        advice=health_status.advice,
         backups=known_backups(home.root).folders,
         drilled=assessment.drilled,
         bin_days=reply.bin_days or None,

@@ -266,7 +266,7 @@ KINDS: Final[tuple[WarningKind, ...]] = (
     _MassChanges(WATCH),
     _FolderWarnings[FolderChange](FOLDER_CHANGES, lambda change: [change.finding()], check=check_changes),
     _UnreadableRecords(check=lambda root: [one.finding() for one in find_unreadable_records(root)]),
-    # The findings of the remaining kinds also depend on the node's state, so `capsa.api.health.verdict` makes them.
+    # The findings of the remaining kinds also depend on the node's state, so `capsa.api.health.assessment` makes them.
     WarningKind(RUNS),
     _OtherBackups(OTHER_BACKUPS),
     _Conflicts(),

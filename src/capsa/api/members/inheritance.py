@@ -20,7 +20,7 @@ from capsa.core.ids import NodeId
 _SEARCH_SECONDS: Final = 600.0
 
 
-async def shed_large_backups(connection: CommandContext, predecessors: Container[NodeId]) -> None:
+async def drop_large_local_copies(connection: CommandContext, predecessors: Container[NodeId]) -> None:
     """Want no local copy of their largest backups, until the rest takes at most half of the free space.
 
     Files for which a further member can take this computer's place stay as they are.
@@ -40,4 +40,4 @@ async def shed_large_backups(connection: CommandContext, predecessors: Container
         views = contents.scan_folder(key)
         keys = (view.key async for view in views if view.current and view.current.copies >= room.takers)
         async for some in abatched(keys, BATCH_MAX):
-            await connection.files().shedder.shed_files(some)
+            await connection.files().dropper.drop_files(some)

@@ -14,7 +14,7 @@ from msgspec.structs import replace
 from capsa.advice import advise, at_terminal
 from capsa.api.home.connection import CommandContext
 from capsa.api.members.alert_urls import restore_alert_urls
-from capsa.api.members.inheritance import shed_large_backups
+from capsa.api.members.inheritance import drop_large_local_copies
 from capsa.api.members.loss import try_to_foresee
 from capsa.api.members.lost_catalogs import find_lost_catalogs
 from capsa.api.members.revoke import Revocation, revoke
@@ -121,7 +121,7 @@ async def replace_computer(connection: CommandContext, name: str) -> Replacement
     if roster.successor_of(old) != home.node:
         raise _replaced_by_another(old, roster)
     with suppress(CapsaError):  # the computer is replaced all the same
-        await shed_large_backups(connection, roster.predecessors(home.node))
+        await drop_large_local_copies(connection, roster.predecessors(home.node))
     notes = await restore_alert_urls(connection, old)
     if not heard.others:
         notes += (NO_MEMBER_KNOWN,)
@@ -149,14 +149,14 @@ async def _newest_roster(connection: CommandContext) -> Roster:
 def _find(word: str, devices: Mapping[NodeId, MemberDevice], roster: Roster) -> NodeId:
     """Return the computer that a word names. Of several that followed each other under one name, it is the last."""
     wanted = word.strip().casefold()
-    meant = [node for node, one in devices.items() if wanted and is_called(wanted, node, one.name)]
-    if len({roster.successor_of(node) for node in meant}) == 1:
-        return max(meant, key=lambda node: len(roster.predecessors(node)))
+    matching = [node for node, one in devices.items() if wanted and is_called(wanted, node, one.name)]
+    if len({roster.successor_of(node) for node in matching}) == 1:
+        return max(matching, key=lambda node: len(roster.predecessors(node)))
     listed = ", ".join(
         f"{_called(node, roster)}{f' last seen {show_day(seen.timestamp())}' if (seen := devices[node].seen) else ''}"
-        for node in meant or devices
+        for node in matching or devices
     )
-    if meant:
+    if matching:
         raise UsageError(f"Several computers of yours are called {word!r}.", f"Give the id of one: {listed}.")
     raise NotFoundError(f"No other computer of yours is called {word!r}.", f"You have {listed or 'no other'}.")
 

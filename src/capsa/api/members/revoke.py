@@ -123,11 +123,11 @@ async def revoke(
             return False
         return True
 
-    meant = await _find_chains(connection, roster, name) or find_subjects(name, entries, peers)
-    allowed = [subject for subject in meant if may(subject)]
+    matching = await _find_chains(connection, roster, name) or find_subjects(name, entries, peers)
+    allowed = [subject for subject in matching if may(subject)]
     if not allowed:
-        _check_not_revoked(name, [entry for entry in entries if entry.owner == me and me in meant], peers)
-        allowed = meant[:1]
+        _check_not_revoked(name, [entry for entry in entries if entry.owner == me and me in matching], peers)
+        allowed = matching[:1]
     if len(allowed) > 1:
         raise _ambiguous(name, allowed, entries, peers)
     plan = plan_revocation(

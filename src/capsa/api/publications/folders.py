@@ -121,12 +121,12 @@ async def list_folders(connection: CommandContext, path: str) -> list[PublishedF
     Raises `NotFoundError` if no member has this name.
     """
     members, publishers = await _read(connection)
-    path, meant = path.removesuffix(SEPARATOR), set(members)
+    path, selected = path.removesuffix(SEPARATOR), set(members)
     if path != SIGN:
         named, owners = find_publishers(path, members)
         if path != named:
             return None
-        meant = set(owners)
+        selected = set(owners)
     return [
         PublishedFolder(
             f"{path_of(one, members.values())}{SEPARATOR}{folder.name}",
@@ -138,7 +138,7 @@ async def list_folders(connection: CommandContext, path: str) -> list[PublishedF
         )
         for one in publishers
         for folder in one.published.folders
-        if one.owner in meant
+        if one.owner in selected
     ]
 
 

@@ -99,13 +99,13 @@ def made_from(typed: Path | None, showing: Sequence[StoredSnapshot]) -> Sequence
     """Return the snapshots without those of other folders that had the same key, if any is of the `typed` path."""
     folders = {folder for folder in map(folder_of, showing) if folder}
     real = without_links(typed.parent) / typed.name if typed else None
-    meant = {
+    matching = {
         one
         for one in folders
         if typed and real and (typed.is_relative_to(one) or real.is_relative_to(without_links(one)))
     }
     last = folder_of(last_backup(showing))
-    return [one for one in showing if folder_of(one) in meant] if meant and last not in meant else showing
+    return [one for one in showing if folder_of(one) in matching] if matching and last not in matching else showing
 
 
 async def names_on_disk(contents: CatalogView, key: str) -> list[str]:

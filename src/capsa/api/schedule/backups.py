@@ -176,8 +176,8 @@ class _Computers(Struct, frozen=True):
         successor = self.roster.successor_of(device)
         state = "here" if device == here else "elsewhere" if device in living else "stopped"
         state = "paused" if state == "stopped" and successor == here else state
-        heirs = [node for node in self.records if node in living] if state == "stopped" else []
-        continued = {one.key for node in heirs for one in self.records[node].folders if one.kept}
+        remaining_computers = [node for node in self.records if node in living] if state == "stopped" else []
+        continued = {one.key for node in remaining_computers for one in self.records[node].folders if one.kept}
         series = defaultdict[str, list[StoredSnapshot]](list)
         for snapshot in self._snapshots_of(device):
             series[snapshot.prefix].append(snapshot)

@@ -166,7 +166,7 @@ async def backup(
     is_scheduled = any(options.get(name) for name in ("daily", "every", "watch"))
     rule = _revised(None if "time" in options else kept, path, key, options, began, is_scheduled=is_scheduled)
     flags: dict[str, Any] = {name: options.get(name, False) for name in ("dry_run", "reread", "verbose")}
-    flags["meant"] = options.get("acknowledge", False) or options.get("meant", False)
+    flags["acknowledged"] = options.get("acknowledge", False) or options.get("meant", False)
     flags["exclude_files"] = exclude_files or ExcludeFiles()
     order = BackupRequest(rule, report=report, progress=progress, begin=begin, on_copying=on_copying, **flags)
     if "time" in options:
@@ -212,7 +212,7 @@ async def backup(
         done.warnings += (f"The new exclusions of {key} replace these, which no longer apply: {', '.join(dropped)}",)
     if "local_copy" in options and not dry_run:  # only now, since a full disk could not have recorded it before
         await choose_local_copy(connection, key, options["local_copy"])
-    if order.meant and not dry_run:
+    if order.acknowledged and not dry_run:
         await accept_changes(connection, key)  # pins stay: an earlier change may not have been meant
     done.schedule = describe_schedule(FolderRecord.of(rule)) if is_scheduled else ""
     is_as_scheduled = is_scheduled or is_moved or (kept and kept.folder == rule.folder)
@@ -408,7 +408,7 @@ def _anchored(patterns: Sequence[str], folder: Path) -> list[str]:
     """Return patterns in which paths begin at a folder, instead of at the working directory."""
     spellings = (folder, without_links(folder.parent) / folder.name)  # the working directory is known without links
     typed = next((os.path.relpath(one) for one in spellings if one.is_relative_to(Path.cwd())), str(folder))
-    return Exclusions(patterns, [typed]).as_meant(typed)
+    return Exclusions(patterns, [typed]).resolved_patterns(typed)
 
 
 def _warn_if_named(path: Path, options: BackupArguments) -> list[str]:

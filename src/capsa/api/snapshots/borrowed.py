@@ -22,8 +22,8 @@ async def is_borrowing(connection: CommandContext, folder: str, snapshot: str | 
         if need.claim in claims:
             snapshot_bits |= need.snapshots
     own = newest_first(one for one in needed.snapshots if (one.prefix, one.maker) == (folder, connection.home.node))
-    meant = snapshot or next((one.id for one in own), None)
-    return any(one.id == meant for one in needed.select(snapshot_bits))
+    selected = snapshot or next((one.id for one in own), None)
+    return any(one.id == selected for one in needed.select(snapshot_bits))
 
 
 async def require_separate_copy(connection: CommandContext, folder: str, snapshot: str) -> None:

@@ -290,12 +290,12 @@ class ObjectView:
 
         def decide(view: KeyView) -> Edit:
             layers = _layers(view, is_folder)
-            meant = layers[:1] if version is None else [one for one in layers if id_of(one) == version][:1]
-            if condition is not None and meant and isinstance(meant[0], VersionEntry):
-                condition(meant[0])
+            selected = layers[:1] if version is None else [one for one in layers if id_of(one) == version][:1]
+            if condition is not None and selected and isinstance(selected[0], VersionEntry):
+                condition(selected[0])
             if version is not None:
-                return Edit(tuple(meant))
-            is_there = bool(meant) and meant[0] == view.current
+                return Edit(tuple(selected))
+            is_there = bool(selected) and selected[0] == view.current
             if not is_there and (rules.versioning is Versioning.UNSET or view.current is not None):
                 return Edit()
             return histories.delete(view, keeping, marker, self.now)

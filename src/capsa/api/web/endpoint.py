@@ -75,23 +75,23 @@ def _last_port(root: Path) -> int:
     return HTTP_PORT
 
 
-def saved_address(root: Path, door: str = "http") -> str:
+def saved_address(root: Path, frontend: str = "http") -> str:
     """Return where the node answers, or did so last; nothing if it does not."""
     try:
-        return (root / f"{door}.address").read_text()
+        return (root / f"{frontend}.address").read_text()
     except OSError:
         return ""
 
 
-def save_address(root: Path, url: str, door: str = "http") -> None:
+def save_address(root: Path, url: str, frontend: str = "http") -> None:
     """Write down where the node answers HTTP, for this home's commands; nothing for a node that does not."""
-    if url == saved_address(root, door):
+    if url == saved_address(root, frontend):
         return
     try:
-        write_file(root / f"{door}.address", url.encode())
+        write_file(root / f"{frontend}.address", url.encode())
     except OSError:  # the disk is full: commands would show the token to whatever answers at the old address
         with suppress(OSError):
-            (root / f"{door}.address").unlink()
+            (root / f"{frontend}.address").unlink()
 
 
 async def find_address(root: Path) -> str | None:

@@ -110,11 +110,15 @@ class Compactor:
 
     async def _drop_local_copies(self, moves: Sequence[_Move]) -> None:
         """Shed or offload each new claim as the old one was; raises `UnreachableError` unless its copies are proven."""
-        shed: set[ClaimId] = set()
-        if await self._is_any_shed(moves):
-            shed = {move.claim.open.id for move in moves if await self._is_any_shed([move])}
+        without_local_copy: set[ClaimId] = set()
+        if await self._is_any_without_local_copy(moves):
+            without_local_copy = {move.claim.open.id for move in moves if await self._is_any_without_local_copy([move])}
         remote = {move.claim.open.id for move in moves if move.need.remote}
-        steps = {OffloadStep.SHED: shed, OffloadStep.SPREAD: remote - shed, OffloadStep.FREE: remote - shed}
+        steps = {
+            OffloadStep.DROP_LOCAL_COPY: without_local_copy,
+            OffloadStep.SPREAD: remote - without_local_copy,
+            OffloadStep.FREE: remote - without_local_copy,
+        }
         for step, some in steps.items():
             claims, part = tuple(sorted(some)), 0
             while claims and (reply := await self._link.ask(Offload(claims, step, part), OffloadReply)).part:
@@ -122,9 +126,9 @@ class Compactor:
                     raise _too_few_copies()
                 part = reply.part
 
-    async def _is_any_shed(self, moves: Sequence[_Move]) -> bool:
+    async def _is_any_without_local_copy(self, moves: Sequence[_Move]) -> bool:
         room = await ask_room(self._link, [move.need.version.claim for move in moves])
-        return room is not None and room.shed
+        return room is not None and room.without_local_copy
 
     async def _copy(self, need: PackedNeed, claim_id: ClaimId, outbox: Outbox) -> _Move:
         """Write the pages of a version anew, and those of its chunks that lie in the old packs."""

@@ -42,8 +42,8 @@ class Rules(Struct, frozen=True):
     def allow(self, version: VersionEntry) -> bool:
         """Whether a packed version may move, as far as its own entry tells."""
         is_published = any(f"{version.key}{SEPARATOR}".startswith(key and key + SEPARATOR) for key in self.published)
-        is_meant = self.puts or (version.packing is not None and version.packing.movable)
-        return is_meant and version.retain_until <= self.now and not is_published
+        is_selected = self.puts or (version.packing is not None and version.packing.movable)
+        return is_selected and version.retain_until <= self.now and not is_published
 
 
 class PackedNeed(Struct, frozen=True):

@@ -212,7 +212,7 @@ class Holdings(Struct):
     blocks: int = 0
     least: int = 0
     holders: Counter[NodeId] = field(default_factory=Counter)
-    sheds: bool = False
+    drops_local_copies: bool = False
     on_targets: int = 0
     """How many of the blocks that count as the home's are only on its targets."""
     silent: dict[bytes, str] = field(default_factory=dict)
@@ -225,7 +225,7 @@ class Holdings(Struct):
         """
         proven = [0] * len(blocks)
         reply = await link.ask(Holders(tuple(blocks), here_only), HoldersReply)
-        self.sheds = reply.sheds
+        self.drops_local_copies = reply.drops_local_copies
         self.on_targets += reply.on_targets
         self.silent |= {line.node: line.name for line in reply.silent or ()}
         for line in reply.nodes:

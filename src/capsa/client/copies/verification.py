@@ -62,7 +62,7 @@ async def count_holdings(
     link: ControlClient, version: VersionEntry, holdings: Holdings, *, home: NodeId
 ) -> VersionCopies:
     """Return the copies of a version, given what `find_holdings` found."""
-    for known in await ask_copies(link, [version], home=home, prove=False) if holdings.sheds else ():
+    for known in await ask_copies(link, [version], home=home, prove=False) if holdings.drops_local_copies else ():
         if known.offloaded:  # only the node knows whether a copy in place of the home's is wanted
             return VersionCopies(version, min(holdings.least, known.wanted), known.wanted, offloaded=True)
     watched = await ask_watched(link, [version], home=home)

@@ -19,11 +19,11 @@ from msgspec.structs import replace
 
 from capsa.client.commit.recorder import Recorder
 from capsa.client.encode.compression import ParallelCompressor
+from capsa.client.encode.local_copy_dropper import LocalCopyDropper
 from capsa.client.encode.outbox import Outbox, PackClaim
 from capsa.client.encode.piece_index import TWIN_SIZE_MIN, PieceIndex, unless_hint_is_unreadable
 from capsa.client.encode.sealer import SealedFile, SealOptions, SecondReading, read_small
 from capsa.client.encode.sender import Draft, FileFailedError, Opened, Sender, Task, in_batches
-from capsa.client.encode.shedder import Shedder
 from capsa.client.files.media import HEAD_SIZE
 from capsa.client.scan.jobs import Progress, PutOptions, Stored
 from capsa.client.scan.sources import ResumedSource, Source
@@ -105,7 +105,7 @@ class PackWriter:
         self,
         recorder: Recorder,
         plain: Sender,
-        shedder: Shedder,
+        dropper: LocalCopyDropper,
         *,
         workers: Workers,
         entropy: Entropy,
@@ -113,7 +113,7 @@ class PackWriter:
     ) -> None:
         self.recorder = recorder
         self.plain = plain
-        self.shedder = shedder
+        self.dropper = dropper
         self.workers = workers
         self.entropy = entropy
         self.shape = shape
@@ -440,7 +440,7 @@ class _Batch:
         if not self._options.upload:
             await claim.claim_above()
         if not self._options.local_copy:
-            await self._writer.shedder.make_room(claim, claim.open.id)
+            await self._writer.dropper.make_room(claim, claim.open.id)
 
     async def _reading(self, fn: Callable[P, R], *args: P.args, **kwargs: P.kwargs) -> R:
         return await self._writer.plain.reading(fn, *args, **kwargs)

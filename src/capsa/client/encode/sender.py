@@ -14,8 +14,8 @@ from msgspec import Struct
 from capsa.client.claim.journal import Journal, OpenPut
 from capsa.client.claim.signer import Block, OpenClaim, Signer, keep_small
 from capsa.client.commit.changes import Arrival
+from capsa.client.encode.local_copy_dropper import LocalCopyDropper
 from capsa.client.encode.sealer import Chunk, FileSealer, SealedFile, SealOptions, seal_small
-from capsa.client.encode.shedder import Shedder
 from capsa.client.encode.upload import BUFFERS, Buffers, Upload
 from capsa.client.link import ControlClient
 from capsa.client.scan.jobs import Planned, Progress, PutOptions, StoragePolicy, Stored
@@ -100,7 +100,7 @@ class Sender:
         link: ControlClient,
         signer: Signer,
         journal: Journal,
-        shedder: Shedder,
+        dropper: LocalCopyDropper,
         *,
         workers: Workers,
         clock: Clock,
@@ -111,7 +111,7 @@ class Sender:
         self._workers = workers
         self._clock = clock
         self._journal = journal
-        self._shedder = shedder
+        self._dropper = dropper
         self._shape = shape
         self._buffers = Buffers(BUFFERS, sealed_size(shape.chunk_size))
         self._per_message = 1
@@ -241,8 +241,8 @@ class Sender:
                 per_message=self._per_message,
                 route=options.route,
             ) as upload:
-                shed = None if options.local_copy else partial(self._shedder.make_room, upload, task.opening.claim)
-                await self._send_chunks(sealer, upload, progress, shed, stream=not task.opening.job.repeatable)
+                make_room = None if options.local_copy else partial(self._dropper.make_room, upload, task.opening.claim)
+                await self._send_chunks(sealer, upload, progress, make_room, stream=not task.opening.job.repeatable)
                 while opened.source.growing and await self.reading(sealer.prove):
                     pass
                 file = await self.reading(sealer.finish)
@@ -257,7 +257,7 @@ class Sender:
         sealer: FileSealer,
         upload: Upload,
         progress: Progress,
-        shed: Callable[[], Awaitable[None]] | None,
+        make_room: Callable[[], Awaitable[None]] | None,
         *,
         stream: bool,
     ) -> None:
@@ -271,8 +271,8 @@ class Sender:
             return min(upload.per_message, batch_at(rate.at(now()))) if stream else upload.per_message
 
         async def send(chunks: Sequence[Chunk]) -> None:
-            if shed is not None:
-                await shed()
+            if make_room is not None:
+                await make_room()
             upload.add_pages(await upload.seal_and_add(chunks, sealer.seal, self._buffers, self._workers))
             progress(sum(chunk.length for chunk in chunks))
 

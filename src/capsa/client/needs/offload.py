@@ -151,8 +151,10 @@ class FileOffloader:
         if self._undo:  # small files are not here either, if they are inherited or shed
             small = [one for one in view.versions if not self._is_large(one) and self._own[one.dot.device]]
             mine = tuple(one.claim for one in small if one.dot.device == self._home and one.size > TINY_SIZE_MAX)
-            shed = mine and (room := await ask_room(self._link, mine[:BATCH_MAX])) and room.shed
-            own += tuple(one for one in small if shed or one.dot.device != self._home)
+            without_local_copy = (
+                mine and (room := await ask_room(self._link, mine[:BATCH_MAX])) and room.without_local_copy
+            )
+            own += tuple(one for one in small if without_local_copy or one.dot.device != self._home)
         if not own:
             return Offloaded(view.key, stays="device" if large else "small")
         return _File(view.key, own)
@@ -254,7 +256,11 @@ class FileOffloader:
         """Return the claims whose content has left for targets. The node does not count these as offloaded."""
         if not await self._has_only_targets():
             return set()
-        return {one.claim for one in versions if (room := await ask_room(self._link, [one.claim])) and room.shed}
+        return {
+            one.claim
+            for one in versions
+            if (room := await ask_room(self._link, [one.claim])) and room.without_local_copy
+        }
 
     async def _take(self, step: OffloadStep, claims: Sequence[ClaimId]) -> _Short:
         """Have the node take a step with all parts of these claims."""

@@ -73,18 +73,18 @@ class ReleaseGate:
         leaving = {version.claim for version in going} - {UNCLAIMED}
         caps = {version.claim: version.cap for version in going}
         # The claims that keep the same blocks; and, under None, those by which snapshots keep the file in any blocks.
-        keepers: defaultdict[tuple[ClaimId, Cap | None], set[ClaimId]] = defaultdict(set)
+        covering_claims: defaultdict[tuple[ClaimId, Cap | None], set[ClaimId]] = defaultdict(set)
         devices = set[NodeId]()
         async for version, need in needed.versions([KeyRange.only(key) for key in sorted({one.key for one in going})]):
             if need.snapshots or need.claim not in leaving:
                 for old in claims.get((version.key, file_of(version)), ()):
                     if need.snapshots:
-                        keepers[old, None].add(need.claim)
+                        covering_claims[old, None].add(need.claim)
                     if version.cap == caps[old]:
-                        keepers[old, version.cap].add(need.claim)
+                        covering_claims[old, version.cap].add(need.claim)
                     devices.add(need.device)
-        leaving.difference_update(*keepers.values())
-        checked = [(old, *sorted(new)) for (old, _), new in keepers.items() if old in leaving]
+        leaving.difference_update(*covering_claims.values())
+        checked = [(old, *sorted(new)) for (old, _), new in covering_claims.items() if old in leaving]
         for old, renamed in await self._find_renamed([version for version in going if version.claim in leaving]):
             checked.append((old, renamed.claim))
             devices.add(renamed.device)

@@ -14,10 +14,10 @@ from capsa.client.commit.recorder import Recorder
 from capsa.client.commit.removal import Remover
 from capsa.client.commit.writer import Catalog
 from capsa.client.encode.intake import Destination, Intake, IntakeRoom
+from capsa.client.encode.local_copy_dropper import LocalCopyDropper
 from capsa.client.encode.pack_writer import PackWriter
 from capsa.client.encode.roots import RootReader
 from capsa.client.encode.sender import Draft, Sender
-from capsa.client.encode.shedder import Shedder
 from capsa.client.link import ControlClient
 from capsa.client.puts.metadata import MetadataUpdater
 from capsa.client.puts.moves import Mover
@@ -81,9 +81,9 @@ class FileWriter:
             entropy=entropy,
         )
         self.mover = Mover(recorder, self.journal, roots, workers=workers, entropy=entropy, shape=shape)
-        self.shedder = Shedder(recorder, roots)
-        sender = Sender(link, self._signer, self.journal, self.shedder, workers=workers, clock=clock, shape=shape)
-        writer = PackWriter(recorder, sender, self.shedder, workers=workers, entropy=entropy, shape=shape)
+        self.dropper = LocalCopyDropper(recorder, roots)
+        sender = Sender(link, self._signer, self.journal, self.dropper, workers=workers, clock=clock, shape=shape)
+        writer = PackWriter(recorder, sender, self.dropper, workers=workers, entropy=entropy, shape=shape)
         self._stages = Stages(detector, roots, self.metadata, sender, writer, self.catalog, shape)
 
     def put(
@@ -101,7 +101,7 @@ class FileWriter:
         """
         if options.local_copy:
             return self._put(jobs, options, progress)
-        return self.shedder.put(self._put, jobs, options, progress)
+        return self.dropper.put(self._put, jobs, options, progress)
 
     async def destination_after(self, key: str, before: VersionEntry | None, options: PutOptions) -> Destination:
         """Return how to store a version that follows another: by default as private, and in as many copies."""

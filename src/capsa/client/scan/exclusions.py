@@ -61,7 +61,7 @@ class _Level(Struct, frozen=True):
                 wild.append((place, one.target, one.by_name, one.only_folders))
         return cls(start, patterns, plain, tuple(reversed(wild)))
 
-    def verdict(self, path: bytes, *, is_folder: bool) -> bool | None:
+    def decide(self, path: bytes, *, is_folder: bool) -> bool | None:
         """Return whether it excludes this path; None if no pattern fits."""
         last = self.last_match(path, is_folder=is_folder)
         return None if last < 0 else self.patterns[last].excludes
@@ -128,7 +128,7 @@ class Rules(Struct, frozen=True):
     def fits(self, path: str, *, is_folder: bool) -> bool:
         """Whether any pattern fits this path."""
         encoded = _encoded(path)
-        return any(level.verdict(encoded, is_folder=is_folder) is not None for level in self.levels)
+        return any(level.decide(encoded, is_folder=is_folder) is not None for level in self.levels)
 
     def exclude(self, path: str, *, is_folder: bool) -> bool:
         """Whether this path is excluded. It lies in the innermost folder of these rules, and no folder above it is."""
@@ -136,9 +136,9 @@ class Rules(Struct, frozen=True):
             self.notice(path, is_folder)
         encoded = _encoded(path)
         for level in self.levels:
-            verdict = level.verdict(encoded, is_folder=is_folder)
-            if verdict is not None:
-                return verdict
+            decision = level.decide(encoded, is_folder=is_folder)
+            if decision is not None:
+                return decision
         return self.listed is not None and self.listed(path)
 
     def select(self, path: str, *, is_folder: bool) -> bool:
@@ -180,10 +180,10 @@ class Exclusions:
 
     def of(self, folder: str) -> Rules:
         """Return the rules for what lies in one of the folders."""
-        meant = [(given, pattern) for given in self._patterns for pattern in self._within(given, folder)]
-        watched = [(given, Rules.of([pattern])) for given, pattern in meant]
-        rules = Rules.of([pattern for _, pattern in meant]).with_listed(self.listed, str(Path(folder).absolute()))
-        notice = partial(self._notice, watched) if meant else None
+        resolved = [(given, pattern) for given in self._patterns for pattern in self._within(given, folder)]
+        watched = [(given, Rules.of([pattern])) for given, pattern in resolved]
+        rules = Rules.of([pattern for _, pattern in resolved]).with_listed(self.listed, str(Path(folder).absolute()))
+        notice = partial(self._notice, watched) if resolved else None
         return replace(rules, notice=notice, warn=self.warn, reads_ignore_files=self.reads_ignore_files)
 
     def warn(self, sentence: str) -> None:
@@ -195,7 +195,7 @@ class Exclusions:
         """Return the patterns for one of the folders as gitignore(5) has them, with paths made relative to it."""
         return [pattern for given in self._patterns for pattern in self._within(given, folder)]
 
-    def as_meant(self, folder: str) -> list[str]:
+    def resolved_patterns(self, folder: str) -> list[str]:
         """Return the patterns so that they mean the same for a folder from any other place: paths begin at it."""
         return [
             pattern

@@ -70,7 +70,8 @@ class PutOptions(Struct, frozen=True):
     `reread` reads files whatever their fingerprints are. Nobody can remove the files until `retain_until` (Unix
     seconds, 0: at any time); a stored file that is retained to within `retain_slack` seconds of that stays as it is.
     Without `local_copy`, content leaves the home's store once its `copies` are proven, and the put waits for them
-    (`capsa.client.encode.shedder`). What is `movable` is packed once the owner's computers can read that, and may be
+    (`capsa.client.encode.local_copy_dropper`).
+    What is `movable` is packed once the owner's computers can read that, and may be
     packed anew unasked, which ends its caps. A file that `needs_holder` is refused unless another node takes it. An
     `upload` may be cut off and is never continued, so none of its blocks is claimed before the last one has arrived.
     """

@@ -33,7 +33,7 @@ class NodeHolds(msgspec.Struct, frozen=True, array_like=True):
 
 
 class HoldersReply(Message, frozen=True, array_like=True):
-    """The nodes that have some of the blocks. If the home `sheds` files, these may want fewer copies.
+    """The nodes that have some of the blocks. If the home `drops_local_copies` files, these may want fewer copies.
 
     Of the blocks that count as the home's, so many are only `on_targets`. The `silent` members were offline, or did
     not answer this request in time; None if the node is too old to tell.
@@ -41,7 +41,7 @@ class HoldersReply(Message, frozen=True, array_like=True):
 
     code = 123
     nodes: Annotated[tuple[NodeHolds, ...], Meta(max_length=1024)]
-    sheds: bool = False
+    drops_local_copies: bool = False
     on_targets: Count = 0
     silent: NamedNodes | None = None
 
@@ -131,14 +131,14 @@ class StatusReply(Message, frozen=True, array_like=True):
     `repair_size` bytes of missing copies are still to be sent from here, in about `repair_seconds` (0: unknown).
     `distrusted` are nodes whose copies do not count, because they keep losing blocks; `missed` are blocks that another
     node misses on this one. `vanished` other nodes went silent at once: this one may be cut off.
-    `refusing` are nodes that keep no more for this home's owner. `keepers` are those whose copies of its files count.
+    `refusing` are nodes that keep no more for this home's owner. `holders` are those whose copies of its files count.
     `left`: this computer has left the network.
     `flooding` names members who state more than there is room for, or brought in very many others.
     `slowed`: members who asked too much of the node within a day.
     `announced` counts those of the suspect and gone nodes that had announced to be away.
     `joining`: the next command that stores something joins what another copy of this home stored; `joined` is when that
     was done last, in Unix seconds, 0 for never. `shut_out` is as in `Greeted`.
-    `bin_days` is this node's setting, `shortest_bin` the lowest of the `keepers`; 0 if that is not known.
+    `bin_days` is this node's setting, `shortest_bin` the lowest of the `holders`; 0 if that is not known.
     """
 
     code = 129
@@ -166,7 +166,7 @@ class StatusReply(Message, frozen=True, array_like=True):
     missed: Count = 0
     vanished: Count = 0
     refusing: NamedNodes = ()
-    keepers: NamedNodes = ()
+    holders: NamedNodes = ()
     announced: Count = 0
     joining: bool = False
     joined: Count = 0
@@ -335,24 +335,24 @@ class ProbeAddresses(Message, frozen=True, array_like=True):
     code = 200
 
 
-class Road(msgspec.Struct, frozen=True, array_like=True):
+class ProbedAddress(msgspec.Struct, frozen=True, array_like=True):
     """An address and, unless the right node answers there, the reason in a sentence."""
 
     address: Text
     problem: Text = ""
 
 
-class MemberRoads(msgspec.Struct, frozen=True, array_like=True):
+class ProbedNode(msgspec.Struct, frozen=True, array_like=True):
     """A node, where it is connected now (`relay://`: through another member; empty: nowhere), and its addresses."""
 
     node: Id
     name: Text
     remote: Text
-    roads: Annotated[tuple[Road, ...], Meta(max_length=16)]
+    addresses: Annotated[tuple[ProbedAddress, ...], Meta(max_length=16)]
 
 
 class AddressesProbed(Message, frozen=True, array_like=True):
     """All other nodes, or the first `PROBED_ADDRESSES_MAX`."""
 
     code = 201
-    nodes: Annotated[tuple[MemberRoads, ...], Meta(max_length=PROBED_ADDRESSES_MAX)]
+    nodes: Annotated[tuple[ProbedNode, ...], Meta(max_length=PROBED_ADDRESSES_MAX)]

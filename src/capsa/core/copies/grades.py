@@ -159,7 +159,7 @@ def grade_other(
         # A home without a local copy wants no further one, if its only copy is on this computer.
         is_as_asked = claim.copies == 1 and statuses.get(home) is HolderStatus.PRESENT and have_all(counting - {home})
         return Grade.ALONE if claim.copies and not is_as_asked else Grade.UNCOPIED
-    counted = claim if home in computers else replace(claim, offloaded=True, shed=True)
+    counted = claim if home in computers else replace(claim, offloaded=True, without_local_copy=True)
     if (copies := count_other(counted, held, statuses, home=home)).under_replicated:
         return Grade.SHORT
     answering = {node for node in counting if statuses[node] is HolderStatus.PRESENT}

@@ -31,14 +31,15 @@ class HolderStatus(StrEnum):
 
 class ClaimRange(Struct, frozen=True, gc=False):
     """The blocks of one claim within a claim part: `blocks` of them from index `first` on, each wanted on `copies`
-    nodes besides the home. If they are `offloaded`, one more node has them in the home's place, unless `shed`."""
+    nodes besides the home. If they are `offloaded`, one more node has them in the home's place, unless
+    `without_local_copy`."""
 
     claim: ClaimId
     first: int
     blocks: int
     copies: int
     offloaded: bool = False
-    shed: bool = False
+    without_local_copy: bool = False
 
     @property
     def bits(self) -> int:
@@ -48,7 +49,7 @@ class ClaimRange(Struct, frozen=True, gc=False):
     @property
     def redundancy(self) -> Redundancy:
         """Return the copies that each block should have."""
-        return Redundancy(self.copies, at_home=not self.offloaded, shed=self.shed)
+        return Redundancy(self.copies, at_home=not self.offloaded, without_local_copy=self.without_local_copy)
 
 
 def bits_of(indexes: Iterable[int]) -> int:
@@ -114,12 +115,16 @@ def count_copies(
     kind, alike, status = None, range(0), CopyStatus(0, 0)
     for claim in claims:
         last = claim.first + claim.blocks - 1
-        if kind != (claim.copies, claim.offloaded, claim.shed) or claim.first not in alike or last not in alike:
+        if (
+            kind != (claim.copies, claim.offloaded, claim.without_local_copy)
+            or claim.first not in alike
+            or last not in alike
+        ):
             redundancy = claim.redundancy
             counting = left + away if away and _least(left, claim) + redundancy.at_home >= _LEFT_MIN else left
             holders = _least(counting, claim)
             online = holders if len(present) == len(counting) else _least(present, claim)
-            kind, status = (claim.copies, claim.offloaded, claim.shed), redundancy.status(holders, online)
+            kind, status = (claim.copies, claim.offloaded, claim.without_local_copy), redundancy.status(holders, online)
             later = changes >> claim.first + 1 or 1 << len(claims)
             alike = range(claim.first, claim.first + (later & -later).bit_length())
         found[claim.claim] = status

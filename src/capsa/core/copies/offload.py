@@ -40,7 +40,7 @@ class OffloadStep(IntEnum):
     """Delete the blocks at home that other nodes prove to have, and compact the store."""
     RETURN = 2
     """Fetch the blocks back, and count the home's copy again."""
-    SHED = 3
+    DROP_LOCAL_COPY = 3
     """Do as `SPREAD` and `FREE` without a further copy; where too few nodes prove theirs, the node does so later."""
 
 
@@ -71,7 +71,10 @@ class OffloadReply(Message, frozen=True, array_like=True):
 
 
 class TellRoom(Message, frozen=True, array_like=True):
-    """Ask how much the home can store. The reply is `RoomReply`; a node that knows this takes the step `SHED`."""
+    """Ask how much the home can store. The reply is `RoomReply`.
+
+    A node that knows this message also supports the step `DROP_LOCAL_COPY`.
+    """
 
     code = 178
     claims: Annotated[tuple[Claim16, ...], Meta(max_length=1024)] = ()
@@ -83,9 +86,9 @@ class RoomReply(Message, frozen=True, array_like=True):
     code = 179
     room: Count
     takers: Count
-    shed: bool
+    without_local_copy: bool
     to_targets: bool = False
-    """Whether the step `SHED` moves blocks to targets, since the network has no other node."""
+    """Whether the step `DROP_LOCAL_COPY` moves blocks to targets, since the network has no other node."""
 
 
 def window_size(room: int) -> int:

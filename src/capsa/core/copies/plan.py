@@ -51,7 +51,11 @@ def plan(needs: Mapping[int, Need], takers: Container[NodeId], *, hand_off: bool
 
 
 def group_alike(
-    part: ClaimPart, claims: Container[ClaimId], offloaded: Set[ClaimId], shed: Set[ClaimId], holders: Collection[int]
+    part: ClaimPart,
+    claims: Container[ClaimId],
+    offloaded: Set[ClaimId],
+    without_local_copy: Set[ClaimId],
+    holders: Collection[int],
 ) -> dict[int, list[int]]:
     """Group the indexes of these claims for which one decision holds, under the first of each group.
 
@@ -61,7 +65,7 @@ def group_alike(
     for index, (block, _, item) in enumerate(part.blocks):
         if item.claim in claims:
             held = tuple([bits >> index & 1 for bits in holders]) if holders else ()
-            groups[block, item.copies, item.claim in offloaded, item.claim in shed, held].append(index)
+            groups[block, item.copies, item.claim in offloaded, item.claim in without_local_copy, held].append(index)
     return {indexes[0]: indexes for indexes in groups.values()}
 
 

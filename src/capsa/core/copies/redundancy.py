@@ -34,17 +34,18 @@ class Redundancy(Struct, frozen=True, gc=False):
     """A claim's `copies` on other nodes, and one at its home.
 
     Unless `at_home`, another node holds the home's copy: the home offloaded it, is lost, or cannot be relied on.
-    If it is `shed`, none does: the file in the owner's folder stands for the home's copy, and is in no count.
+    If it is `without_local_copy`, none does: the file in the owner's folder stands for the home's copy, and is in no
+    count.
     """
 
     copies: int
     at_home: bool = True
-    shed: bool = False
+    without_local_copy: bool = False
 
     @property
     def wanted(self) -> int:
         """Return the number of all copies, the home's included."""
-        return self.copies + (not self.shed)
+        return self.copies + (not self.without_local_copy)
 
     @property
     def elsewhere(self) -> int:

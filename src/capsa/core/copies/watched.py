@@ -28,7 +28,7 @@ class WatchedPart(Struct):
     sums: dict[NodeId, int | None] = field(default_factory=dict)
     """Each node's sum of its blocks, when it last told which it has."""
     offloaded: int = 0
-    shed: int = 0
+    without_local_copy: int = 0
     has_receipts: bool = False
     """This field and the two before it are as in `PartReport`."""
     receipts: dict[NodeId, int] = field(default_factory=dict)
@@ -38,21 +38,23 @@ class WatchedPart(Struct):
     def at_home(cls, home: NodeId, claims: Sequence[ClaimRange], receipts: Mapping[NodeId, int]) -> Self:
         """Return a part as its home knows it."""
         offloaded = sum(claim.bits for claim in claims if claim.offloaded)
-        shed = sum(claim.bits for claim in claims if claim.shed)
-        return cls(home, held=dict(receipts), offloaded=offloaded, shed=shed, has_receipts=True)
+        without_local_copy = sum(claim.bits for claim in claims if claim.without_local_copy)
+        return cls(
+            home, held=dict(receipts), offloaded=offloaded, without_local_copy=without_local_copy, has_receipts=True
+        )
 
     def report(self, nodes: Sequence[bytes]) -> PartReport:
         """Return what to tell a computer that asks about these nodes."""
         held = tuple(_pack(self.held.get(NodeId(node), 0)) for node in nodes)
-        return PartReport(held, _pack(self.offloaded), _pack(self.shed), self.has_receipts)
+        return PartReport(held, _pack(self.offloaded), _pack(self.without_local_copy), self.has_receipts)
 
     def learn(self, report: PartReport, nodes: Sequence[NodeId], *, sender: NodeId, silent: Container[NodeId]) -> None:
         """Take a report on some nodes. The home's replaces what was known of `silent` ones; any other adds to it."""
         is_from_home = sender == self.home
         if is_from_home:
-            self.offloaded = self.shed = 0
+            self.offloaded = self.without_local_copy = 0
         self.offloaded |= _unpack(report.offloaded)
-        self.shed |= _unpack(report.shed) & self.offloaded
+        self.without_local_copy |= _unpack(report.without_local_copy) & self.offloaded
         self.has_receipts |= report.has_receipts
         for node, packed in zip(nodes, report.held, strict=False):
             if is_from_home and node != self.home:
@@ -64,10 +66,10 @@ class WatchedPart(Struct):
             if bits := _unpack(packed) | (0 if is_from_home else known):
                 self.held[node] = bits
 
-    def assume_shed(self) -> None:
+    def assume_no_local_copy(self) -> None:
         """Assume that the home wants no local copy of the blocks that it lacks: it answers, but gives no report."""
         self.receipts.clear()
-        self.offloaded = self.shed = sum(self.claimed.values()) & ~self.held.get(self.home, 0)
+        self.offloaded = self.without_local_copy = sum(self.claimed.values()) & ~self.held.get(self.home, 0)
 
     def holders(self, statuses: Mapping[NodeId, HolderStatus]) -> Mapping[NodeId, int]:
         """Return the blocks that count on each node.
@@ -91,12 +93,14 @@ class WatchedPart(Struct):
 
     def groups(self, claimed: int, copies: int) -> Iterator[tuple[int, ClaimRange]]:
         """Split `claimed` blocks by how the home keeps them; yield each group with a range that spans it."""
-        for kept in (~self.offloaded, self.offloaded & ~self.shed, self.shed):
+        for kept in (~self.offloaded, self.offloaded & ~self.without_local_copy, self.without_local_copy):
             if bits := claimed & kept:
                 yield bits, self._kept_as(bits, ClaimId(b""), 0, bits.bit_length(), copies)
 
     def _kept_as(self, bits: int, claim: ClaimId, first: int, blocks: int, copies: int) -> ClaimRange:
-        return ClaimRange(claim, first, blocks, copies, bool(bits & self.offloaded), bool(copies and bits & self.shed))
+        return ClaimRange(
+            claim, first, blocks, copies, bool(bits & self.offloaded), bool(copies and bits & self.without_local_copy)
+        )
 
 
 def _pack(bits: int) -> bytes:

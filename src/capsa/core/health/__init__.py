@@ -1,4 +1,4 @@
-"""Health: the one `verdict`, on an owner's `files` and the `diagnosis` of the node; `alarms`; the `event_log`.
+"""Health: the one `status`, on an owner's `files` and the `diagnosis` of the node; `alarms`; the `event_log`.
 
 `files` decides how safe the files are, `targets` what each target has of them, and `sentences` words the result.
 `totals` adds up the figures of the owner's computers. `parity` reports the bad sectors of targets, and `fat32` the

@@ -15,7 +15,7 @@ from msgspec import Struct
 
 from capsa.advice import advise
 from capsa.core.health.alarms import Alarm, AlarmEvent, Problem, Troubles
-from capsa.core.health.verdict import Verdict
+from capsa.core.health.status import HealthStatus
 from capsa.core.text.times import show_day
 
 _SENTENCES: Final = {
@@ -68,14 +68,14 @@ def trial_of(service: Service, computer: str) -> Alert:
     return Alert(service, {"Title": "capsa: test"}, body) if service is Service.NTFY else PING
 
 
-def is_all_well(verdict: Verdict, troubles: Troubles) -> bool:
+def is_all_well(health_status: HealthStatus, troubles: Troubles) -> bool:
     """Whether to ping: the health status asks nothing of the owner, and no present problem has caused an alarm.
 
     Backups that reach no other place are no success either. How long that may last is for the check's period to decide,
     because it differs between a share and a disk in a drawer.
     """
-    is_lasting = any(trouble.told and problem in verdict.problems for problem, trouble in troubles.items())
-    return not (verdict.needs_owner or verdict.awaits_target or is_lasting)
+    is_lasting = any(trouble.told and problem in health_status.problems for problem, trouble in troubles.items())
+    return not (health_status.needs_owner or health_status.awaits_target or is_lasting)
 
 
 def judge_answer(service: Service, status: int, body: bytes) -> str:

@@ -127,9 +127,9 @@ class FileFacts(Struct, frozen=True):
         return is_small and (count is None or count.is_empty)
 
     @property
-    def keepers(self) -> tuple[str, ...]:
+    def holder_names(self) -> tuple[str, ...]:
         """Return the other people whose computers have copies."""
-        return tuple(dict.fromkeys(one.name for one in self.status.keepers if one.owner != self.owner))
+        return tuple(dict.fromkeys(one.name for one in self.status.holders if one.owner != self.owner))
 
 
 class FileJudgment(Struct, frozen=True):
@@ -191,8 +191,8 @@ def _judge(facts: FileFacts, grade: Grade, count: FileCount | None, places: Sequ
         return FileJudgment(Safety.WORKING, Situation.UNCOUNTED)
     if summary.targets.replace_members:
         return FileJudgment(Safety.SAFE, Situation.SAFE_ON_TARGETS)
-    keepers = {one.node for one in facts.status.keepers}
-    offline = tuple(line for line in facts.silent if line.node in keepers)
+    holders = {one.node for one in facts.status.holders}
+    offline = tuple(line for line in facts.silent if line.node in holders)
     if grade is Grade.ASLEEP or not facts.status.alive:
         return _judge_waiting(Situation.HOLDERS_OFFLINE, offline or facts.silent)
     friends = tuple(line for line in offline if line.owner != facts.owner)

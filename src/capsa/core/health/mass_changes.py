@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from typing import Annotated, Final
 
-from msgspec import Meta, Struct
+from msgspec import Meta, Struct, field
 from msgspec.structs import replace
 
 from capsa.advice import advise
@@ -26,7 +26,7 @@ class ChangeWatch(Struct, frozen=True):
     """What a home remembers: files are compared with those at the Lamport time `since`.
 
     A day after the Unix time `at`, `then` takes its place, unless `hit` of so many `files` were found gone or changed.
-    `keys` counts all that ever named a file. `meant` has a later Lamport time for some folders.
+    `keys` counts all that ever named a file. `acknowledged` has a later Lamport time for some folders.
     """
 
     since: Count = 0
@@ -35,12 +35,12 @@ class ChangeWatch(Struct, frozen=True):
     keys: Count = 0
     hit: Count = 0
     files: Count = 0
-    meant: Annotated[dict[str, Count], Meta(max_length=1000)] = {}
+    acknowledged: Annotated[dict[str, Count], Meta(max_length=1000)] = field(default_factory=dict, name="meant")
 
     def accepting(self, folder: str, lamport: int) -> ChangeWatch:
         """Return this once the owner has said that all changes up to now in a folder, or in everything, were meant."""
         if folder:
-            return replace(self, meant={**self.meant, folder: lamport})
+            return replace(self, acknowledged={**self.acknowledged, folder: lamport})
         return ChangeWatch(lamport, lamport, self.at)
 
     def findings(self) -> list[Finding]:
@@ -87,12 +87,15 @@ class ChangeTally:
     def add(self, view: KeyView) -> None:
         """Count one key. One that was first stored since is compared with its first version; one that moved is not."""
         self._keys += bool(view.versions or view.removed)
-        if len(view.versions) == 1 and not (view.removed or view.markers or self._watch.meant):  # as nearly all keys
+        # Nearly all paths take this shortcut.
+        if len(view.versions) == 1 and not (view.removed or view.markers or self._watch.acknowledged):
             is_old = view.versions[0].lamport <= self._watch.since
             self._old, self._new = self._old + is_old, self._new + (not is_old)
             return
-        meant = (at for key, at in self._watch.meant.items() if (view.key + SEPARATOR).startswith(key + SEPARATOR))
-        since = max((self._watch.since, *meant))
+        acknowledged = (
+            at for key, at in self._watch.acknowledged.items() if (view.key + SEPARATOR).startswith(key + SEPARATOR)
+        )
+        since = max((self._watch.since, *acknowledged))
         ended = {dot for removal in view.removals if removal.lamport <= since for dot in removal.removes}
         removed = [one for one in view.removed if one.dot not in ended and not view.has_moved(one)]
         if not (known := sorted((*view.versions, *removed), key=lambda one: one.lamport)):
@@ -114,8 +117,8 @@ class ChangeTally:
             if hit > _FEW and 2 * hit >= files:
                 return replace(watch, hit=hit, files=files)
         if not 0 <= now - watch.at < _STEP_SECONDS:
-            meant = {key: at for key, at in watch.meant.items() if at > watch.then}
-            watch = replace(watch, since=watch.then, then=lamport, at=max(0, int(now)), meant=meant)
+            acknowledged = {key: at for key, at in watch.acknowledged.items() if at > watch.then}
+            watch = replace(watch, since=watch.then, then=lamport, at=max(0, int(now)), acknowledged=acknowledged)
         return replace(watch, keys=self._keys, hit=0, files=0)
 
 

@@ -224,9 +224,9 @@ class _Describer:
     def _where(self) -> str:
         """Return `at Ben's and Cleo's`."""
         facts = self._facts
-        names = [f"{name}'s" for name in facts.keepers]
+        names = [f"{name}'s" for name in facts.holder_names]
         places = [f"at {_name_few(names)}"] if names else []
-        if own := sum(one.owner == facts.owner for one in facts.status.keepers):
+        if own := sum(one.owner == facts.owner for one in facts.status.holders):
             places.append(f"on {'another computer' if own == 1 else 'other computers'} of yours")
         return " and ".join(places) or "on other computers"
 
@@ -283,7 +283,7 @@ class _Describer:
 
     def _name_computers(self, nodes: Sequence[PeerLine]) -> str:
         """Return `Ben's computer and your computer laptop`, for the beginning of a sentence."""
-        people = {one.owner: one.name for one in self._facts.status.keepers}
+        people = {one.owner: one.name for one in self._facts.status.holders}
         friends = [f"{people.get(line.owner, line.name)}'s" for line in nodes if line.owner != self._facts.owner]
         own = sorted(line.name or format_id(line.node)[:ID_SHOWN] for line in nodes if line.owner == self._facts.owner)
         groups = [f"{_name_few(friends)} {_computers(len(friends))}"] if friends else []

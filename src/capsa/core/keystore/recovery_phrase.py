@@ -27,7 +27,7 @@ _WORD_BITS: Final = 11
 _CHECKSUM_BITS: Final = 8
 _FITTING: Final = 18
 """Known words among 24 from which on these count as a phrase."""
-_MEANT: Final = 8
+_WORDS_IN_A_ROW: Final = 8
 """Words of the list in a row that are no sentence: our own messages have six at most."""
 _PLACES_MAX: Final = 4096
 """Places of one text where a phrase may begin: twice as many as there are words in the list."""
@@ -74,10 +74,12 @@ class Wordlist:
         """Return the text with `instead` in place of words that may be a phrase or a part of one."""
         words = list(_LETTERS.finditer(text))
         known = [word[0].lower() in self._known for word in words]
-        meant = [True] * _MEANT
+        all_known = [True] * _WORDS_IN_A_ROW
         pieces, done = [], 0
         for start, end in _runs(known):
-            if any(known[place : place + _MEANT] == meant for place in range(start, end - _MEANT + 1)):
+            if any(
+                known[place : place + _WORDS_IN_A_ROW] == all_known for place in range(start, end - _WORDS_IN_A_ROW + 1)
+            ):
                 pieces += [text[done : words[start].start()], instead]
                 done = words[end - 1].end()
         return "".join((*pieces, text[done:]))

@@ -162,11 +162,11 @@ def _newest(
     revocations = sorted(revocations, key=lambda each: (each.body.created, each.digest))
     revocations = [each for each in revocations if each.body.subject != leader]
     taken_over = (each for each in revocations if each.signer != leader and succession.upholds(each))
-    verdicts = {each.body.subject: each for each in taken_over}
-    verdicts |= {each.body.subject: each for each in revocations if each.signer == leader}
+    rulings = {each.body.subject: each for each in taken_over}
+    rulings |= {each.body.subject: each for each in revocations if each.signer == leader}
     newest: dict[tuple[bytes, bytes], SignedBody[Revocation]] = {}
     for statement in revocations:
-        verdict = verdicts.get(statement.signer)
-        if verdict is None or statement.digest in verdict.body.keeps:
+        ruling = rulings.get(statement.signer)
+        if ruling is None or statement.digest in ruling.body.keeps:
             newest[statement.signer, statement.body.subject] = statement
-    return newest | {(leader, subject): verdict for subject, verdict in verdicts.items()}
+    return newest | {(leader, subject): ruling for subject, ruling in rulings.items()}

@@ -60,7 +60,7 @@ class SecretChange(msgspec.Struct, frozen=True, array_like=True):
     final: bool = False
 
 
-class SecretKeepers(Protocol):
+class SecretAuthorities(Protocol):
     """The part of a roster (`capsa.core.members.roster`) that decides whose changes count."""
 
     @property
@@ -116,7 +116,9 @@ def read_change(signed: Signed) -> SecretChange | None:
         return None
 
 
-def order_secrets(statements: Iterable[Signed], roster: SecretKeepers, knows: Callable[[bytes], bool]) -> SecretOrder:
+def order_secrets(
+    statements: Iterable[Signed], roster: SecretAuthorities, knows: Callable[[bytes], bool]
+) -> SecretOrder:
     """Put the secrets in order by the changes that members signed; `knows` tells whether a statement is known.
 
     A member who signs any number of changes reaches a bound, and can push out only its own: it is revoked, and

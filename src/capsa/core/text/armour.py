@@ -38,7 +38,7 @@ _BEGINNING: Final = re.compile(
 _PIECE: Final = re.compile(r"[a-z0-9]+", re.ASCII | re.IGNORECASE)
 _FIRST_LINE: Final = re.compile(r"^[ \t>]*+(?:1[ \t.):]*+)?(?:\w{5}[ \t]*+){8}\w{3}\s", re.ASCII | re.MULTILINE)
 """How numbered lines begin that were typed without the scheme."""
-_MEANT_LENGTH: Final = 16
+_RECOGNISED_LENGTH_MIN: Final = 16
 """With fewer letters behind it, a scheme within a text is only mentioned."""
 _DIGITS: Final = re.compile("[^a-z2-7]")
 _WORK_MAX: Final = 32 * 1024 * 1024
@@ -56,7 +56,8 @@ def armour(scheme: str, data: bytes) -> str:
 def has_scheme(scheme: str, text: str) -> bool:
     """Whether an armoured text of this scheme is meant: `text` begins like one, or holds more than its scheme."""
     return any(
-        not _PIECE.search(text, 0, begins) or len("".join(_pieces(text[ends:stops], _MEANT_LENGTH))) >= _MEANT_LENGTH
+        not _PIECE.search(text, 0, begins)
+        or len("".join(_pieces(text[ends:stops], _RECOGNISED_LENGTH_MIN))) >= _RECOGNISED_LENGTH_MIN
         for begins, ends, stops in _places(scheme, text)
     )
 

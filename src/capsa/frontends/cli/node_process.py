@@ -193,21 +193,21 @@ def _ready(ready: Ready, root: Path, options: HomeSettings, screen: Screen, urls
     except CapsaError as error:
         screen.note(f"The options could not be saved: {error.message}")
     node, listen = format_id(ready.node), list(ready.listen)
-    doors = {name: urls.get(name) for name in ("http", "s3", "dav")}
+    frontend_urls = {name: urls.get(name) for name in ("http", "s3", "dav")}
     where = f"listens on {', '.join(listen)}" if listen else "does not listen"
     room = f"up to {show_size(options.capacity)}" if options.capacity else "nothing"
     limit = limit_in_bytes(options.owner_limit, options.capacity or 0)
     most = f", up to {show_size(limit)} for each owner" if options.capacity and limit is not None else ""
     try:
-        screen.document({"event": "ready", "node": node, "listen": listen, **doors, "pid": os.getpid()})
+        screen.document({"event": "ready", "node": node, "listen": listen, **frontend_urls, "pid": os.getpid()})
         screen.say(f"Node {node} is up: {where}, keeps {room} for others{most}.")
         if options.store:
             screen.say(f"Its store is {options.store}.")
-        if http := doors["http"]:
+        if http := frontend_urls["http"]:
             screen.say(f"Its web UI is at {http}: 'capsa web' opens it.")
-        for door in (S3, WEBDAV):
-            if url := doors[door.name]:
-                screen.say(f"It serves {door.title} at {url}: 'capsa access add' creates an access key.")
+        for frontend in (S3, WEBDAV):
+            if url := frontend_urls[frontend.name]:
+                screen.say(f"It serves {frontend.title} at {url}: 'capsa access add' creates an access key.")
     except (OutputClosedError, OSError):
         forget(sys.stdout)
     report_ready()

@@ -59,16 +59,16 @@ _MISSING_TO_FINDER: Final = (500, 503)
 
 async def serve(root: Path, listener: socket.socket, tls: ssl.SSLContext | None, end_seconds: int) -> None:
     """Answer for a home until cancelled; requests under way may go on for `end_seconds`."""
-    async with GatewayClient(root) as door:
-        await answer(DavApp(door, settings_or_defaults(root).http_hosts or ()), listener, tls, end_seconds)
+    async with GatewayClient(root) as gateway:
+        await answer(DavApp(gateway, settings_or_defaults(root).http_hosts or ()), listener, tls, end_seconds)
 
 
 class DavApp:
     """Answers WebDAV for a door; `hosts` are names of web servers that pass requests on."""
 
-    def __init__(self, door: GatewayClient, hosts: Collection[str] = ()) -> None:
+    def __init__(self, gateway: GatewayClient, hosts: Collection[str] = ()) -> None:
         locks = Locks(loop_time, SystemEntropy())
-        self._share = Share(door, hosts, int(door.clock.now()), locks, Scratch())
+        self._share = Share(gateway, hosts, int(gateway.clock.now()), locks, Scratch())
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         request = Request(scope, receive)
@@ -82,7 +82,7 @@ class DavApp:
         if response.status_code in _MISSING_TO_FINDER and "WebDAVFS/" in request.headers.get("user-agent", ""):
             response.status_code = 424
         response.headers.update(_HEADERS_BY_STATUS.get(response.status_code, {}))
-        response.headers["date"] = formatdate(self._share.door.clock.now(), usegmt=True)
+        response.headers["date"] = formatdate(self._share.gateway.clock.now(), usegmt=True)
         response.headers["x-content-type-options"] = "nosniff"
         if response.status_code >= 400 and "expect" in request.headers:
             response.headers["connection"] = "close"  # its body may never come: the next request would be taken for it
@@ -95,14 +95,14 @@ class DavApp:
         if request.method == "OPTIONS":  # Windows and Office ask before they log in
             return Response(headers=_OPTIONS)
         scheme, _, login = request.headers.get("authorization", "").partition(" ")
-        key = find_key(self._share.door, "basic", login.strip()) if scheme.lower() == "basic" else None
+        key = find_key(self._share.gateway, "basic", login.strip()) if scheme.lower() == "basic" else None
         if key is None:
             raise DavError(
                 401, "Log in with a key's id, not its name, and its secret.", "'capsa access add' makes one."
             )
         if (method := METHODS.get(request.method)) is None:
             raise DavError(405, "WebDAV has no such method.")
-        return await method(await Call(request, await self._share.door.drive(key), self._share).looked_up())
+        return await method(await Call(request, await self._share.gateway.drive(key), self._share).looked_up())
 
 
 def _refusal(error: CapsaError) -> Response:

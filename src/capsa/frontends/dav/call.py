@@ -31,7 +31,7 @@ _HARMLESS_METHODS: Final = ("GET", "HEAD", "PROPFIND", "UNLOCK")
 class Share(Struct, frozen=True):
     """What all requests have in common. Folders without a time of their own have that when it was `opened`."""
 
-    door: GatewayClient
+    gateway: GatewayClient
     hosts: Collection[str]
     opened: int
     locks: Locks

@@ -113,7 +113,7 @@ async def put(call: Call) -> Response:
     if call.facts is not None and call.facts.is_folder:
         raise DavError(405, "This is a folder.")
     if (promise.length or 0) >= LARGE_SIZE:
-        await call.share.door.check_room(promise.length or 0)
+        await call.share.gateway.check_room(promise.length or 0)
     await _check_storing(call)
     answer, pieces = Response(status_code=201 if call.facts is None else 204), content_of(request, cut_off())
     if is_scratch(call.key):

@@ -50,7 +50,7 @@ class Access:
         self._cookie = cookie
         self._clock = clock
         self._hosts = frozenset(hosts)
-        self.door: GatewayClient | None = None
+        self.gateway: GatewayClient | None = None
         """Knows the keys of programs; without it, none has any."""
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
@@ -90,8 +90,8 @@ class Access:
             return True
         if scheme.lower() in ("bearer", "basic"):
             # A web server in front may ask browsers for a password of its own, and pass that on.
-            if self.door is not None and (key := find_key(self.door, scheme.lower(), token.strip())) is not None:
-                scope[PROGRAM] = self.door, self.door.files(key)
+            if self.gateway is not None and (key := find_key(self.gateway, scheme.lower(), token.strip())) is not None:
+                scope[PROGRAM] = self.gateway, self.gateway.files(key)
                 return True
             if scheme.lower() == "bearer":
                 return False
@@ -100,7 +100,7 @@ class Access:
         return self._logins.is_cookie(cookie)
 
 
-def find_key(door: GatewayClient, scheme: str, token: str) -> AccessKey | None:
+def find_key(gateway: GatewayClient, scheme: str, token: str) -> AccessKey | None:
     """Return the key of a program that sends its id and secret as a login, or its secret as a token."""
     identifier, secret = None, token.encode("latin-1")
     if scheme == "basic":
@@ -109,7 +109,7 @@ def find_key(door: GatewayClient, scheme: str, token: str) -> AccessKey | None:
         except ValueError:
             return None
         identifier = login.decode("latin-1")
-    keys = (key for key in door.access_keys.all() if identifier in (None, key.id))
+    keys = (key for key in gateway.access_keys.all() if identifier in (None, key.id))
     return next((key for key in keys if hmac.compare_digest(key.secret.encode(), secret)), None)
 
 

@@ -29,7 +29,7 @@ SECONDS_MAX: Final = 24 * 3600
 _LOOPBACK: Final = ("127.0.0.1", "::1")
 
 
-class Door(Struct, frozen=True):
+class PhoneEndpoint(Struct, frozen=True):
     """A socket in the local network that listens, its URL, and how its certificate is known."""
 
     listener: socket.socket
@@ -38,7 +38,7 @@ class Door(Struct, frozen=True):
     fingerprint: str
 
 
-def open_door(root: Path) -> Door:
+def open_endpoint(root: Path) -> PhoneEndpoint:
     """Listen in the local network; `RefusedError` if this computer is in none."""
     host = own_hosts()[0]
     if host in _LOOPBACK:
@@ -47,7 +47,7 @@ def open_door(root: Path) -> Door:
         )
     certificate = own_certificate(root, SystemClock())
     listener, url = listen_near(HttpAddress(host, PORT, tls=True))
-    return Door(listener, url, make_context(str(certificate.path), None), certificate.fingerprint)
+    return PhoneEndpoint(listener, url, make_context(str(certificate.path), None), certificate.fingerprint)
 
 
 def check_time(text: str) -> int:
@@ -61,41 +61,43 @@ def check_time(text: str) -> int:
 class Phones:
     """The door of a running node: opened by its page, and closed by it or when the time is up."""
 
-    def __init__(self, root: Path, tasks: asyncio.TaskGroup, answer: Callable[[Door], Awaitable[None]]) -> None:
+    def __init__(
+        self, root: Path, tasks: asyncio.TaskGroup, answer: Callable[[PhoneEndpoint], Awaitable[None]]
+    ) -> None:
         """`answer` answers at a door until cancelled; `tasks` owns that."""
         self._root = root
         self._tasks = tasks
         self._answer = answer
         self._opening = asyncio.Lock()
-        self._door: Door | None = None
+        self._endpoint: PhoneEndpoint | None = None
         self._serving: asyncio.Task[None] | None = None
         self._end: asyncio.TimerHandle | None = None
 
-    async def open(self, seconds: int) -> tuple[Door, datetime]:
+    async def open(self, seconds: int) -> tuple[PhoneEndpoint, datetime]:
         """Open the door for so long from now, whatever was said before."""
         async with self._opening:
-            if self._door is None:
+            if self._endpoint is None:
                 if self._serving is not None:
                     await asyncio.wait([self._serving])  # what the last phone did may take a moment to end
-                self._door = await asyncio.to_thread(open_door, self._root)
-                self._serving = self._tasks.create_task(self._serve(self._door))
+                self._endpoint = await asyncio.to_thread(open_endpoint, self._root)
+                self._serving = self._tasks.create_task(self._serve(self._endpoint))
                 await asyncio.sleep(0)  # it has begun, and closes the socket at its end
             if self._end is not None:
                 self._end.cancel()
             self._end = asyncio.get_running_loop().call_later(seconds, self.close)
-            return self._door, moment(SystemClock().now() + seconds)
+            return self._endpoint, moment(SystemClock().now() + seconds)
 
     def close(self) -> None:
         """Let no phone in any more, and end what they do; a repeat does nothing."""
         if self._end is not None:
             self._end.cancel()
-        if self._door is not None and self._serving is not None:
-            self._door = None
+        if self._endpoint is not None and self._serving is not None:
+            self._endpoint = None
             self._serving.cancel()
 
-    async def _serve(self, door: Door) -> None:
+    async def _serve(self, endpoint: PhoneEndpoint) -> None:
         try:
-            await self._answer(door)
+            await self._answer(endpoint)
         except Exception:  # noqa: BLE001 - the page on this computer goes on
             _log.exception("phones no longer have access")
-            self._door = None
+            self._endpoint = None

@@ -33,20 +33,20 @@ async def serve(
     """
     async with (
         AsyncClient(root, passphrase=only_unlocked, on_incomplete=_leave_to_header) as client,
-        GatewayClient(root) as door_for_programs,
+        GatewayClient(root) as gateway,
         asyncio.TaskGroup() as tasks,
     ):
         (await connection_of(client, keys=False)).link.shortcut = NODE_BESIDE.get()
         uploads = Uploads(client, SystemEntropy())
         storing = tasks.create_task(uploads.run())
         site = make_app(root, client, uploads, codes)
-        site.door = door_for_programs
-        phones = Phones(root, tasks, lambda door: answer(site, door.listener, door.tls, end_seconds))
+        site.gateway = gateway
+        phones = Phones(root, tasks, lambda endpoint: answer(site, endpoint.listener, endpoint.tls, end_seconds))
         site.app.state.phones = phones
         site.app.state.restorations = restorations = Restorations(client)
         restoring = tasks.create_task(restorations.run())
         site.app.state.target_jobs = target_jobs = TargetJobs(tasks)
-        door_for_programs.thumbnails_due = client.thumbnails_due
+        gateway.thumbnails_due = client.thumbnails_due
         thumbnails = tasks.create_task(keep_thumbnails(root, client.thumbnails_due))
         try:
             await answer(site, listener, tls, end_seconds)

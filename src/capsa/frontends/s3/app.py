@@ -33,22 +33,22 @@ _TABLE: Final = Table(one for subject in (objects, multipart, listings, buckets,
 
 async def serve(root: Path, listener: socket.socket, tls: ssl.SSLContext | None, end_seconds: int) -> None:
     """Answer for a home until cancelled; requests under way may go on for `end_seconds`."""
-    async with GatewayClient(root) as door:
-        await answer(S3App(door, settings_or_defaults(root).http_hosts or ()), listener, tls, end_seconds)
+    async with GatewayClient(root) as gateway:
+        await answer(S3App(gateway, settings_or_defaults(root).http_hosts or ()), listener, tls, end_seconds)
 
 
 class S3App:
     """Answers S3 for a door. A bucket may be named before `localhost`, or one of the `hosts`."""
 
-    def __init__(self, door: GatewayClient, hosts: Collection[str] = ()) -> None:
-        self._door = door
+    def __init__(self, gateway: GatewayClient, hosts: Collection[str] = ()) -> None:
+        self._gateway = gateway
         self._hosts = frozenset(("localhost", *hosts))
-        self._signatures = Signatures(door.access_keys)
+        self._signatures = Signatures(gateway.access_keys)
         self._numbers = count(1)
         self._date = 0, ""
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        now, number, request = self._door.clock.now(), f"{next(self._numbers):016X}", None
+        now, number, request = self._gateway.clock.now(), f"{next(self._numbers):016X}", None
         try:
             response = await self._answer(request := Request(scope, receive, self._hosts), now)
         except CapsaError as error:
@@ -73,7 +73,7 @@ class S3App:
     async def _answer(self, request: Request, now: float) -> Response:
         key, signer = self._signatures.check(request, now)
         handler = _TABLE.find(request)
-        response = await handler(Call(request, await self._door.objects(key), self._door.uploads, signer))
+        response = await handler(Call(request, await self._gateway.objects(key), self._gateway.uploads, signer))
         self._signatures.note_done(request, now)
         return response
 

@@ -74,7 +74,7 @@ async def get_location(call: Call) -> Response:
 @operations.add("GET", Level.BUCKET, "versioning")
 async def get_versioning(call: Call) -> Response:
     versioning = (await call.view.rules(call.request.bucket)).versioning
-    status = next((word for word, meant in _STATUSES.items() if meant is versioning), None)
+    status = next((word for word, value in _STATUSES.items() if value is versioning), None)
     return xml_response("VersioningConfiguration", fields(Status=status))
 
 

@@ -120,7 +120,7 @@ class ClaimHandlers(Component):
         elsewhere = {part.items[index].claim for index in message.elsewhere}
         if not message.listed:
             elsewhere &= lacking
-        elsewhere |= (shed := await self._offloader.follow(part, lacking | elsewhere))
+        elsewhere |= (without_local_copy := await self._offloader.follow(part, lacking | elsewhere))
         if damaged := lacking - elsewhere:
             lost = {block for block, _, item in part.blocks if item.claim in damaged}
             await self._store.quarantine(sorted(lost & missing))  # they are fetched as damaged blocks are
@@ -128,14 +128,17 @@ class ClaimHandlers(Component):
             await self._gossiper.catch_up()  # a node that has just started knows no holder yet
         replicate = self._replicator.replicate if message.wait else self._replicator.replicate_later
         durable = await replicate(part, elsewhere)
-        shed |= elsewhere & await self._replicator.shed_claims(part.digest)
-        if message.listed and (elsewhere := elsewhere - shed):
+        without_local_copy |= elsewhere & await self._replicator.claims_without_local_copy(part.digest)
+        if message.listed and (elsewhere := elsewhere - without_local_copy):
             # unlike a snapshot's, these come home if too few others have them
             sizes = freed_sizes(part, elsewhere, self._config.page_size)
             await self._on_disk(self._offloaded.add, part.digest, sizes, self._liveness.holders())
         found = [count - (item.claim in damaged) for item, count in zip(part.items, durable, strict=True)]
         # Commands count a copy at home: that of a shed file is in its folder.
-        found = [count + (count > 0 and item.claim in shed) for item, count in zip(part.items, found, strict=True)]
+        found = [
+            count + (count > 0 and item.claim in without_local_copy)
+            for item, count in zip(part.items, found, strict=True)
+        ]
         return Committed(tuple(found)), ()
 
     async def _batch_claims(self, session: Session, message: BatchClaims, payload: memoryview) -> Answer:

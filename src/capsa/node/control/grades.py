@@ -245,7 +245,9 @@ class GradeHandlers(Component):
             offloaded = await self._on_disk(self._state.offloaded.whole, lost)
             batches = await self._on_disk(self._state.offloaded.batches)
             adopted = {
-                claim for claim, wanted in offloaded.items() if not wanted.shed and claim[:BATCH_SIZE] in batches
+                claim
+                for claim, wanted in offloaded.items()
+                if not wanted.without_local_copy and claim[:BATCH_SIZE] in batches
             }
             found |= dict.fromkeys(adopted.intersection(lost), Grade.UNKNOWN)
         return found | dict.fromkeys(await self._damage.find_held_otherwise(lost, members), Grade.ALONE)

@@ -85,7 +85,7 @@ class PutHandlers(Component):
     async def _keep(self, session: Session, message: c.StoreBlocks, payload: memoryview) -> Answer:
         blocks = unpack(message.ids, message.sizes, payload)
         missing = self._arrivals.new(await self._store.missing([block for block, _ in blocks]))
-        missing -= await self._offloader.find_shed(sorted(missing))
+        missing -= await self._offloader.blocks_without_local_copy(sorted(missing))
         new = tuple(index for index, (block, _) in enumerate(blocks) if block in missing)
         claim = ClaimId(message.claim)
         self._active.add(session, [claim])

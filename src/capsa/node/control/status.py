@@ -79,7 +79,7 @@ class StatusHandlers(Component):
         blocks = await self._on_disk(self._state.copies.holders)
         lines = other_lines(peers.members, self._config.node)
         states = [line.state for line in lines]
-        keepers = self._keepers(blocks)
+        holders = self._counted_holders(blocks)
         if storage.bucket is not None:
             failure = failure or storage.bucket.read_failure
         return q.StatusReply(
@@ -107,7 +107,7 @@ class StatusHandlers(Component):
             missed=peers.reputations.missed,
             vanished=peers.liveness.vanished().nodes,
             refusing=name_nodes(peers.members, await self._without_space()),
-            keepers=name_nodes(peers.members, keepers, people=True),
+            holders=name_nodes(peers.members, holders, people=True),
             left=self._departure.left,
             slowed=name_slowed(peers.members),
             announced=sum(line.away_until > 0 for line in lines if line.state != "alive"),
@@ -116,7 +116,7 @@ class StatusHandlers(Component):
             shut_out=peers.members.admitted and peers.pool.is_shut_out,
             flooding=tuple(peers.members.flooding()[:LIST_MAX]),
             bin_days=self._timing.bin_days,
-            shortest_bin=peers.features.shortest_bin(keepers),
+            shortest_bin=peers.features.shortest_bin(holders),
             bucket=await self._describe_bucket(failure),
         ), ()
 
@@ -157,9 +157,9 @@ class StatusHandlers(Component):
         offline = [node for node in blocks if statuses.get(node) in SILENT]
         return tuple(replace(line, blocks=blocks[NodeId(line.node)]) for line in liveness.away(offline)[:LIST_MAX])
 
-    def _keepers(self, blocks: Mapping[NodeId, int]) -> list[NodeId]:
+    def _counted_holders(self, blocks: Mapping[NodeId, int]) -> list[NodeId]:
         statuses = self._peers.liveness.holders()
-        holders = {*blocks, *self._replication.census.keepers()}
+        holders = {*blocks, *self._replication.census.holders()}
         return [node for node in holders if statuses.get(node, HolderStatus.LOST) is not HolderStatus.LOST]
 
     async def _describe_maintenance(
@@ -251,9 +251,12 @@ class StatusHandlers(Component):
             q.NodeHolds(node, tuple(i for i in range(len(blocks)) if node in found.holders[i])) for node in others
         ]
         on_targets = await self._storage.tier.only_on_targets(blocks)
-        holding, sheds = tuple(line for line in lines if line.indexes), self._state.offloaded.may_have_shed
+        holding, drops_local_copies = (
+            tuple(line for line in lines if line.indexes),
+            self._state.offloaded.drops_local_copies,
+        )
         silent = name_silent(self._peers.members, set(others) - found.silent)
-        return q.HoldersReply(holding, sheds, sum(block in on_targets for block in blocks), silent), ()
+        return q.HoldersReply(holding, drops_local_copies, sum(block in on_targets for block in blocks), silent), ()
 
     async def _probe(self, session: Session, message: q.Probe, payload: memoryview) -> Answer:
         outcome, detail = await self._peers.routes.probe(message.address, NodeId(message.node))

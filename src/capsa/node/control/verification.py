@@ -62,7 +62,9 @@ class _Block(Struct, eq=False):
     @property
     def copies(self) -> CopyStatus:
         """Return how many copies there are; the home is a holder like any other here."""
-        anywhere = Redundancy(self.redundancy.copies, at_home=False, shed=self.redundancy.shed)
+        anywhere = Redundancy(
+            self.redundancy.copies, at_home=False, without_local_copy=self.redundancy.without_local_copy
+        )
         return anywhere.status(len(self.held | self.offline), len(self.held))
 
 
@@ -207,7 +209,7 @@ class Verifier(Component):
                 await self._damage.strike(found.lacking_among([block.id for block in blocks]), asking)
         for block in blocks if copies and statuses.get(device) is HolderStatus.PRESENT else ():
             if device not in block.held and not block.damaged:  # only that device knows if it wants a local copy
-                block.redundancy = Redundancy(copies, shed=True)
+                block.redundancy = Redundancy(copies, without_local_copy=True)
         offline = {node for node, status in statuses.items() if status in SILENT}
         preferring = self._placement.preferring(device)
         for block in blocks if offline else ():
@@ -225,8 +227,8 @@ class Verifier(Component):
         await self._census.catch_up(doubtful=False)
         located = await self._census.locate(claims, {block.id for block in blocks})
         for block in (block for block in blocks if block.id in located):
-            holders, is_shed = located[block.id]
-            block.redundancy = replace(block.redundancy, shed=is_shed)
+            holders, without_local_copy = located[block.id]
+            block.redundancy = replace(block.redundancy, without_local_copy=without_local_copy)
             if block.held or holders & offline:  # receipts may be outdated, so they never make a block count as lost
                 block.offline = (block.offline - offline) | (holders & offline)
 

@@ -237,7 +237,7 @@ class Census(Component):
 
         ranges.write(rewrite)
 
-    def keepers(self) -> set[NodeId]:
+    def holders(self) -> set[NodeId]:
         """Return the nodes that have some of the blocks."""
         return {node for part in self._parts.values() for node, bits in part.held.items() if bits and part.claimed}
 
@@ -303,7 +303,7 @@ class Census(Component):
                 held = known.holders(statuses).items()
                 for index, block in enumerate(part.ids[one.first : one.first + one.blocks], one.first):
                     if block in blocks:
-                        found[block] = {node for node, bits in held if bits >> index & 1}, one.shed
+                        found[block] = {node for node, bits in held if bits >> index & 1}, one.without_local_copy
             if len(found) == len(blocks):
                 break
         return found
@@ -478,7 +478,7 @@ class Census(Component):
             await self._ask_for_reports(node, sorted(unreported), absent)
         for part in (self._parts[digest] for digest in unreported):
             if part.home in heard:
-                part.assume_shed()
+                part.assume_no_local_copy()
 
     async def _ask_for_reports(self, node: NodeId, digests: Sequence[bytes], absent: Sequence[NodeId]) -> set[bytes]:
         """Learn what a computer knows of parts; return those on which it has reported."""
@@ -520,4 +520,4 @@ def _kind_of(claim: ClaimRange, holdings: Sequence[int]) -> Hashable:
     """Return all that the grade of a claim within a part depends on. The thousand files of a part are mostly alike."""
     every = (1 << claim.blocks) - 1
     held = tuple([bits >> claim.first & every for bits in holdings])
-    return claim.blocks, claim.copies, claim.offloaded, claim.shed, held
+    return claim.blocks, claim.copies, claim.offloaded, claim.without_local_copy, held

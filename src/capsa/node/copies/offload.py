@@ -128,13 +128,13 @@ class Offloader(Component):
             part = await self._storage.load_part(digest)
             await self._carry(part)
             async with self._turn:
-                if self._offloaded.may_have_shed:
-                    await self._shed(part)
+                if self._offloaded.drops_local_copies:
+                    await self._drop_local_copies(part)
                 await self._free(part)
 
     async def _use_visits(self) -> None:
         """Review unfinished parts when a holder comes or takes blocks: it may be gone again before the next review."""
-        if not self._offloaded.may_have_shed:
+        if not self._offloaded.drops_local_copies:
             return
         present = self._liveness.present()
         holders = {
@@ -159,21 +159,21 @@ class Offloader(Component):
         The replicator sends them when that node is back. All carried blocks take at most half of the spare disk space.
         """
         self._carried.pop(part.digest, None)
-        shed, recent = (
-            await self._replicator.shed_claims(part.digest),
+        without_local_copy, recent = (
+            await self._replicator.claims_without_local_copy(part.digest),
             self._liveness.seen_within(offload.PROOF_SECONDS),
         )
         present, takers = set(self._liveness.present()), self._placement.takers()
         expected = {
             node for node in recent - present if (one := self._members.record(node)) and one.capacity and not one.full
         }
-        if not shed or not expected:
+        if not without_local_copy or not expected:
             return
         held, missing = await self._on_disk(self._copies.held, part.digest), set(await self._store.missing(part.ids))
         wanted: dict[BlockId, ClaimId] = {}
         for index, (block, _, item) in enumerate(part.blocks):
             holders = {node for node, bits in held.items() if node in recent and bits >> index & 1}
-            is_short = item.claim in shed and len(holders | (takers & present)) < item.copies
+            is_short = item.claim in without_local_copy and len(holders | (takers & present)) < item.copies
             if is_short and expected - holders and (holders & present or block not in missing):
                 wanted[block] = item.claim
         self._carried[part.digest] = sum(part.sizes[block] for block in wanted.keys() - missing)
@@ -206,9 +206,9 @@ class Offloader(Component):
     # --- for commands
 
     async def _tell_room(self, session: Session, message: offload.TellRoom, payload: memoryview) -> Answer:
-        room, shed = await self._store.room_to_spare(Margin.FULL), await self._shedding(message.claims)
+        room, without_local_copy = await self._store.room_to_spare(Margin.FULL), await self._dropping(message.claims)
         if self.targets is None or not self.targets.replace_holders:
-            return offload.RoomReply(room, len(self._placement.takers()), bool(shed)), ()
+            return offload.RoomReply(room, len(self._placement.takers()), bool(without_local_copy)), ()
         return offload.RoomReply(room, 0, await self._has_left_for_targets(message.claims), to_targets=True), ()
 
     async def _has_left_for_targets(self, claims: Sequence[bytes]) -> bool:
@@ -222,8 +222,10 @@ class Offloader(Component):
     async def _offload(self, session: Session, message: Offload, payload: memoryview) -> Answer:
         ranges = await self._on_disk(self._copies.ranges, message.claims, message.part, 0, LIST_MAX)
         if not ranges:
-            freed = await self._store.compact() if message.step in (OffloadStep.FREE, OffloadStep.SHED) else 0
-            if message.step is OffloadStep.SHED and not freed:
+            freed = (
+                await self._store.compact() if message.step in (OffloadStep.FREE, OffloadStep.DROP_LOCAL_COPY) else 0
+            )
+            if message.step is OffloadStep.DROP_LOCAL_COPY and not freed:
                 await self._segments.seal_above(offload.window_size(await self._store.room_to_spare(Margin.FULL)) // 2)
             return OffloadReply(message.part if freed else 0), ()
         number, digest = ranges[0].part, ranges[0].digest
@@ -231,7 +233,11 @@ class Offloader(Component):
         part, claims = await self._storage.load_part(digest), {one.blocks.claim for one in ranges}
         size = sum(freed_blocks(part, claims, self._config.page_size).values())
         try:
-            if message.step is OffloadStep.SHED and self.targets is not None and self.targets.replace_holders:
+            if (
+                message.step is OffloadStep.DROP_LOCAL_COPY
+                and self.targets is not None
+                and self.targets.replace_holders
+            ):
                 async with asyncio.timeout(_STEP_SECONDS):
                     left = await self.targets.evict(part, claims)
                 short = tuple(place for place, claim in enumerate(message.claims) if claim in left)
@@ -247,10 +253,10 @@ class Offloader(Component):
                     case OffloadStep.RETURN:
                         await self._fetch_back(part, claims)
                         return OffloadReply(number + 1, size), ()
-                    case OffloadStep.SHED:
+                    case OffloadStep.DROP_LOCAL_COPY:
                         statuses = self._liveness.holders()
-                        await self._on_disk(self._offloaded.begin_shedding, part, claims, frozenset(), statuses)
-                        found = await self._shed(part)
+                        await self._on_disk(self._offloaded.begin_dropping, part, claims, frozenset(), statuses)
+                        found = await self._drop_local_copies(part)
                         return self._reply(message, number + 1, size, found, part, (await self._free(part))[0]), ()
         except TimeoutError:
             return OffloadReply(number), ()
@@ -267,7 +273,7 @@ class Offloader(Component):
         """Tell which claims too few nodes have; `found` is how many proved to have each block that lacks some."""
         places = {claim: place for place, claim in enumerate(message.claims)}
         short = {places[item.claim] for index in found if (item := part.blocks[index][2]).claim in places}
-        shed = set(message.claims) if message.step is OffloadStep.SHED else set()
+        without_local_copy = set(message.claims) if message.step is OffloadStep.DROP_LOCAL_COPY else set()
         worst = min(found, key=lambda index: found[index] - _offloaded(part, index).wanted, default=None)
         offline = [node for node, status in self._liveness.holders().items() if status in SILENT]
         return OffloadReply(
@@ -276,7 +282,7 @@ class Offloader(Component):
             freed,
             tuple(sorted(short)),
             durable=0 if worst is None else found[worst],
-            wanted=0 if worst is None else _offloaded(part, worst, shed).wanted,
+            wanted=0 if worst is None else _offloaded(part, worst, without_local_copy).wanted,
             away=tuple(self._liveness.away(offline)) if short else (),
         )
 
@@ -301,12 +307,12 @@ class Offloader(Component):
             self._relied_on = b""
         return short
 
-    async def _shed(self, part: ClaimPart) -> dict[int, int]:
+    async def _drop_local_copies(self, part: ClaimPart) -> dict[int, int]:
         """Note those waiting claims of a part as shed whose copies are proven; return as `_spread` does."""
         if not (waiting := await self._on_disk(self._offloaded.waiting, part.digest)):
             return {}
         goals = {index: item.copies for index, (_, _, item) in enumerate(part.blocks) if item.claim in waiting}
-        proven = await self._prove(part, list(goals), shed_goals=goals)
+        proven = await self._prove(part, list(goals), drop_goals=goals)
         short = {
             index: nodes for index, nodes in proven.items() if not _offloaded(part, index, waiting).may_drop(nodes)
         }
@@ -322,7 +328,9 @@ class Offloader(Component):
         """
         claims = await self._on_disk(self._offloaded.of_part, part.digest)
         sizes = freed_blocks(part, claims, self._config.page_size)
-        sizes |= freed_blocks(part, await self._replicator.shed_claims(part.digest), offload.TINY_SIZE_MAX)
+        sizes |= freed_blocks(
+            part, await self._replicator.claims_without_local_copy(part.digest), offload.TINY_SIZE_MAX
+        )
         kept_by = await self._segments.claims_on(list(sizes), self._config.owner)
         wanted, keeping = await self._unneeded(kept_by, waiting=True)
         shared = await self._find_shared(part, {block: kept_by[block] for block in kept_by if block not in wanted})
@@ -332,8 +340,10 @@ class Offloader(Component):
         indexes = [index for index, block in enumerate(part.ids) if block in wanted]
         self._relied_on, self.in_doubt = part.digest, frozenset(wanted)
         try:
-            goals = {index: goal.before_drop for index in indexes if (goal := wanted[part.ids[index]]).shed}
-            proven = await self._prove(part, indexes, shed_goals=goals)
+            goals = {
+                index: goal.before_drop for index in indexes if (goal := wanted[part.ids[index]]).without_local_copy
+            }
+            proven = await self._prove(part, indexes, drop_goals=goals)
             # Claims that were released, or want fewer copies, have fewer receipts for the same block.
             indexes.sort(key=lambda index: (proven[index], part.blocks[index][2].claim in claims))
             places = {part.ids[index]: index for index in indexes}
@@ -362,34 +372,34 @@ class Offloader(Component):
         should have; and these claims. With `waiting`, so do claims that are still to be shed."""
         claims = sorted(set[ClaimId]().union(*kept_by.values()))
         whole = await self._on_disk(self._offloaded.whole, claims)
-        whole |= await self._shedding(claims) if waiting else {}
+        whole |= await self._dropping(claims) if waiting else {}
         found = {block: wanted for block, some in kept_by.items() if (wanted := strictest(some, whole)) is not None}
         return found, set(whole)
 
-    async def _shedding(self, claims: Sequence[bytes]) -> dict[ClaimId, Redundancy]:
-        return await self._on_disk(self._offloaded.shedding, claims) if self._offloaded.may_have_shed else {}
+    async def _dropping(self, claims: Sequence[bytes]) -> dict[ClaimId, Redundancy]:
+        return await self._on_disk(self._offloaded.dropping, claims) if self._offloaded.drops_local_copies else {}
 
-    async def find_shed(self, blocks: Sequence[BlockId]) -> set[BlockId]:
+    async def blocks_without_local_copy(self, blocks: Sequence[BlockId]) -> set[BlockId]:
         """Return those blocks that belong to claims that are shed, or wait for that."""
-        if not blocks or not self._offloaded.may_have_shed:
+        if not blocks or not self._offloaded.drops_local_copies:
             return set()
         covering = await self._segments.covering(blocks, self._config.owner)
-        shedding = await self._shedding(sorted({claim for _, claim in covering}))
-        return {block for block, claim in covering if claim in shedding}
+        dropping = await self._dropping(sorted({claim for _, claim in covering}))
+        return {block for block, claim in covering if claim in dropping}
 
     async def follow(self, part: ClaimPart, absent: Set[ClaimId]) -> set[ClaimId]:
         """Shed the new claims of snapshots and moves on shed files, too; return the `absent` ones of them."""
-        shed = await self.find_shed(part.ids)
-        claims = {item.claim for item in part.items if item.copies and offload.is_copy_of(item.ids, shed)}
+        without_local_copy = await self.blocks_without_local_copy(part.ids)
+        claims = {item.claim for item in part.items if item.copies and offload.is_copy_of(item.ids, without_local_copy)}
         if claims:
-            await self._on_disk(self._offloaded.expect_shed, part, claims, absent, self._liveness.holders())
+            await self._on_disk(self._offloaded.expect_dropping, part, claims, absent, self._liveness.holders())
         return claims & set(absent)
 
     async def complete(self, part: ClaimPart, missing: Sequence[BlockId]) -> bool:
         """Fetch the `missing` blocks of a new part if all were shed while a put counted on them; return if so."""
-        if not (shed := await self.find_shed(missing)).issuperset(missing):
+        if not (without_local_copy := await self.blocks_without_local_copy(missing)).issuperset(missing):
             return False
-        blocks = [(block, item.claim) for block, _, item in part.blocks if block in shed]
+        blocks = [(block, item.claim) for block, _, item in part.blocks if block in without_local_copy]
         return not await self._fetcher.fetch_into(self._store, blocks, at_once=_FETCHED_AT_ONCE, skipping=_NOT_GIVEN)
 
     async def take_back(self, part: ClaimPart, claims: set[ClaimId]) -> None:
@@ -437,14 +447,14 @@ class Offloader(Component):
             raise refused
         needed = [i for i in indexes if i < len(part.blocks) and part.blocks[i][2].claim in claims]
         held, takers = await self._on_disk(self._copies.held, digest), self._placement.takers()
-        shed = await self._replicator.shed_claims(digest)
+        without_local_copy = await self._replicator.claims_without_local_copy(digest)
         for index in needed:
             possible = takers.union(other for other, bits in held.items() if bits >> index & 1) - {node}
-            if not _offloaded(part, index, shed).may_drop(len(possible)):
+            if not _offloaded(part, index, without_local_copy).may_drop(len(possible)):
                 raise refused  # no node could take its place: its copy stays, and goes on counting
         await self._auditor.given_up(node, digest, indexes, at_once=False)
         proven = await self._prove(part, needed, without=node)
-        if any(not _offloaded(part, index, shed).may_drop(proven[index]) for index in needed):
+        if any(not _offloaded(part, index, without_local_copy).may_drop(proven[index]) for index in needed):
             raise refused
 
     async def _prove(
@@ -452,17 +462,17 @@ class Offloader(Component):
         part: ClaimPart,
         indexes: Sequence[int],
         without: NodeId | None = None,
-        shed_goals: Mapping[int, int] | None = None,
+        drop_goals: Mapping[int, int] | None = None,
     ) -> dict[int, int]:
         """Return how many of the nodes that gave receipts prove now that they hold each of these blocks, by index.
 
-        `shed_goals` has the copies that shed blocks want. If one node proves such a block now, recent proofs count too.
+        `drop_goals` has the copies that shed blocks want. If one node proves such a block now, recent proofs count too.
         """
         held, answering = await self._on_disk(self._copies.held, part.digest), self._liveness.present()
         present = [node for node in held if node != without and node in answering]
         asked = {index: [node for node in present if held[node] >> index & 1] for index in indexes}
         found = await self._survey.prove(part.ids, asked)
-        short = [index for index, goal in (shed_goals or {}).items() if len(found.holders[index]) < goal]
+        short = [index for index, goal in (drop_goals or {}).items() if len(found.holders[index]) < goal]
         if short:
             self._unproven.add(part.digest)
         if short or found.lacking:
@@ -483,7 +493,7 @@ class Offloader(Component):
                     found.holders[index].add(node)
 
 
-def _offloaded(part: ClaimPart, index: int, shed: Collection[bytes] = ()) -> Redundancy:
+def _offloaded(part: ClaimPart, index: int, without_local_copy: Collection[bytes] = ()) -> Redundancy:
     """Return the copies that a block should have while it is not at home."""
     item = part.blocks[index][2]
-    return Redundancy(item.copies, at_home=False, shed=item.claim in shed)
+    return Redundancy(item.copies, at_home=False, without_local_copy=item.claim in without_local_copy)

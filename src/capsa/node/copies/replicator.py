@@ -155,9 +155,13 @@ class Replicator(Component):
         """Whether copies of a part were missing after the last attempt, and no node is there that may take them."""
         return part in self._asked and part not in self._replicating and not self._can_gain(part)
 
-    async def shed_claims(self, digest: bytes) -> set[ClaimId]:
+    async def claims_without_local_copy(self, digest: bytes) -> set[ClaimId]:
         """Return the offloaded claims of a part that want no copy in place of the home's."""
-        return await self._on_disk(self._offloaded.shed, digest) if self._offloaded.may_have_shed else set()
+        return (
+            await self._on_disk(self._offloaded.without_local_copy, digest)
+            if self._offloaded.drops_local_copies
+            else set()
+        )
 
     # --- when a part is signed
 
@@ -227,7 +231,7 @@ class Replicator(Component):
         finally:
             self._deliveries.pop(digest, None)
         copies = await self._survey.record(digest, delivery.answers())
-        if offloaded and await self._shed_like_their_files(part, copies):
+        if offloaded and await self._drop_like_their_files(part, copies):
             copies = await self._survey.record(digest, {})
         for node, error in delivery.errors.items() if self._members.is_inherited(part) else ():
             if isinstance(error, ProtocolError):  # it may know that the claim was released, and be too old to say so
@@ -240,7 +244,7 @@ class Replicator(Component):
         self._gave[digest] = self._gave.get(digest, set()) | delivery.holders
         return {item.claim: copies.get(item.claim) or Redundancy(item.copies).status(0, 0) for item in part.items}
 
-    async def _shed_like_their_files(self, part: ClaimPart, copies: Mapping[ClaimId, CopyStatus]) -> bool:
+    async def _drop_like_their_files(self, part: ClaimPart, copies: Mapping[ClaimId, CopyStatus]) -> bool:
         """Stop wanting a further copy for snapshots of files that another computer stored without a local copy.
 
         These claims are recognised once all members were asked: other owners have their copies, and no node has or
@@ -253,15 +257,17 @@ class Replicator(Component):
             return False
         batches, owner_of = await self._on_disk(self._offloaded.batches), self._members.roster.owner_of
         adopted = await self._on_disk(self._offloaded.adopted, part.digest)
-        shed = {claim for claim in short & adopted if claim[:BATCH_SIZE] in batches}
+        without_local_copy = {claim for claim in short & adopted if claim[:BATCH_SIZE] in batches}
         held = self._without_lost(await self._on_disk(self._copies.held, part.digest))
         of_others = [bits for node, bits in held.items() if owner_of(node) != part.owner]
-        for index, (_, _, item) in enumerate(part.blocks if shed else ()):
+        for index, (_, _, item) in enumerate(part.blocks if without_local_copy else ()):
             if not 0 < item.copies <= sum(bits >> index & 1 for bits in of_others):
-                shed.discard(item.claim)
-        if shed:
-            await self._on_disk(self._offloaded.begin_shedding, part, shed, shed, self._liveness.holders())
-        return bool(shed)
+                without_local_copy.discard(item.claim)
+        if without_local_copy:
+            await self._on_disk(
+                self._offloaded.begin_dropping, part, without_local_copy, without_local_copy, self._liveness.holders()
+            )
+        return bool(without_local_copy)
 
     async def _collect_receipts(
         self, delivery: Delivery, claims: Container[ClaimId], held: Mapping[NodeId, int], offloaded: Collection[ClaimId]
@@ -271,10 +277,12 @@ class Replicator(Component):
         Returns the nodes that could be asked last, without those that came back later.
         """
         part, statuses = delivery.part, self._liveness.holders()
-        shed = await self.shed_claims(part.digest)
-        alike = group_alike(part, claims, set(offloaded), shed, held.values())
+        without_local_copy = await self.claims_without_local_copy(part.digest)
+        alike = group_alike(part, claims, set(offloaded), without_local_copy, held.values())
         wanted = {
-            index: Redundancy(item.copies, at_home=item.claim not in offloaded, shed=item.claim in shed)
+            index: Redundancy(
+                item.copies, at_home=item.claim not in offloaded, without_local_copy=item.claim in without_local_copy
+            )
             for index, item in ((index, part.blocks[index][2]) for index in alike)
         }
         holders = {
@@ -285,7 +293,9 @@ class Replicator(Component):
         having = await self._survey.find(part, {claim for claim in offloaded if claim in claims})
         # Other heirs get offloaded blocks last, and only by a command: two would pass them back and forth.
         owner_of, by_command = self._members.roster.owner_of, part.digest in self._replicating
-        heirs = {node for node in statuses if owner_of(node) == part.owner} if self._members.is_inherited(part) else ()
+        remaining_computers = (
+            {node for node in statuses if owner_of(node) == part.owner} if self._members.is_inherited(part) else ()
+        )
 
         returns = self.returning and not set(self.returning).isdisjoint(item.claim for item in part.items)
         with_bins = self._placement.full() if returns else set()
@@ -297,7 +307,7 @@ class Replicator(Component):
                 block, there = part.ids[index], holders[index]
                 if index in having:
                     preferred = holders_first(preferring(block, having[index] | there | gave), having[index] | there)
-                    last = [node for node in preferred if node in heirs and node not in having[index]]
+                    last = [node for node in preferred if node in remaining_computers and node not in having[index]]
                     preferred = [node for node in preferred if node not in last] + (last if by_command else [])
                     # The owner's computers that keep nothing for others are in no placement, but have their own files.
                     preferred += sorted(node for node in having[index] - {*preferred} if owner_of(node) == part.owner)
@@ -368,7 +378,7 @@ class Replicator(Component):
             return 0
         claims = await self._on_disk(self._copies.under_replicated_claims, digest)
         counting = self._without_lost(await self._on_disk(self._copies.held, digest)).values()
-        offloaded = await self._on_disk(self._offloaded.of_part, digest) - await self.shed_claims(digest)
+        offloaded = await self._on_disk(self._offloaded.of_part, digest) - await self.claims_without_local_copy(digest)
         return missing_size(
             part, claims, counting, takers=len(self._placement.takers()), offloaded=offloaded, seen=seen
         )

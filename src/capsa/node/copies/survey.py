@@ -61,13 +61,13 @@ class Layout:
         statuses: Mapping[NodeId, HolderStatus],
         me: NodeId,
         preferring: Preference,
-        heirs: Container[NodeId] = (),
+        remaining_computers: Container[NodeId] = (),
     ) -> None:
-        """`heirs` are the computers that inherit the part: they may hold its blocks wherever these belong."""
+        """The `remaining_computers` inherit the part: they may hold its blocks wherever these belong."""
         self.home = statuses.get(part.home, HolderStatus.LOST)
         self.present = {node for node, status in statuses.items() if status is HolderStatus.PRESENT}
         self.statuses = {**statuses, me: HolderStatus.PRESENT}
-        self._heirs = [node for node in sorted(self.present) if node in heirs]
+        self._remaining_computers = [node for node in sorted(self.present) if node in remaining_computers]
         self._part = part
         self._preferring = preferring
         self._orders: dict[BlockId, list[NodeId]] = {}
@@ -89,7 +89,7 @@ class Layout:
     def likely_holders(self, index: int, wanted: int) -> list[NodeId]:
         """Return the nodes to ask for a block that so many should hold."""
         likely = [node for node in self.order(index)[: wanted + SPARE] if node in self.present]
-        return [*likely, *(node for node in self._heirs if node not in likely)]
+        return [*likely, *(node for node in self._remaining_computers if node not in likely)]
 
     def need(self, index: int, wanted: int, holders: set[NodeId]) -> Need:
         """Return what `plan` has to know of a block."""
@@ -116,9 +116,9 @@ class Survey(Component):
             or (retained and status is HolderStatus.PRESENT and self._peers.features.lacks(node, RETENTION))
         }
         owner_of = self._peers.members.roster.owner_of
-        heirs = () if owner_of(part.home) else {node for node in statuses if owner_of(node) == part.owner}
+        remaining_computers = () if owner_of(part.home) else {node for node in statuses if owner_of(node) == part.owner}
         preferring = self._placement.preferring(part.home, avoid | {me} if without_me else avoid)
-        return Layout(part, statuses, me, preferring, heirs)
+        return Layout(part, statuses, me, preferring, remaining_computers)
 
     async def record(self, digest: bytes, answers: Mapping[NodeId, HeldBlocks]) -> dict[ClaimId, CopyStatus]:
         """Keep what nodes confirmed of one of this home's parts; return the copies of its claims."""

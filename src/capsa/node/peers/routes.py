@@ -8,7 +8,7 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from typing import Final
 
-from capsa.core.control.status import PROBED_ADDRESSES_MAX, MemberRoads, Road
+from capsa.core.control.status import PROBED_ADDRESSES_MAX, ProbedAddress, ProbedNode
 from capsa.core.ids import NodeId
 from capsa.errors import CapsaError, LostConnectionError, UnreachableError, UsageError
 from capsa.net.addresses import OwnAddressError
@@ -86,7 +86,7 @@ class Routes(Component):
         except CapsaError as error:
             _log.debug("no cheaper route leads to node %s: %s", node.hex()[:8], error.message)
 
-    async def find(self) -> tuple[MemberRoads, ...]:
+    async def find(self) -> tuple[ProbedNode, ...]:
         """Try all addresses of all other nodes at the same time."""
         lines = other_lines(self._members, self._config.node)[:PROBED_ADDRESSES_MAX]
         problems: dict[tuple[bytes, str], str] = {}
@@ -103,12 +103,14 @@ class Routes(Component):
                     for address in line.addresses:
                         group.create_task(look(line.node, address))
         return tuple(
-            MemberRoads(
+            ProbedNode(
                 line.node,
                 line.name,
                 session.remote if (session := self._pool.sessions.get(NodeId(line.node))) else "",
                 tuple(
-                    Road(address, problems.get((line.node, address), f"There was no time left to try {address}."))
+                    ProbedAddress(
+                        address, problems.get((line.node, address), f"There was no time left to try {address}.")
+                    )
                     for address in line.addresses
                 ),
             )

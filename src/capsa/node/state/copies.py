@@ -44,7 +44,7 @@ CREATE INDEX IF NOT EXISTS offloaded_by_part ON offloaded(part);
 
 _COUNTED: Final = "copies counted"
 _RULE: Final = "rule of copies"
-SHED: Final = -2
+WITHOUT_LOCAL_COPY: Final = -2
 WAITING: Final = -3
 """In place of a size in `offloaded`: the claim is shed; it is at home, and is shed once others prove their copies."""
 _RANGE: Final = """
@@ -71,7 +71,7 @@ SELECT claim FROM short WHERE durable<=1 UNION SELECT claim FROM claims WHERE co
 _BELOW_GOAL: Final = """
 (SELECT * FROM (SELECT claim, part, durable, wanted - CASE WHEN copies IN ({lowered}) THEN copies - {usual} ELSE 0 END
     AS wanted FROM (SELECT *, wanted - NOT EXISTS (SELECT 1 FROM offloaded WHERE offloaded.claim = short.claim
-        AND offloaded.part = (SELECT number FROM parts WHERE digest = short.part) AND size = {shed}) AS copies
+        AND offloaded.part = (SELECT number FROM parts WHERE digest = short.part) AND size = {dropped}) AS copies
     FROM short)) WHERE durable < wanted)
 """
 _AS_CLAIMED: Final = CopyRule()
@@ -463,7 +463,7 @@ class CopyRecords:
 def _short(rule: CopyRule) -> str:
     """Return the table `short` in SQL, with the owner's goal as `wanted`, and without the claims that reach it."""
     lowered = ",".join(map(str, rule.lowered))
-    return _BELOW_GOAL.format(lowered=lowered, usual=rule.usual, shed=SHED) if lowered else "short"
+    return _BELOW_GOAL.format(lowered=lowered, usual=rule.usual, dropped=WITHOUT_LOCAL_COPY) if lowered else "short"
 
 
 def _mark_of(rule: CopyRule) -> bytes:
@@ -472,7 +472,7 @@ def _mark_of(rule: CopyRule) -> bytes:
 
 def _range(line: Sequence[apsw.SQLiteValue]) -> ClaimRange:
     claim, first, blocks, copies, size = cast("tuple[ClaimId, int, int, int, int | None]", line)
-    return ClaimRange(claim, first, blocks, copies, size not in (None, WAITING), size == SHED)
+    return ClaimRange(claim, first, blocks, copies, size not in (None, WAITING), size == WITHOUT_LOCAL_COPY)
 
 
 def pack_bits(bits: int) -> bytes:

@@ -15,7 +15,7 @@ from capsa.core.control.claims import BATCH_SIZE
 from capsa.core.copies.holder_status import HolderStatus
 from capsa.core.copies.redundancy import Redundancy
 from capsa.core.ids import ClaimId, NodeId
-from capsa.node.state.copies import SHED, WAITING, CopyRecords
+from capsa.node.state.copies import WAITING, WITHOUT_LOCAL_COPY, CopyRecords
 from capsa.node.state.database import Database, durably
 
 _ADOPTED: Final = -1
@@ -26,7 +26,7 @@ INSERT OR REPLACE INTO offloaded SELECT part, claim, ?3, ?4 FROM claims JOIN par
     WHERE digest=?1 AND claim=?2
 """
 _COPIES: Final = f"""
-SELECT claim, max(copies), min(size IS {SHED} OR size IS {WAITING} OR size IS NULL)
+SELECT claim, max(copies), min(size IS {WITHOUT_LOCAL_COPY} OR size IS {WAITING} OR size IS NULL)
     FROM carray(?1) AS asked CROSS JOIN claims ON claim = asked.value LEFT JOIN offloaded USING (claim, part)
     GROUP BY claim HAVING
 """
@@ -38,12 +38,14 @@ class OffloadedClaims:
     def __init__(self, database: Database, copies: CopyRecords) -> None:
         self.database = database
         self._copies = copies
-        self.may_have_shed = False
+        self.drops_local_copies = False
         """Whether any claim may be shed, or wait for that: homes without one are spared the queries."""
 
     def open(self) -> None:
         """Look whether any claim is shed, once the tables exist."""
-        self.may_have_shed = bool(self.database.rows("SELECT 1 FROM offloaded WHERE size<=? LIMIT 1", SHED))
+        self.drops_local_copies = bool(
+            self.database.rows("SELECT 1 FROM offloaded WHERE size<=? LIMIT 1", WITHOUT_LOCAL_COPY)
+        )
 
     @durably
     def expect(
@@ -56,33 +58,33 @@ class OffloadedClaims:
         """Do as `CopyRecords.expect`; the blocks of claims in `elsewhere` need not be here."""
         self._copies.expect(part, statuses, without)
         if adopted := {item.claim for item in part.items if item.claim in elsewhere}:
-            self._mark(part.digest, adopted - self.shed(part.digest), _ADOPTED, statuses)
+            self._mark(part.digest, adopted - self.without_local_copy(part.digest), _ADOPTED, statuses)
 
     @durably
-    def begin_shedding(
+    def begin_dropping(
         self, part: ClaimPart, claims: Set[ClaimId], absent: Set[ClaimId], statuses: Mapping[NodeId, HolderStatus]
     ) -> None:
         """Let claims of a part wait to be shed; those that are `absent` from this home, or adopted, are shed at once.
 
         Claims that want no copies, or were offloaded with a further one, stay as they are.
         """
-        self.may_have_shed = True
+        self.drops_local_copies = True
         claims = {item.claim for item in part.items if item.copies} & claims
-        self._mark(part.digest, claims & (absent | self.adopted(part.digest)), SHED, statuses)
+        self._mark(part.digest, claims & (absent | self.adopted(part.digest)), WITHOUT_LOCAL_COPY, statuses)
         self._mark(part.digest, claims - self.of_part(part.digest), WAITING, statuses)
 
     @durably
-    def expect_shed(
+    def expect_dropping(
         self, part: ClaimPart, claims: Set[ClaimId], absent: Set[ClaimId], statuses: Mapping[NodeId, HolderStatus]
     ) -> None:
-        """Do as `begin_shedding` with claims of a part whose copies are not counted yet."""
+        """Do as `begin_dropping` with claims of a part whose copies are not counted yet."""
         self._copies.expect(part, statuses, {item.claim for item in part.items} - claims)
-        self.begin_shedding(part, claims, absent, statuses)
+        self.begin_dropping(part, claims, absent, statuses)
 
     @durably
     def end_waiting(self, digest: bytes, claims: Set[ClaimId], statuses: Mapping[NodeId, HolderStatus]) -> None:
         """Shed claims of a part, whose copies other nodes have proven."""
-        self._mark(digest, claims, SHED, statuses)
+        self._mark(digest, claims, WITHOUT_LOCAL_COPY, statuses)
 
     def _mark(self, digest: bytes, claims: Set[ClaimId], mark: int, statuses: Mapping[NodeId, HolderStatus]) -> None:
         if claims:
@@ -115,13 +117,13 @@ class OffloadedClaims:
         """Return those of the offloaded claims of a part that are adopted."""
         return self._find(digest, f"size={_ADOPTED}")
 
-    def shed(self, digest: bytes) -> set[ClaimId]:
+    def without_local_copy(self, digest: bytes) -> set[ClaimId]:
         """Return those that are shed."""
-        return self._find(digest, f"size={SHED}")
+        return self._find(digest, f"size={WITHOUT_LOCAL_COPY}")
 
     def never_here(self, digest: bytes) -> set[ClaimId]:
         """Return those that are adopted or shed: not even their pages belong here, and they may not fit."""
-        return self._find(digest, f"size IN ({_ADOPTED}, {SHED})")
+        return self._find(digest, f"size IN ({_ADOPTED}, {WITHOUT_LOCAL_COPY})")
 
     def waiting(self, digest: bytes) -> set[ClaimId]:
         """Return the claims of a part that wait to be shed."""
@@ -151,13 +153,13 @@ class OffloadedClaims:
         """Return those claims of which all parts are offloaded, and the copies that their blocks should have."""
         return self._wanted(claims, f"count(*) = total(size<>{WAITING})")
 
-    def shedding(self, claims: Sequence[bytes]) -> dict[ClaimId, Redundancy]:
+    def dropping(self, claims: Sequence[bytes]) -> dict[ClaimId, Redundancy]:
         """Return as `whole` does those of which any part is shed, or waits for that: a put may be signing more."""
-        return self._wanted(claims, f"min(size)<={SHED}")
+        return self._wanted(claims, f"min(size)<={WITHOUT_LOCAL_COPY}")
 
     def _wanted(self, claims: Sequence[bytes], condition: str) -> dict[ClaimId, Redundancy]:
         return {
-            ClaimId(claim): Redundancy(int(str(copies)), at_home=False, shed=bool(shed))
-            for claim, copies, shed in self.database.among(_COPIES + condition, claims)
+            ClaimId(claim): Redundancy(int(str(copies)), at_home=False, without_local_copy=bool(without_local_copy))
+            for claim, copies, without_local_copy in self.database.among(_COPIES + condition, claims)
             if isinstance(claim, bytes)
         }

@@ -37,7 +37,7 @@ def test_databases_on_a_disk_that_can_only_be_read_are_not_called_damaged(
     assert all(name.endswith("immutable=1") for name in opened)  # the system would refuse anything else
 
 
-async def test_a_road_that_cannot_be_used_is_an_error_with_its_remedy() -> None:
+async def test_a_transport_that_cannot_be_used_is_an_error_with_its_remedy() -> None:
     finding = await check_port("wss://127.0.0.1:0/capsa", TlsFiles())
     assert finding.level is Level.ERROR and "tls_certificate" in finding.remedy
     assert (await check_port("ws://127.0.0.1:0/capsa", TlsFiles())).level is Level.OK

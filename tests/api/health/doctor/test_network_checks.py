@@ -58,7 +58,7 @@ async def test_a_newcomer_is_not_told_that_another_program_answers_at_its_addres
 
 
 @pytest.mark.gate
-async def test_the_roads_to_others_are_tried(tmp_path: Path) -> None:
+async def test_the_addresses_of_others_are_tried(tmp_path: Path) -> None:
     with socket.create_server(("127.0.0.1", 0)) as held:
         closed = f"tcp://127.0.0.1:{held.getsockname()[1]}"
     async with live(tmp_path, "ann") as network:

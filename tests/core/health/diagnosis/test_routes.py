@@ -2,16 +2,19 @@
 
 from __future__ import annotations
 
-from capsa.core.control.status import MemberRoads, Road
+from capsa.core.control.status import ProbedAddress, ProbedNode
 from capsa.core.health.diagnosis.findings import Level
 from capsa.core.health.diagnosis.routes import SHOWN_MAX, check_routes
 
-OPEN, SHUT = Road("tcp://a:1"), Road("wss://b:2/capsa", "Cannot connect to wss://b:2/capsa: Connection refused.")
+OPEN, SHUT = (
+    ProbedAddress("tcp://a:1"),
+    ProbedAddress("wss://b:2/capsa", "Cannot connect to wss://b:2/capsa: Connection refused."),
+)
 DIRECT, RELAYED, NOWHERE = "tcp://192.0.2.1:50000", "relay://a/b", ""
 
 
-def member(remote: str, *roads: Road, name: str = "Ben") -> MemberRoads:
-    return MemberRoads(bytes(32), name, remote, roads)
+def member(remote: str, *addresses: ProbedAddress, name: str = "Ben") -> ProbedNode:
+    return ProbedNode(bytes(32), name, remote, addresses)
 
 
 def test_one_finding_for_all_is_enough_if_all_is_well() -> None:

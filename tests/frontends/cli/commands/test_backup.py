@@ -114,7 +114,7 @@ def test_a_folder_that_vanishes_meanwhile_gets_no_snapshot_and_loses_nothing(ann
 
 @pytest.mark.full
 @pytest.mark.parametrize("left", [{}, {"stray": ""}])
-def test_an_emptied_folder_is_refused_until_that_is_meant(ann, left):
+def test_an_emptied_folder_is_refused_until_that_is_acknowledged(ann, left):
     write(ann.docs, MANY)
     ann.backup()
     shutil.rmtree(ann.docs)
@@ -172,7 +172,7 @@ def test_an_inner_disk_that_goes_meanwhile_makes_the_snapshot_partial(ann, monke
 
 
 @pytest.mark.gate
-def test_the_snapshot_before_a_large_change_is_pinned_until_that_was_meant(ann):
+def test_the_snapshot_before_a_large_change_is_pinned_until_that_was_acknowledged(ann):
     write(ann.docs, MANY)
     good = ann.backup()["snapshot"]["id"]
     write(ann.docs, dict.fromkeys(MANY, "garbled"))

@@ -56,7 +56,7 @@ def test_a_restore_says_that_the_backup_is_another_computers(ann, desk):
     assert "another computer" not in ann.text("restore", ann.docs, *words)
 
 
-def test_meant_names_the_pin_of_another_computer_which_stays(ann, desk):
+def test_acknowledge_names_the_pin_of_another_computer_which_stays(ann, desk):
     many = [f"many/{number}" for number in range(25)]
     write(ann.docs, dict.fromkeys(many, "good"))
     good = ann.backup("--copies", "1")["snapshot"]["id"]

@@ -372,8 +372,8 @@ def test_the_home_is_skipped_and_nothing_of_it_can_be_named(capsa: Capsa, photos
     assert code == 0
     assert by_key(lines)["photos/home"] == {"key": "photos/home", "skipped": "home"}
     assert len(lines) == 3
-    (tmp_path / "door").symlink_to(capsa.home / "store")
-    for path in (capsa.home, capsa.home / "store", tmp_path / "door"):
+    (tmp_path / "link").symlink_to(capsa.home / "store")
+    for path in (capsa.home, capsa.home / "store", tmp_path / "link"):
         code, [told] = capsa("put", "-r", str(path))
         assert (code, told["error"]["kind"]) == (7, "refused")
 

@@ -87,7 +87,7 @@ def test_recover_and_one_command_undo_all_that_a_thief_did(tmp_path):
 
 
 @pytest.mark.gate
-def test_a_mass_removal_is_a_risk_until_it_is_undone_or_was_meant(alone, tmp_path):
+def test_a_mass_removal_is_a_risk_until_it_is_undone_or_was_acknowledged(alone, tmp_path):
     def is_reported():
         return "files were removed or changed" in " ".join(alone("status")[1][0]["reasons"])
 

@@ -156,7 +156,7 @@ def test_a_file_on_a_bad_sector_is_not_taken_for_unchanged(ann, monkeypatch, siz
 
 
 @pytest.mark.full
-def test_a_part_of_a_lost_folder_comes_back_behind_the_same_closed_doors(ann):
+def test_a_part_of_a_lost_folder_comes_back_with_the_same_permissions(ann):
     ann.docs.chmod(0o700)
     (ann.docs / "sub").chmod(0o750)
     ann.backup()

@@ -57,7 +57,7 @@ async def start_and_stop_node(home):
         node.cancel()
 
     async with asyncio.TaskGroup() as group:
-        node = group.create_task(capsa.run_node(home, faces=[stop], listen=[], lan=False, map_port=False))
+        node = group.create_task(capsa.run_node(home, frontends=[stop], listen=[], lan=False, map_port=False))
 
 
 @pytest.fixture(params=["only computer", "replacement", "has run a node"])
@@ -458,7 +458,7 @@ def test_a_running_node_lists_the_first_computers_files_as_safe_on_the_disk(ann)
     ann.backup("--to", ann.usb)
     set_up_laptop(ann)
     with at_the_laptop(ann), pytest.raises(InterruptedError):
-        asyncio.run(capsa.run_node(ann.home, faces=[look], listen=[], lan=False, map_port=False))
+        asyncio.run(capsa.run_node(ann.home, frontends=[look], listen=[], lan=False, map_port=False))
     assert {one.is_safe_on_targets for one in listed} == {True}
 
 

@@ -9,8 +9,8 @@ import pytest
 from msgspec.structs import replace
 
 from capsa import create_home
+from capsa.api.health.assessment import Assessment
 from capsa.api.health.status import StatusReport, status_of
-from capsa.api.health.verdict import Assessment
 from capsa.api.home.folder import DataDirectory
 from capsa.api.home.node_status import ask_peers
 from capsa.api.results import KeysState, peer_of
@@ -18,7 +18,7 @@ from capsa.client.link import ControlClient
 from capsa.core.control.status import MISPLACED, CareReply, PeerLine, Peers, PeersReply, SlowedOwner, StatusReply
 from capsa.core.copies.grades import Grade, GradeSummary
 from capsa.core.health.files import FileFacts
-from capsa.core.health.verdict import HealthFacts, judge
+from capsa.core.health.status import HealthFacts, judge
 from capsa.core.ids import format_id
 from capsa.core.members.named_nodes import AwayLine, NamedNode
 from capsa.core.text.times import moment, show_moment
@@ -65,7 +65,7 @@ def lines_of(reply: StatusReply, care: CareReply, keys: KeysState, width: int, w
     facts = FileFacts(reply, GradeSummary(worst, entries=1000), NODE)
     assessment = Assessment(judge(HealthFacts(facts), moment(NOW)), facts)
     status = status_of(assessment, DataDirectory(Path("home"), NODE, NODE, NODE, "Ann"), NOW)
-    return status_lines(StatusReport(status, keys, care, reply.away, assessment.verdict.notices), width)
+    return status_lines(StatusReport(status, keys, care, reply.away, assessment.health_status.notices), width)
 
 
 def lines_of_peers(lines: list[PeerLine], here: bytes, width: int) -> list[str]:
@@ -147,7 +147,7 @@ def test_a_status_names_who_floods_this_node_and_what_to_do() -> None:
     )
 
 
-def test_the_verdict_comes_first_and_then_what_to_do() -> None:
+def test_the_health_status_comes_first_and_then_what_to_do() -> None:
     assert lines_of(replace(FINE, full=True), CARED, OPEN, 80)[:4] == [
         "degraded: The disk is full: nothing new is stored on it. Your files are safe on",
         "  other computers.",

@@ -8,7 +8,7 @@ from capsa.api.health.figures import Sample, Traffic
 from capsa.core.control.status import PeerLine, StatusReply
 from capsa.core.copies.grades import ShortLine
 from capsa.core.health.files import Safety
-from capsa.core.health.verdict import Verdict
+from capsa.core.health.status import HealthStatus
 from capsa.core.ids import NodeId
 from capsa.frontends.cli.drawing.cells import cells
 from capsa.frontends.cli.drawing.dashboard import Window, dashboard, sample_as_json
@@ -30,7 +30,7 @@ SAMPLE = Sample(
     traffic={BEN: Traffic(10**6, 5 * 10**8, 0.0, 182e6, 480, 3), CLEO: Traffic(0, 4096, 0.0, 0.0)},
     disk_free=50 * 10**9,
     disk_size=200 * 10**9,
-    verdict=Verdict(Safety.WORKING, SENTENCE, "Leave the computers on.", "degraded", (SENTENCE,), {}, ()),
+    health_status=HealthStatus(Safety.WORKING, SENTENCE, "Leave the computers on.", "degraded", (SENTENCE,), {}, ()),
 )
 AT_80 = """\
 capsa top  Ann                                                node aeaqcaibaeaq

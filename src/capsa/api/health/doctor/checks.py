@@ -89,7 +89,7 @@ async def examine(root: Path, explain: Callable[[BaseException], CapsaError]) ->
     with found.checking("network"):
         network = await check_network(root, disk)
         found.add(*network.findings)
-    return Examination(found.all, network.verdict, network.is_standalone)
+    return Examination(found.all, network.health_status, network.is_standalone)
 
 
 def _permissions(root: Path) -> Finding:

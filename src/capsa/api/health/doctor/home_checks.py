@@ -144,8 +144,8 @@ def _problem(path: Path, version_max: int | None) -> str:
                 return "a newer capsa wrote it: update capsa on this computer"
             if version_max is not None and not version:
                 return "it is empty"
-            verdict = str(next(iter(database.execute("PRAGMA quick_check(1)")))[0])
-            return "" if verdict == "ok" else verdict
+            result = str(next(iter(database.execute("PRAGMA quick_check(1)")))[0])
+            return "" if result == "ok" else result
         finally:
             database.close()
     except (apsw.InterruptError, apsw.BusyError):

@@ -11,8 +11,8 @@ from typing import Final
 
 from msgspec import Struct
 
+from capsa.api.health.assessment import assess
 from capsa.api.health.doctor.home_checks import newest_file
-from capsa.api.health.verdict import assess
 from capsa.api.home.builds import this_build
 from capsa.api.home.connection import CommandContext, connect_home
 from capsa.api.home.folder import DataDirectory
@@ -31,8 +31,8 @@ from capsa.core.health.diagnosis.findings import Finding
 from capsa.core.health.diagnosis.home import Process
 from capsa.core.health.diagnosis.routes import check_routes
 from capsa.core.health.files import is_resting
+from capsa.core.health.status import HealthStatus
 from capsa.core.health.targets import protecting
-from capsa.core.health.verdict import Verdict
 from capsa.core.ids import format_id
 from capsa.core.members.named_nodes import NamedNode
 from capsa.core.members.secrets import ChangeSecret, SecretChanged
@@ -52,7 +52,7 @@ class Examination(Struct, frozen=True):
     """The results of the checks of `doctor`."""
 
     findings: list[Finding]
-    verdict: Verdict | None = None
+    health_status: HealthStatus | None = None
     """The health status; None if no node could determine it."""
     is_standalone: bool = False
     """Whether this computer is known to be used without a network."""
@@ -114,8 +114,8 @@ async def check_network(root: Path, disk: machine.DiskFacts) -> Examination:
         findings += judge.check_secret([_called(node) for node in await _without_secret(link)])
         findings += await _successions(connection)
         patience.reschedule(None)  # a million files take their time
-        verdict = (await assess(connection, None)).verdict
-        return Examination([*findings, *verdict.findings], verdict, await is_standalone(connection))
+        health_status = (await assess(connection, None)).health_status
+        return Examination([*findings, *health_status.findings], health_status, await is_standalone(connection))
 
 
 async def _without_secret(link: ControlClient) -> Sequence[NamedNode]:
@@ -154,7 +154,7 @@ async def _answers(link: ControlClient, others: Sequence[q.PeerLine]) -> list[ju
     return await _probe(link, [(_called(line), line.addresses[0], line.node) for line in silent])
 
 
-async def _routes(link: ControlClient) -> Sequence[q.MemberRoads]:
+async def _routes(link: ControlClient) -> Sequence[q.ProbedNode]:
     """Return which addresses of the others work; nothing if the running node is too old to try them."""
     try:
         return (await link.ask(q.ProbeAddresses(), q.AddressesProbed)).nodes

@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Sequence
 from typing import Final
 
-from capsa.core.control.status import MemberRoads
+from capsa.core.control.status import ProbedNode
 from capsa.core.health.diagnosis.findings import Finding, Level
 from capsa.core.ids import format_id
 from capsa.core.peers.relays import is_relayed
@@ -14,37 +14,37 @@ from capsa.core.text.quantities import count_of
 
 SHOWN_MAX: Final = 10
 """Members with a finding of their own."""
-_ROADS: Final = "roads"
+_CHECK_NAME: Final = "roads"
 
 
-def check_routes(members: Sequence[MemberRoads]) -> list[Finding]:
+def check_routes(members: Sequence[ProbedNode]) -> list[Finding]:
     """Return a finding for each member that some address does not lead to, and one for all others."""
     troubled = [member for member in members if _has_trouble(member)]
     well = [member for member in members if not _has_trouble(member)]
     findings = [
-        Finding(_ROADS, Level.NOTE, _describe(member), details={"nodes": _listed([member])})
+        Finding(_CHECK_NAME, Level.NOTE, _describe(member), details={"nodes": _listed([member])})
         for member in troubled[:SHOWN_MAX]
     ]
     if more := troubled[SHOWN_MAX:]:
         message = f"{count_of(len(more), 'more node has', 'more nodes have')} addresses that do not work from here."
-        findings.append(Finding(_ROADS, Level.NOTE, message, details={"nodes": _listed(more)}))
+        findings.append(Finding(_CHECK_NAME, Level.NOTE, message, details={"nodes": _listed(more)}))
     if well:
         used = Counter(member.remote.partition(":")[0] for member in well)
         message = (
             f"All addresses of {count_of(len(well), 'other node')} work. Connected by "
             f"{', '.join(f'{scheme} ({count})' for scheme, count in sorted(used.items()))}."
         )
-        findings.append(Finding(_ROADS, Level.OK, message, details={"nodes": _listed(well)}))
+        findings.append(Finding(_CHECK_NAME, Level.OK, message, details={"nodes": _listed(well)}))
     return findings
 
 
-def _has_trouble(member: MemberRoads) -> bool:
-    return not member.remote or is_relayed(member.remote) or any(road.problem for road in member.roads)
+def _has_trouble(member: ProbedNode) -> bool:
+    return not member.remote or is_relayed(member.remote) or any(probe.problem for probe in member.addresses)
 
 
-def _describe(member: MemberRoads) -> str:
+def _describe(member: ProbedNode) -> str:
     name = member.name or format_id(member.node)[:12]
-    working = [road.address for road in member.roads if not road.problem]
+    working = [probe.address for probe in member.addresses if not probe.problem]
     if working:
         state = f"{name} answers at {', '.join(working)}"
     elif is_relayed(member.remote):
@@ -53,13 +53,13 @@ def _describe(member: MemberRoads) -> str:
         state = f"{name} is connected, but this node could not connect to it"
     else:
         state = f"{name} cannot be reached"
-    if not member.roads:
+    if not member.addresses:
         return f"{state}: it advertises no address."
-    problems = [road.problem for road in member.roads if road.problem]
+    problems = [probe.problem for probe in member.addresses if probe.problem]
     return f"{state}. {' '.join(problems)}" if problems else f"{state}."
 
 
-def _listed(members: Sequence[MemberRoads]) -> list[dict[str, object]]:
+def _listed(members: Sequence[ProbedNode]) -> list[dict[str, object]]:
     """Return the same for programs."""
     return [
         {
@@ -67,8 +67,8 @@ def _listed(members: Sequence[MemberRoads]) -> list[dict[str, object]]:
             "name": member.name,
             "connected": member.remote or None,
             "roads": [
-                {"address": road.address, "works": not road.problem, "problem": road.problem or None}
-                for road in member.roads
+                {"address": probe.address, "works": not probe.problem, "problem": probe.problem or None}
+                for probe in member.addresses
             ],
         }
         for member in members

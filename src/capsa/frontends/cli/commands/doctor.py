@@ -16,9 +16,9 @@ from capsa.api.health.doctor.checks import check_is_home, examine
 from capsa.api.health.doctor.index_rebuild import rebuilding
 from capsa.core.health.diagnosis.findings import Finding, Level, without_network, worst
 from capsa.core.health.files import Safety
-from capsa.core.health.verdict import Verdict
+from capsa.core.health.status import HealthStatus
 from capsa.core.text.quantities import count_of
-from capsa.frontends.cli.drawing.dashboard import verdict_as_json
+from capsa.frontends.cli.drawing.dashboard import health_status_as_json
 from capsa.frontends.cli.drawing.progress import Progress
 from capsa.frontends.cli.drawing.style import Paint, Style
 from capsa.frontends.cli.drawing.terminal import columns_of
@@ -63,14 +63,16 @@ def main(options: Namespace, screen: Screen) -> Exit:
         return Exit.DONE
     check_is_home(root)
     examination = run(examine(root, as_capsa_error))
-    findings, verdict = examination.findings, examination.verdict
+    findings, health_status = examination.findings, examination.health_status
     checks = _as_json(findings)
-    screen.document({"checks": checks, "worst": worst(findings), "files": verdict and verdict_as_json(verdict)})
+    screen.document(
+        {"checks": checks, "worst": worst(findings), "files": health_status and health_status_as_json(health_status)}
+    )
     if examination.is_standalone and not options.verbose:
         findings = without_network(findings)
     for line in show(findings if not screen.quiet else [each for each in findings if each.level is not Level.OK]):
         screen.drawn(line)
-    for text in _conclude(findings, verdict):
+    for text in _conclude(findings, health_status):
         screen.say(textwrap.fill(safe_line(text), min(columns_of(sys.stdout), _WIDTH_MAX), break_on_hyphens=False))
     return Exit.FAILED if worst(findings) is Level.ERROR else Exit.DONE
 
@@ -116,7 +118,7 @@ def show(findings: Iterable[Finding], *, width: int | None = None, style: Style 
     return lines
 
 
-def _conclude(findings: Iterable[Finding], verdict: Verdict | None) -> list[str]:
+def _conclude(findings: Iterable[Finding], health_status: HealthStatus | None) -> list[str]:
     """Return how many errors and warnings there are, and then the verdict."""
     counts = Counter(each.level for each in findings)
     parts = [
@@ -124,9 +126,13 @@ def _conclude(findings: Iterable[Finding], verdict: Verdict | None) -> list[str]
         for level, plural in _PLURALS.items()
         if counts[level]
     ]
-    is_well = verdict is not None and verdict.safety in (Safety.SAFE, Safety.EMPTY)
+    is_well = health_status is not None and health_status.safety in (Safety.SAFE, Safety.EMPTY)
     summary = [f"{' and '.join(parts)}."] if parts else ["Nothing is wrong."] if is_well else []
-    told = f"{verdict.sentence} {verdict.advice}" if verdict else "Whether your files are safe could not be checked."
+    told = (
+        f"{health_status.sentence} {health_status.advice}"
+        if health_status
+        else "Whether your files are safe could not be checked."
+    )
     return [*summary, told.strip()]
 
 

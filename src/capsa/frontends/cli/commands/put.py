@@ -307,7 +307,7 @@ async def _watch(options: Namespace, sources: PutSources, how: PutOptions, scree
 
     rules = [
         BackupSettings(
-            path, "", exclude=tuple(sources.exclusions.as_meant(path)), one_file_system=sources.one_file_system
+            path, "", exclude=tuple(sources.exclusions.resolved_patterns(path)), one_file_system=sources.one_file_system
         )
         for path in sources.paths
     ]

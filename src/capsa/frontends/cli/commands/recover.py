@@ -264,12 +264,12 @@ async def _ask_which(connection: CommandContext, screen: Screen) -> str:
     screen.flush()
     while choices and (answer := await ask_shown(question, connection.workers, instead="Give --replaces.")):
         if answer in choices:
-            return choices[answer].node if await _is_meant(connection, choices[answer].node) else ""
+            return choices[answer].node if await _is_confirmed(connection, choices[answer].node) else ""
         question = _NUMBER
     return ""
 
 
-async def _is_meant(connection: CommandContext, node: str) -> bool:
+async def _is_confirmed(connection: CommandContext, node: str) -> bool:
     """Whether revoking a computer loses nothing, or the person at the terminal wants it all the same."""
     warnings = warnings_of((await revoke(connection, node, preview=True)).loss)
     question = "\n".join((*warnings, "If that computer is only off, switch it on first. Replace it now? [y/N] "))

@@ -13,7 +13,7 @@ from capsa.core.text.quantities import show_seconds
 from capsa.core.text.times import moment, rfc3339
 from capsa.frontends.cli.drawing.codes import code_rows, lit
 from capsa.frontends.cli.output import Screen, wants_colour
-from capsa.frontends.http.phones import check_time, open_door
+from capsa.frontends.http.phones import check_time, open_endpoint
 from capsa.frontends.http.runner import serve
 from capsa.frontends.http.server import END_SECONDS
 from capsa.frontends.kit_page import text_code
@@ -26,12 +26,12 @@ class PhoneServer:
         """Listen for so long."""
         self._root = root
         self._seconds = check_time(time)
-        self._door = open_door(root)
+        self._endpoint = open_endpoint(root)
         self._code = new_code(SystemEntropy())
 
     def show(self, screen: Screen) -> None:
         """Show the link, as text and as a code, and what the phone will say."""
-        link, mark = link_of(self._door.url, self._code), self._door.fingerprint
+        link, mark = link_of(self._endpoint.url, self._code), self._endpoint.fingerprint
         until = rfc3339(moment(SystemClock().now() + self._seconds).timestamp())
         screen.document({"url": link, "until": until, "fingerprint": mark})
         rows = code_rows(text_code(link))
@@ -50,4 +50,4 @@ class PhoneServer:
         """Answer until the time is up, or until cancelled."""
         with suppress(TimeoutError):
             async with asyncio.timeout(self._seconds):
-                await serve(self._root, self._door.listener, self._door.tls, END_SECONDS, (self._code,))
+                await serve(self._root, self._endpoint.listener, self._endpoint.tls, END_SECONDS, (self._code,))

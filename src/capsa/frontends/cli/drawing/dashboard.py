@@ -12,7 +12,7 @@ from msgspec.structs import asdict
 from capsa.api.health.figures import Sample, Traffic
 from capsa.api.home.node_status import PeerLine
 from capsa.core.health.files import Safety
-from capsa.core.health.verdict import Verdict
+from capsa.core.health.status import HealthStatus
 from capsa.core.ids import format_id
 from capsa.core.text.quantities import count_of, show_age, show_size
 from capsa.core.text.times import rfc3339
@@ -24,7 +24,7 @@ from capsa.frontends.cli.versions import away_as_json, show_away
 
 _NAME_MAX: Final = 24
 _NAME_MIN: Final = 12
-_VERDICT_LINES_MAX: Final = 3
+_HEALTH_LINES_MAX: Final = 3
 _SAFETIES: Final = {Safety.SAFE: Paint.GOOD, Safety.EMPTY: Paint.FAINT, Safety.WORKING: Paint.WARNING}
 _STATES: Final = {"alive": Paint.GOOD, "suspect": Paint.WARNING}
 
@@ -70,11 +70,14 @@ def _head(sample: Sample, width: int, style: Style, *, lost: bool) -> list[str]:
         f"disk {show_size(sample.disk_free)} of {show_size(sample.disk_size)} free",
         f"peers {', '.join(states)}",
     ]
-    verdict = sample.verdict
-    told, paint = f"{verdict.health}: {verdict.sentence} {verdict.advice}", _SAFETIES.get(verdict.safety, Paint.BAD)
+    health_status = sample.health_status
+    told, paint = (
+        f"{health_status.health}: {health_status.sentence} {health_status.advice}",
+        _SAFETIES.get(health_status.safety, Paint.BAD),
+    )
     if lost:
         told, paint = "the node does not answer; trying again", Paint.BAD
-    lines = textwrap.wrap(safe_line(told), max(width, 1), max_lines=_VERDICT_LINES_MAX, placeholder="…")
+    lines = textwrap.wrap(safe_line(told), max(width, 1), max_lines=_HEALTH_LINES_MAX, placeholder="…")
     return [
         style.paint(title, Paint.BOLD) + node,
         *(style.paint(cut(line, width), paint) for line in lines),
@@ -140,7 +143,7 @@ def _foot(sample: Sample, window: Window, style: Style) -> list[str]:
         lines.append("fetching data that this node lost from other nodes")
     if away := sample.status.away:
         lines.append(f"copies on {count_of(len(away), 'node')} offline{show_away(away)}")
-    if not lines and sample.verdict.safety is Safety.SAFE:
+    if not lines and sample.health_status.safety is Safety.SAFE:
         lines.append("all copies exist")
     keys = "q quits, s sorts as listed" if window.by_traffic else "q quits, s sorts by traffic"
     shown = [cut(line, window.width) for line in lines]
@@ -164,8 +167,8 @@ def sample_as_json(sample: Sample) -> Json:
         "as_of": rfc3339(sample.at),
         "running": True,
         "node": format_id(sample.node),
-        "health": sample.verdict.health,
-        "reasons": sample.verdict.reasons,
+        "health": sample.health_status.health,
+        "reasons": sample.health_status.reasons,
         "blocks": status.blocks,
         "bytes": status.size_bytes,
         "disk": {"free": sample.disk_free, "size": sample.disk_size},
@@ -174,13 +177,13 @@ def sample_as_json(sample: Sample) -> Json:
         "short": [asdict(line) for line in sample.short],
         "refilling": sample.refilling,
         "nodes": [_node_as_json(sample, line) for line in sample.peers],
-        "files": verdict_as_json(sample.verdict),
+        "files": health_status_as_json(sample.health_status),
     }
 
 
-def verdict_as_json(verdict: Verdict) -> Json:
+def health_status_as_json(health_status: HealthStatus) -> Json:
     """Return the field `files` of `top` and `doctor`."""
-    return {"safety": verdict.safety, "sentence": verdict.sentence, "advice": verdict.advice}
+    return {"safety": health_status.safety, "sentence": health_status.sentence, "advice": health_status.advice}
 
 
 def _node_as_json(sample: Sample, line: PeerLine) -> Json:

@@ -38,8 +38,8 @@ export function checkedField(id, label, look, { note, codes = false, ...attribut
 
 const wrong = (problem) => h("p", { class: "wrong" }, sentences(problem));
 
-export const good = (text) => h("div", { class: "road" }, icon("check"), h("p", {}, text));
+export const good = (text) => h("div", { class: "outcome-box" }, icon("check"), h("p", {}, text));
 export const warning = (title, ...lines) =>
-  h("div", { class: "road silent" }, icon("warning"), h("p", {}, h("strong", {}, title)), lines.filter(Boolean).map((line) => h("p", { class: Array.isArray(line) ? "actions" : null }, line)));
+  h("div", { class: "outcome-box silent" }, icon("warning"), h("p", {}, h("strong", {}, title)), lines.filter(Boolean).map((line) => h("p", { class: Array.isArray(line) ? "actions" : null }, line)));
 
 export const connected = ({ founder }) => good(`Connected to ${founder ? `the network that ${founder} founded` : "a network"}.`);

@@ -11,8 +11,8 @@ from msgspec import Struct
 from msgspec.structs import replace
 from starlette.responses import Response, StreamingResponse
 
+from capsa.api.health.assessment import Health
 from capsa.api.health.status import Status
-from capsa.api.health.verdict import Health
 from capsa.api.results import Balance, Loss, Peer
 from capsa.frontends.http.operations import Call, Routes, is_from_page
 

@@ -176,8 +176,8 @@ class Opening(Struct, frozen=True):
 async def let_in(call: Call, body: Opening) -> PhoneLink:
     """Let phones in the house in."""
     _check_node(call, body.node)
-    door, until = await call.request.app.state.phones.open(check_time(body.time))
-    return PhoneLink(link_of(door.url, call.request.app.state.logins.make_code()), until, door.fingerprint)
+    gateway, until = await call.request.app.state.phones.open(check_time(body.time))
+    return PhoneLink(link_of(gateway.url, call.request.app.state.logins.make_code()), until, gateway.fingerprint)
 
 
 @routes.add("DELETE", "/api/v1/phones")

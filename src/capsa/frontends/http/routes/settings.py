@@ -168,7 +168,7 @@ async def make_program_key(call: Call, body: WantedKey) -> MadeKey:
     connection = await call.connection()  # a key may open what the passphrase protects
     key = new_access_key(body.name, body.folder, body.can, now=connection.clock.now(), entropy=connection.entropy)
     warnings = await add_access_key(connection, key)
-    s3, dav = (saved_address(call.root, door) or None for door in ("s3", "dav"))
+    s3, dav = (saved_address(call.root, frontend) or None for frontend in ("s3", "dav"))
     return MadeKey(**asdict(KeyFacts.of(key)), secret=key.secret, s3=s3, dav=dav, warnings=tuple(warnings))
 
 

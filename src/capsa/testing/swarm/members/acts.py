@@ -87,8 +87,8 @@ class Acts:
         cast = self._cast
         invitation = cast.circle.invite(by=act.home)
         thief = cast.circle.newcomer(act.new, invitation, via=act.other)
-        meant = cast.circle.newcomer(f"{act.new}-late", invitation, via=act.other)
-        for member in (thief, meant):
+        invitee = cast.circle.newcomer(f"{act.new}-late", invitation, via=act.other)
+        for member in (thief, invitee):
             cast.inviters[member.keys.owner].add(cast.owner(act.home))
         cast.enter(thief, via=act.other)
         one_time = invitation[1].public
@@ -98,8 +98,8 @@ class Acts:
             return cast.runs(act.other) and peers is not None and bool(peers.members.roster.users_of(one_time))
 
         if await until(used, within=_JOINING_SECONDS):
-            cast.outsiders[meant.keys.owner] = act.other
-        cast.enter(meant, via=act.other)
+            cast.outsiders[invitee.keys.owner] = act.other
+        cast.enter(invitee, via=act.other)
         return True
 
     async def _come_back(self, act: Act, chance: random.Random) -> bool:

@@ -15,8 +15,8 @@ from capsa.api.catalog.listing import LIMIT_MAX, browse, list_files
 from capsa.api.copies.holders import describe
 from capsa.api.copies.verification import verify_copies
 from capsa.api.copies.wait import wait_for_copies
+from capsa.api.health.assessment import assess
 from capsa.api.health.status import status_of
-from capsa.api.health.verdict import assess
 from capsa.api.home.connection import CommandContext
 from capsa.api.home.node_status import ask_unfinished
 from capsa.api.results import File, file_of
@@ -77,7 +77,7 @@ async def ask_everything(connection: CommandContext) -> Answers:
         listed,
         described=tuple([await describe(connection, file.key) for file in listed]),
         browsed=(await browse(connection, "", delimiter="", after="", limit=LIMIT_MAX)).files,
-        safety=assessment.verdict.safety,
+        safety=assessment.health_status.safety,
         grades=summary.count.files if summary.count else (),
         underreplicated=status_of(assessment, connection.home, connection.clock.now()).underreplicated,
         short=total_short((await ask_unfinished(connection.link)).short, summary),

@@ -5,7 +5,7 @@ from __future__ import annotations
 from capsa.advice import Advice, Remedy
 from capsa.api.backup.targets import sync_targets
 from capsa.api.health.acknowledgement import acknowledge
-from capsa.api.health.verdict import assess
+from capsa.api.health.assessment import assess
 from capsa.api.home.connection import CommandContext
 from capsa.api.restore.run import dismiss_restore
 from capsa.core.health.diagnosis.findings import Finding
@@ -13,10 +13,10 @@ from capsa.core.health.diagnosis.findings import Finding
 
 async def follow_remedies(connection: CommandContext) -> Finding | None:
     """Follow one remedy of each finding; return a finding that has outlasted a remedy which reported success."""
-    for finding in (await assess(connection, None)).verdict.findings:
+    for finding in (await assess(connection, None)).health_status.findings:
         for remedy in Advice.of(finding.advice).remedies:
             if not remedy.placeholders and await _carry_out(connection, remedy):
-                if finding in (await assess(connection, None)).verdict.findings:
+                if finding in (await assess(connection, None)).health_status.findings:
                     return finding
                 break
     return None

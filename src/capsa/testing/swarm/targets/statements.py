@@ -14,7 +14,7 @@ from typing import TypeVar
 
 from msgspec import Struct
 
-from capsa.api.health.verdict import Health, ask_health
+from capsa.api.health.assessment import Health, ask_health
 from capsa.api.home.connection import CommandContext
 from capsa.api.snapshots.listing import Snapshot, list_snapshots
 from capsa.api.targets.listing import Target, list_targets

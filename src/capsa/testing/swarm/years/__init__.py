@@ -14,8 +14,8 @@ Begin with `plans`; `life` carries one out, by `files`, `backups`, `upkeep`, `co
 Five rules hold capsa to what it told the owner:
 
 - `restores`: every snapshot that is listed, and not reported as damaged, restores exactly.
-- `restores`: if the status is green, that also holds on a new computer after the loss of this one. `verdicts` checks
-  every other green status against the disks.
+- `restores`: if the status is green, that also holds on a new computer after the loss of this one. `health_checks`
+  checks every other green status against the disks.
 - `ending`: once the faults have ended, one backup and repair make the status green, or they name what is lost.
 - `remedies`: where a backup and a repair are not enough, the remedies that the status recommends make it green.
 - `clearance`: after everything is removed and the bins have expired, the holders are nearly empty.
@@ -26,7 +26,7 @@ For the other rules, an `oracle` sees all disks, without asking any node:
 - `book`, before each loss: nothing is gone but what was removed. After it: a file outlives all its copies but one.
 - `retention`: keep rules forget neither the last run, nor the last snapshot that has copies.
 - `backups`: a mirror removes what was deleted, also on a successor, and nothing else. Scheduled backups come back.
-- `verdicts`, after each act: green means that other computers alone have every file.
+- `health_checks`, after each act: green means that other computers alone have every file.
 - `troubles`: a revocation says which files it loses.
 - `thief`: all versions and snapshots of the time before a theft come back, as far as friends had them.
 - `targets`: a new computer without network restores from a drive what that had at its last finished update.

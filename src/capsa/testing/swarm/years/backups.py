@@ -15,7 +15,7 @@ from capsa.api.backup.request import BackupRequest, BackupSummary
 from capsa.api.backup.run import run_with_hooks
 from capsa.api.files.get import get_folder
 from capsa.api.files.put import PutFolderArguments, put_folder
-from capsa.api.health.verdict import ask_health
+from capsa.api.health.assessment import ask_health
 from capsa.api.home.connection import CommandContext
 from capsa.api.home.settings import SETTINGS_FILE, read_settings
 from capsa.api.restore.run import dismiss_restore
@@ -202,7 +202,9 @@ class Backups:
             folder.garble(chance, connection.clock.now())
             for key, data in folder.read().items():
                 self._book.begin_put(how.home, key, data)
-            await run_with_hooks(connection, BackupRequest(BackupSettings(str(folder.path), folder.key), meant=True))
+            await run_with_hooks(
+                connection, BackupRequest(BackupSettings(str(folder.path), folder.key), acknowledged=True)
+            )
             return False
 
         await self._store(how, chance, store)
@@ -288,7 +290,7 @@ class Backups:
             view = look.view(key)
             if view.current is None:
                 if any(version.dot.device != cast.node(home) for version in view.removed):
-                    cast.reached.note(Seen.HEIR_MIRRORED)
+                    cast.reached.note(Seen.INHERITED_FILE_REMOVED)
             elif book.contents[view.current.digest] == content and {one.dot.device for one in view.versions} <= devices:
                 violated(Invariant.MIRRORED, f"{key} was deleted at {home}, and stays")
 

@@ -14,7 +14,7 @@ from capsa.api.copies.departure import undo_leaving
 from capsa.api.copies.reconciliation import repair_copies
 from capsa.api.copies.verification import CopyReport
 from capsa.api.files.remove import remove
-from capsa.api.health.verdict import Assessment, Health, assess
+from capsa.api.health.assessment import Assessment, Health, assess
 from capsa.api.home.connection import CommandContext
 from capsa.api.schedule.backups import store_settings
 from capsa.api.snapshots.forget import SnapshotChoice, forget_snapshots
@@ -30,13 +30,13 @@ from capsa.testing.swarm.years.backups import Backups
 from capsa.testing.swarm.years.book import Book
 from capsa.testing.swarm.years.cast import Cast, Command, now
 from capsa.testing.swarm.years.files import KEYS, OBJECTS, Files
+from capsa.testing.swarm.years.health_checks import HealthChecks
 from capsa.testing.swarm.years.oracle import id_of
 from capsa.testing.swarm.years.plans import Feature, Seen
 from capsa.testing.swarm.years.remedies import RemedyFollower
 from capsa.testing.swarm.years.restores import Restores
 from capsa.testing.swarm.years.troubles import Troubles
 from capsa.testing.swarm.years.upkeep import Upkeep, wanted_copies
-from capsa.testing.swarm.years.verdicts import Verdicts
 
 _PATIENCE_SECONDS: Final = 400.0
 _LAG_SECONDS: Final = 3600.0
@@ -58,7 +58,7 @@ class Ending:
         files: Files,
         backups: Backups,
         troubles: Troubles,
-        verdicts: Verdicts,
+        health_checks: HealthChecks,
         upkeep: Upkeep,
         restores: Restores,
     ) -> None:
@@ -67,7 +67,7 @@ class Ending:
         self._files = files
         self._backups = backups
         self._troubles = troubles
-        self._verdicts = verdicts
+        self._health_checks = health_checks
         self._upkeep = upkeep
         self._restores = restores
         self._chance = random.Random(cast.plan.seed)
@@ -172,10 +172,14 @@ class Ending:
         status = await self._cast.command(Command(home), partial(assess, patience=None))
         if not isinstance(status, Assessment):
             return f"{home} gives no status: {status!r}"
-        for finding in status.verdict.findings:
+        for finding in status.health_status.findings:
             if finding.name not in _OTHER_REMEDIES:
                 await self._owner.follow(home, Advice.of(finding.advice).remedies)
-        left = [one for one in status.verdict.findings if one.level is not Level.OK and one.name not in _OTHER_REMEDIES]
+        left = [
+            one
+            for one in status.health_status.findings
+            if one.level is not Level.OK and one.name not in _OTHER_REMEDIES
+        ]
         return f"repair named no loss, and {home} says {left[0].message!r}" if left else ""
 
     async def _follow_advice(self, home: str, health: Health | None) -> None:
@@ -189,12 +193,12 @@ class Ending:
         if all(map(look.has_catalog, heads)):
             violated(Invariant.LOSS_TOLD, f"{home} reports a lost catalog, but the members have all catalogs")
         for locked in (False, True):
-            health = await self._verdicts.ask(home, locked=locked)
+            health = await self._health_checks.ask(home, locked=locked)
             if health is not None and health.safety in (Safety.SAFE, Safety.EMPTY):
                 violated(Invariant.LOSS_TOLD, f"a catalog is lost, and {home} says {health!r}")
         cast.tell(f"{home} accepts the loss of a catalog")
         status = await cast.command(Command(home), partial(assess, patience=None))
-        for finding in status.verdict.findings if isinstance(status, Assessment) else ():
+        for finding in status.health_status.findings if isinstance(status, Assessment) else ():
             if finding.name == LOST_CATALOG:
                 await self._owner.follow(home, Advice.of(finding.advice).remedies, may_accept_loss=True)
 
@@ -222,7 +226,7 @@ class Ending:
         if not (lost := sum(not look.has(one) for one in look.files)):
             return ""
         for home in cast.living:
-            health = await self._verdicts.ask(home, locked=False)
+            health = await self._health_checks.ask(home, locked=False)
             if health is None or (health.safety, health.lost) != (Safety.LOST, lost):
                 return f"{lost} files are lost, and {home} says {health!r}"
         cast.reached.note(Seen.DESTROYED)
@@ -266,7 +270,7 @@ class Ending:
         """Describe a verdict that does not name a backup with which no computer goes on, if there is one."""
         for key in self._backups.orphaned():
             for home in self._cast.living:
-                health = await self._verdicts.ask(home, locked=False)
+                health = await self._health_checks.ask(home, locked=False)
                 if health is None or key not in health.sentence:
                     return f"no computer backs up {key}, and {home} says {health!r}"
                 advised = {one.action for notice in health.notices for one in notice.advice.remedies}
@@ -285,18 +289,18 @@ class Ending:
     async def _failed_drill(self) -> str:
         """Describe a drill that does not pass, if there is one; one that failed before is a problem until then."""
         for home in self._cast.living:
-            due = home == self._cast.living[-1] or home in self._verdicts.drilled
-            if due and not await self._verdicts.drill(Command(home), self._chance):
-                health = await self._verdicts.ask(home, locked=False)
+            due = home == self._cast.living[-1] or home in self._health_checks.drilled
+            if due and not await self._health_checks.drill(Command(home), self._chance):
+                health = await self._health_checks.ask(home, locked=False)
                 await self._follow_advice(home, health)
-                return f"{home} fails it: {self._verdicts.missed!r}"
+                return f"{home} fails it: {self._health_checks.missed!r}"
         return ""
 
     async def _not_green(self) -> str:
         """Describe a verdict that is not green, if there is one."""
         for home in self._cast.living:
             for locked in (False, True):
-                health = await self._verdicts.ask(home, locked=locked)
+                health = await self._health_checks.ask(home, locked=locked)
                 if health is None or health.safety is not Safety.SAFE:
                     await self._follow_advice(home, health)
                     return f"with {'locked' if locked else 'open'} keys, {home} says {health!r}"

@@ -26,13 +26,13 @@ from capsa.testing.swarm.years.conditions import Conditions
 from capsa.testing.swarm.years.ending import Ending
 from capsa.testing.swarm.years.files import Files
 from capsa.testing.swarm.years.folders import scratch_folder
+from capsa.testing.swarm.years.health_checks import HealthChecks
 from capsa.testing.swarm.years.plans import EVERY_DAY, Act, Does, Feature, Seen, YearsPlan
 from capsa.testing.swarm.years.restores import Restores
 from capsa.testing.swarm.years.targets import Targets
 from capsa.testing.swarm.years.thief import Thief
 from capsa.testing.swarm.years.troubles import Troubles
 from capsa.testing.swarm.years.upkeep import Upkeep
-from capsa.testing.swarm.years.verdicts import Verdicts
 from capsa.testing.world.sources import dice
 from capsa.testing.world.world import World
 
@@ -51,15 +51,15 @@ class YearsLife:
         self.story = cast.story
         self._book = book = Book(cast)
         files, backups = Files(cast, book), Backups(cast, book)
-        self._verdicts = Verdicts(cast, book)
-        self._troubles = troubles = Troubles(cast, book, self._verdicts)
+        self._health_checks = HealthChecks(cast, book)
+        self._troubles = troubles = Troubles(cast, book, self._health_checks)
         self._conditions = conditions = Conditions(cast, book)
         upkeep = Upkeep(cast, book)
-        self._restores = restores = Restores(cast, book, conditions, upkeep, troubles, self._verdicts)
-        self._ending = Ending(cast, book, files, backups, troubles, self._verdicts, upkeep, restores)
+        self._restores = restores = Restores(cast, book, conditions, upkeep, troubles, self._health_checks)
+        self._ending = Ending(cast, book, files, backups, troubles, self._health_checks, upkeep, restores)
         self._clearance = Clearance(cast, book, conditions, restores)
         self._targets = targets = Targets(cast, book, restores)
-        self._verdicts.expect_on_target = targets.expect
+        self._health_checks.expect_on_target = targets.expect
         thief = Thief(cast, book, backups, troubles)
         self._at_a_computer: dict[Does, Callable[[Command, random.Random], Awaitable[bool]]] = {
             Does.PUT: files.put,
@@ -71,7 +71,7 @@ class YearsLife:
             Does.SNAPSHOT: files.snapshot,
             Does.FORGET: files.forget,
             Does.READ: files.read,
-            Does.DRILL: self._verdicts.drill,
+            Does.DRILL: self._health_checks.drill,
             Does.BACKUP: backups.by_hand,
             Does.BACKUP_AGAIN: partial(backups.by_hand, change=False),
             Does.APPLY_RULES: backups.apply_rules,
@@ -165,7 +165,7 @@ class YearsLife:
         if cast.living:
             near = cast.at(act.place)
             home = near if near in cast.living and chance.random() < 0.8 else chance.choice(cast.living)
-            await self._verdicts.ask(home, locked=chance.random() < 0.5)
+            await self._health_checks.ask(home, locked=chance.random() < 0.5)
 
     async def _carry_out(self, act: Act, chance: random.Random) -> bool:
         cast, troubles, home = self._cast, self._troubles, self._cast.at(act.place)

@@ -123,7 +123,7 @@ class Seen(StrEnum):
     LOST_AT_WORK = "a computer was lost within a command"
     REPLACED_TWICE = "a successor was replaced"
     FOUND_REVOKED = "a revoked computer was found"
-    HEIR_MIRRORED = "a mirror removed a file of a lost computer"
+    INHERITED_FILE_REMOVED = "a mirror removed a file of a lost computer"
     RESUMED = "a backup was resumed"
     RESCUED = "a revocation fetched last copies"
     DESTROYED = "files were destroyed, and counted"

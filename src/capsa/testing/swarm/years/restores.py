@@ -19,24 +19,30 @@ from capsa.testing.swarm.violations import Invariant, violated
 from capsa.testing.swarm.years.book import Book
 from capsa.testing.swarm.years.cast import Cast, Command, desk_of
 from capsa.testing.swarm.years.conditions import Conditions
+from capsa.testing.swarm.years.health_checks import HealthChecks
 from capsa.testing.swarm.years.plans import Seen
 from capsa.testing.swarm.years.troubles import Troubles
 from capsa.testing.swarm.years.upkeep import Upkeep
-from capsa.testing.swarm.years.verdicts import Verdicts
 
 
 class Restores:
     """Checks that listed snapshots restore. Each act returns whether it restored any."""
 
     def __init__(
-        self, cast: Cast, book: Book, conditions: Conditions, upkeep: Upkeep, troubles: Troubles, verdicts: Verdicts
+        self,
+        cast: Cast,
+        book: Book,
+        conditions: Conditions,
+        upkeep: Upkeep,
+        troubles: Troubles,
+        health_checks: HealthChecks,
     ) -> None:
         self._cast = cast
         self._book = book
         self._conditions = conditions
         self._upkeep = upkeep
         self._troubles = troubles
-        self._verdicts = verdicts
+        self._health_checks = health_checks
 
     async def restore_all(self, how: Command, chance: random.Random) -> bool:
         """Check that, with all members online, every snapshot that is not reported as damaged restores exactly."""
@@ -51,7 +57,7 @@ class Restores:
         """If a computer's status is green, lose it, and check that a new one restores the snapshots that it listed."""
         if not await self._prepare(how, chance):
             return False
-        snapshots, health = await self._undamaged(how.home), await self._verdicts.ask(how.home, locked=False)
+        snapshots, health = await self._undamaged(how.home), await self._health_checks.ask(how.home, locked=False)
         if health is None or health.safety is not Safety.SAFE:
             return False
         await self._troubles.lose(how, chance)

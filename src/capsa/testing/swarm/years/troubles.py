@@ -18,8 +18,8 @@ from capsa.core.ids import format_id
 from capsa.testing.swarm.violations import Invariant, violated
 from capsa.testing.swarm.years.book import Book
 from capsa.testing.swarm.years.cast import HEARD_SECONDS, QUICK, Cast, Command, now
+from capsa.testing.swarm.years.health_checks import HealthChecks
 from capsa.testing.swarm.years.plans import Seen
-from capsa.testing.swarm.years.verdicts import Verdicts
 from capsa.testing.world.inspection import lose_store
 
 _MONTH: Final = 31 * 86400.0
@@ -30,10 +30,10 @@ _AWAY_SECONDS: Final = (5.0, 1.5 * QUICK.repair_after)
 class Troubles:
     """Loses, replaces and finds computers; lets friends come and go."""
 
-    def __init__(self, cast: Cast, book: Book, verdicts: Verdicts) -> None:
+    def __init__(self, cast: Cast, book: Book, health_checks: HealthChecks) -> None:
         self._cast = cast
         self._book = book
-        self._verdicts = verdicts
+        self._health_checks = health_checks
         self.leaving = set[str]()
         """Friends who began to leave."""
         self.evicting = set[str]()
@@ -209,18 +209,20 @@ class Troubles:
 
     async def _revoke(self, how: Command, other: str, work: Callable[[CommandContext], Awaitable[Revocation]]) -> bool:
         """Run a command that revokes a computer: it must fetch what only that one has, or else tell what is lost."""
-        cast, verdicts, home = self._cast, self._verdicts, how.home
+        cast, health_checks, home = self._cast, self._health_checks, how.home
 
         async def checked(connection: CommandContext) -> bool:
-            begun, before = now(), verdicts.listed(home)
+            begun, before = now(), health_checks.listed(home)
             answered = all(cast.answers(one, since=begun - HEARD_SECONDS) for one in (home, other))
             with self._book.losing(other):
                 cast.revoked.add(other)
             without = cast.look(cast.members)
             self._overlooked |= bool(cast.unheard_of(home))
             loss = (await work(connection)).loss
-            left = cast.oracle.look([cast.knowledge(home), *verdicts.others(home), *verdicts.unnoticed(home, begun)])
-            files = [one for one in verdicts.listed(home).files if one in before.files and before.has(one)]
+            left = cast.oracle.look(
+                [cast.knowledge(home), *health_checks.others(home), *health_checks.unnoticed(home, begun)]
+            )
+            files = [one for one in health_checks.listed(home).files if one in before.files and before.has(one)]
             lost = [one.key for one in files if not left.has(one)]
             if lost and answered and max(cast.changed[home], cast.changed[other]) < begun:
                 violated(Invariant.NOTHING_DROPPED, f"{home} revoked {other}, which answered, and lost {lost}")

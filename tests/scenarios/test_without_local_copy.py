@@ -23,7 +23,7 @@ from capsa.node.copies.offload import Offloader
 from capsa.testing.world.inspection import lose_store
 from capsa.testing.world.members import Content
 from capsa.testing.world.world import simulate
-from tests.scenarios.shedding import FILM, MIB, REST, Family, full
+from tests.scenarios.without_local_copy import FILM, MIB, REST, Family, full
 
 pytestmark = pytest.mark.gate
 
@@ -184,12 +184,12 @@ def test_an_evicted_copy_moves_to_the_one_other_node(among):
 
 
 @pytest.mark.full
-def test_a_put_that_counted_on_blocks_that_are_shed_meanwhile_succeeds(among):
+def test_a_put_that_counted_on_blocks_that_are_dropped_meanwhile_succeeds(among):
     @among("ann ben")
     async def story(net):
         net.write(film=3 * MIB)
         await net.back_up(local_copy=True)
-        signing, shed = asyncio.Event(), asyncio.Event()
+        signing, dropped = asyncio.Event(), asyncio.Event()
 
         async def put_twin(home):
             ask = home.link.ask
@@ -197,7 +197,7 @@ def test_a_put_that_counted_on_blocks_that_are_shed_meanwhile_succeeds(among):
             async def late(message, *rest):
                 if isinstance(message, Commit):
                     signing.set()
-                    await shed.wait()
+                    await dropped.wait()
                 return await ask(message, *rest)
 
             home.link.ask = late
@@ -208,7 +208,7 @@ def test_a_put_that_counted_on_blocks_that_are_shed_meanwhile_succeeds(among):
         await signing.wait()
         await net.back_up()
         assert await net.is_freed()
-        shed.set()
+        dropped.set()
         assert await twin == [None] and len(opened) == 1
 
 

@@ -1,4 +1,4 @@
-"""The verdict: never green while anything is missing or unknown, calm at night, and always with what to do."""
+"""The health status is never green while anything is missing or unknown, is calm at night, and says what to do."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from capsa.core.health.diagnosis.findings import Finding, Level
 from capsa.core.health.diagnosis.network import RESCUE, SHUT_OUT
 from capsa.core.health.files import FileFacts, Safety
 from capsa.core.health.sentences import tell_end
-from capsa.core.health.verdict import HealthFacts, judge
+from capsa.core.health.status import HealthFacts, judge
 from capsa.core.members.named_nodes import NamedNode
 from capsa.core.text.times import tell_since
 
@@ -41,8 +41,8 @@ def count(rest=Grade.SAFE, marks=MARKS, **files):
     return FileCount(tuple(files.get(grade.name.lower(), 0) for grade in Grade), rest, marks, int(NOW.timestamp()) - 60)
 
 
-def facts(counted, *silent, keepers="Cleo Ben", alive=2, locked=False, status=None, findings=(), **summary):
-    reply = StatusReply(True, 1, 1, alive, 0, len(silent), 0, "yes", (), 0, True, keepers=named(*keepers.split()))
+def facts(counted, *silent, holders="Cleo Ben", alive=2, locked=False, status=None, findings=(), **summary):
+    reply = StatusReply(True, 1, 1, alive, 0, len(silent), 0, "yes", (), 0, True, holders=named(*holders.split()))
     summary = {"worst": counted.worst if counted else Grade.SAFE, "entries": 1, "wanted": 1, **summary}
     known = GradeSummary(marks=MARKS, count=counted, **summary)
     return HealthFacts(FileFacts(replace(reply, **status or {}), known, ANN, silent, locked), findings)
@@ -53,35 +53,35 @@ OLD = replace(MARKS, heads=b"older")
 # fmt: off
 CASES = [
     (facts(count(safe=4000)), "safe", "Your 4,000 files are safe at Ben's and Cleo's.", ""),
-    (facts(count(safe=1), keepers="Ben"), "safe", "Your file is safe at Ben's.", ""),
+    (facts(count(safe=1), holders="Ben"), "safe", "Your file is safe at Ben's.", ""),
     *((facts(counted, locked=True), "safe", "All stored data is safe at Ben's and Cleo's. "
        "Whether it includes any files has not been checked yet.", "")
       for counted in (None, count(marks=OLD))),
     (facts(None, locked=True, entries=1000), "safe", "Your files are safe at Ben's and Cleo's.", ""),
     (facts(count(safe=9, marks=OLD), locked=True), "safe", "Your files are safe at Ben's and Cleo's.", ""),
-    (facts(count(safe=2), keepers="Ben Cleo Dora Emil Fay laptop"), "safe",
+    (facts(count(safe=2), holders="Ben Cleo Dora Emil Fay laptop"), "safe",
      "Your 2 files are safe at Ben's, Cleo's and 3 others' and on another computer of yours.", ""),
-    (facts(count(), keepers=""), "empty", "Nothing is stored yet.", ""),
-    (facts(None, keepers="", entries=0, locked=True), "empty", "Nothing is stored yet.", ""),
-    (facts(None, NIGHT, keepers="", alive=0, entries=0), "empty", "Nothing is stored yet.", ""),
-    (facts(count(), keepers="", alive=0), "empty", "Nothing is stored yet.", FIRST_PLACE),
+    (facts(count(), holders=""), "empty", "Nothing is stored yet.", ""),
+    (facts(None, holders="", entries=0, locked=True), "empty", "Nothing is stored yet.", ""),
+    (facts(None, NIGHT, holders="", alive=0, entries=0), "empty", "Nothing is stored yet.", ""),
+    (facts(count(), holders="", alive=0), "empty", "Nothing is stored yet.", FIRST_PLACE),
     # computers that are off
     (facts(count(safe=32), NIGHT, alive=1), "safe",
      "Your 32 files are safe at Ben's and Cleo's. Ben's computer has been off since 09:02.", ""),
-    (facts(count(asleep=32), NIGHT, keepers="Ben", alive=0), "working",
+    (facts(count(asleep=32), NIGHT, holders="Ben", alive=0), "working",
      "Ben's computer has been off since 09:02. Your 32 files have copies there.", ""),
-    (facts(count(asleep=32, alone=1), NIGHT, keepers="Ben", alive=0), "working",
+    (facts(count(asleep=32, alone=1), NIGHT, holders="Ben", alive=0), "working",
      "Ben's computer has been off since 09:02. One new file waits for it.", ""),
     (facts(count(safe=8, short=2), NIGHT, alive=1, wanted=2), "working",
      "Ben's computer has been off since 09:02. 2 of 10 files wait for it.", ""),
     (facts(count(asleep=2), off("Ben", 4 * DAY), off("Cleo", 5 * DAY), alive=0), "risk",
      "Ben's and Cleo's computers have been off since Friday. Your 2 files have copies there.",
      "Have the computers switched on, and run 'capsa revoke NAME' for one that is lost."),
-    (facts(count(asleep=2), off("laptop", 4 * DAY), off("Ben", 4 * DAY), keepers="Ben laptop", alive=0), "risk",
+    (facts(count(asleep=2), off("laptop", 4 * DAY), off("Ben", 4 * DAY), holders="Ben laptop", alive=0), "risk",
      "Ben's computer and your computer attic have been off since Friday. Your 2 files have copies there.",
      "Have the computers switched on. If attic is lost, run 'capsa recover --replaces nrqxa5dpoa' if this computer "
      "replaces it, or else 'capsa revoke nrqxa5dpoa'. Run 'capsa revoke NAME' for any other that is lost."),
-    (facts(count(asleep=2), off("Ben", 9 * DAY, NOW.timestamp() + 20 * DAY), keepers="Ben", alive=0), "working",
+    (facts(count(asleep=2), off("Ben", 9 * DAY, NOW.timestamp() + 20 * DAY), holders="Ben", alive=0), "working",
      "Ben's computer is away until 4 January 2027. Your 2 files have copies there.", ""),
     # copies that lack
     (facts(count(safe=212, alone=3788), alive=1, status={"repair_seconds": 2 * DAY}), "working",
@@ -97,7 +97,7 @@ CASES = [
     (facts(count(safe=4, alone=5), status={"refusing": named("Ben")}), "risk",
      "5 of 9 files lack copies: Ben has no more space for you.",
      "Ask for more space, or invite another person. 'capsa du' shows what takes the space, and how to free it."),
-    (facts(count(alone=12), keepers="", alive=0), "risk", "Only on this computer: your 12 files.", FIRST_PLACE),
+    (facts(count(alone=12), holders="", alive=0), "risk", "Only on this computer: your 12 files.", FIRST_PLACE),
     (facts(count(safe=3, uncopied=1)), "risk",
      "One file is on one computer only: no copies were asked for.", "Store files with --copies 1 or more."),
     # what is lost, or not known
@@ -135,13 +135,13 @@ CASES = [
 
 @pytest.mark.parametrize(("known", "safety", "sentence", "advice"), CASES)
 def test_the_sentence_says_where_how_many_and_what_to_do(known, safety, sentence, advice):
-    verdict = judge(known, NOW)
-    assert (verdict.safety, verdict.sentence, verdict.advice) == (safety, sentence, advice)
+    health_status = judge(known, NOW)
+    assert (health_status.safety, health_status.sentence, health_status.advice) == (safety, sentence, advice)
     is_well = safety in ("safe", "empty")
-    assert verdict.health == ("alone" if not known.files.status.alive else "ok" if is_well else "degraded")
-    assert bool(verdict.reasons) == (verdict.health != "ok")
-    assert any(one.level is Level.ERROR for one in verdict.findings) == (safety in ("risk", "lost"))
-    assert not (is_well and verdict.problems)
+    assert health_status.health == ("alone" if not known.files.status.alive else "ok" if is_well else "degraded")
+    assert bool(health_status.reasons) == (health_status.health != "ok")
+    assert any(one.level is Level.ERROR for one in health_status.findings) == (safety in ("risk", "lost"))
+    assert not (is_well and health_status.problems)
 
 
 def test_it_is_never_green_while_anything_is_missing():
@@ -172,26 +172,30 @@ def test_it_is_never_green_while_anything_is_missing():
     ],
 )
 def test_what_is_amiss_with_the_node_is_told_first(changes, safety, says, problem):
-    verdict = judge(facts(count(safe=2), status=changes), NOW)
-    assert (verdict.safety, verdict.health) == (safety, "degraded")
-    assert verdict.sentence.startswith(says)
-    assert [reason.startswith(says) for reason in verdict.reasons] == [True]
-    assert verdict.problems == ({problem: verdict.reasons[0]} if problem else {})
+    health_status = judge(facts(count(safe=2), status=changes), NOW)
+    assert (health_status.safety, health_status.health) == (safety, "degraded")
+    assert health_status.sentence.startswith(says)
+    assert [reason.startswith(says) for reason in health_status.reasons] == [True]
+    assert health_status.problems == ({problem: health_status.reasons[0]} if problem else {})
 
 
 def test_a_computer_that_is_shut_out_does_not_say_that_the_others_are_off():
-    verdict = judge(facts(count(asleep=2, alone=1), NIGHT, alive=0, status={"shut_out": True}), NOW)
-    assert verdict.sentence == f"{SHUT_OUT} This computer cannot tell whether your files are safe at the others."
-    assert (verdict.safety, verdict.advice, set(verdict.problems)) == (Safety.RISK, RESCUE.text, {Problem.COPIES})
-    assert "if you were revoked yourself, ask for a new invite" in verdict.advice
+    health_status = judge(facts(count(asleep=2, alone=1), NIGHT, alive=0, status={"shut_out": True}), NOW)
+    assert health_status.sentence == f"{SHUT_OUT} This computer cannot tell whether your files are safe at the others."
+    assert (health_status.safety, health_status.advice, set(health_status.problems)) == (
+        Safety.RISK,
+        RESCUE.text,
+        {Problem.COPIES},
+    )
+    assert "if you were revoked yourself, ask for a new invite" in health_status.advice
 
 
 def test_a_lost_file_stays_the_worst_of_many_problems():
     failed = tuple(Finding("backup", Level.ERROR, f"Folder {number} failed.") for number in range(50))
-    verdict = judge(facts(count(lost=1), findings=failed), NOW)
-    assert verdict.safety is Safety.LOST
-    assert verdict.sentence == "One file could not be found on any computer. Folder 0 failed. Folder 1 failed."
-    assert (len(verdict.reasons), set(verdict.problems)) == (51, {Problem.COPIES, Problem.BACKUP})
+    health_status = judge(facts(count(lost=1), findings=failed), NOW)
+    assert health_status.safety is Safety.LOST
+    assert health_status.sentence == "One file could not be found on any computer. Folder 0 failed. Folder 1 failed."
+    assert (len(health_status.reasons), set(health_status.problems)) == (51, {Problem.COPIES, Problem.BACKUP})
 
 
 def test_the_owner_is_not_told_of_computers_that_are_expected_back():

@@ -60,7 +60,7 @@ class Notice(Struct, frozen=True):
     advice: Advice
 
 
-class Verdict(Struct, frozen=True):
+class HealthStatus(Struct, frozen=True):
     """How safe the files are, why in a `sentence` or a few, and the `advice` on the worst of it.
 
     `health` is `alone` while no other node answers, unless there is none and this computer has targets. Otherwise it is
@@ -93,7 +93,7 @@ class Verdict(Struct, frozen=True):
         )
 
 
-def judge(facts: HealthFacts, now: datetime) -> Verdict:
+def judge(facts: HealthFacts, now: datetime) -> HealthStatus:
     """Return the verdict; times are told in the time zone of `now`. It is `SAFE` only if no finding objects."""
     status, files = facts.files.status, judge_files(facts.files)
     wording = describe_files(files, facts.files, now)
@@ -132,7 +132,7 @@ def judge(facts: HealthFacts, now: datetime) -> Verdict:
     is_alone = not status.alive and bool(facts.files.others or not facts.files.targets)
     reasons = [*(["No other node answers."] if is_alone else []), *(_in_full(one).text for one in wrong)]
     health = "alone" if is_alone else "degraded" if wrong else "ok"
-    return Verdict(
+    return HealthStatus(
         safety,
         sentence,
         advice,
@@ -147,7 +147,7 @@ def judge(facts: HealthFacts, now: datetime) -> Verdict:
 
 
 def _awaits_target(files: FileJudgment) -> bool:
-    """Return `Verdict.awaits_target`. A target that is available gets the changes within minutes."""
+    """Return `HealthStatus.awaits_target`. A target that is available gets the changes within minutes."""
     lines = (place.line for place in files.places if place.is_independent)
     return files.situation in (Situation.TARGETS_BEHIND, Situation.TARGETS_UNCHECKED) and not any(
         line.is_current or (line.is_present and not (line.fault or line.failure)) for line in lines

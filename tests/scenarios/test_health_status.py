@@ -1,4 +1,4 @@
-"""The verdict covers the files of all computers of an owner, with open keys and with locked ones."""
+"""The health status covers the files of all computers of an owner, with open keys and with locked ones."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from unittest.mock import Mock
 import pytest
 from msgspec.structs import replace
 
-from capsa.api.health.verdict import ask_health
+from capsa.api.health.assessment import ask_health
 from capsa.api.home.connection import CommandContext
 from capsa.api.home.folder import DataDirectory
 from capsa.client.copies.replication import ask_summary
@@ -65,7 +65,7 @@ class Household:
         return await self.circle.run(name, work)
 
     async def says(self, name, safety, words=""):
-        """Check the verdict with open keys, and that it is the same with locked ones."""
+        """Check the health status with open keys, and that it is the same with locked ones."""
         health = await self.ask(name)
         assert (health.safety, words in health.sentence) == (safety, True), health
         assert await self.ask(name, locked=True) == health
@@ -287,7 +287,7 @@ def test_a_restart_at_night_is_calm_and_leaves_no_alarm_behind(story):
     story(main)
 
 
-def test_a_store_that_cannot_be_read_has_a_verdict(story, monkeypatch):
+def test_a_store_that_cannot_be_read_has_a_health_status(story, monkeypatch):
     async def fail(*_):
         raise DiskError("The index cannot be read.")
 
@@ -349,7 +349,7 @@ def test_a_file_that_was_removed_while_this_computer_was_off_is_not_missed(story
     story(main)
 
 
-def test_members_read_nothing_for_a_verdict_and_are_not_asked_twice(story, monkeypatch):
+def test_members_read_nothing_for_a_health_status_and_are_not_asked_twice(story, monkeypatch):
     asked, handle = Counter(), PeerHandlers.handle
 
     async def count(self, session, message, payload):

@@ -34,7 +34,7 @@ class Claiming(Protocol):
         ...
 
 
-class Shedder:
+class LocalCopyDropper:
     """Frees the home's store of what a put brings, as soon as other nodes have proven their copies."""
 
     def __init__(self, recorder: Recorder, roots: RootReader) -> None:
@@ -61,15 +61,17 @@ class Shedder:
         if room.to_targets and not options.needs_holder:
             options = replace(options, route=Route.TARGETS)
         try:
-            await self._shed((), 1)  # no claims: only compacts
+            await self._drop_local_copies((), 1)  # no claims: only compacts
             while batch := await batches.next():
                 done = {one.key: one async for one in put(batch, options, progress)}
                 # The node cannot repair a file that all holders lost, but the folder has it.
                 lost = [job for job in batch if job.repeatable and not (done[job.key].local or done[job.key].durable)]
                 if lost and room.takers:
                     done |= {one.key: one async for one in put(lost, replace(options, reread=True), ignore_progress)}
-                sheddable = (key for key, one in done.items() if one.local and can_be_shed(one, self._to_targets))
-                gone = await self.shed_files(list(sheddable))
+                droppable = (
+                    key for key, one in done.items() if one.local and can_drop_local_copy(one, self._to_targets)
+                )
+                gone = await self.drop_files(list(droppable))
                 for key, one in done.items():
                     yield self._without_local_copy(one) if key in gone else one
         except NoSpaceError as error:
@@ -93,20 +95,20 @@ class Shedder:
     async def make_room(self, upload: Claiming, claim: ClaimId) -> None:
         """Claim and shed the blocks of a large file so far, if they fill the window."""
         if await upload.claim_above(self._window):
-            self._next_parts[claim] = await self._shed([claim], self._next_parts.get(claim, 0))
+            self._next_parts[claim] = await self._drop_local_copies([claim], self._next_parts.get(claim, 0))
 
-    async def shed_folder(self, folder: str) -> int:
+    async def drop_folder(self, folder: str) -> int:
         """Shed the stored files of a folder, and store nothing; return the bytes of the current ones that stay."""
         room, contents, staying = await ask_room(self._link), await self._recorder.contents(), 0
         self._to_targets = room is not None and room.to_targets
         current = (view.current async for view in contents.scan_folder(folder) if view.current)
-        async for versions in abatched((one async for one in current if _is_worth_shedding(one)), BATCH_MAX):
+        async for versions in abatched((one async for one in current if _is_worth_dropping(one)), BATCH_MAX):
             keys = [one.key for one in versions if one.copies or self._to_targets]
-            gone = await self.shed_files(keys) if room else set()
+            gone = await self.drop_files(keys) if room else set()
             staying += sum(one.size for one in versions if one.key not in gone)
         return staying
 
-    async def shed_files(self, keys: Sequence[str]) -> set[str]:
+    async def drop_files(self, keys: Sequence[str]) -> set[str]:
         """Shed all versions of these keys; return those whose current one has left."""
         if not keys:
             return set()
@@ -116,7 +118,7 @@ class Shedder:
         await self._roots.find_private(versions)  # so that it is remembered: their root pages may leave
         claims = await FileOffloader(self._link, contents, home=home, small=TINY_SIZE_MAX).claims_of(views)
         for some in batched(claims, BATCH_MAX):
-            await self._shed(some)
+            await self._drop_local_copies(some)
         if self._to_targets:
             staying, self._staying = self._staying, set()
             return {version.key for version in versions if version.claim not in staying}
@@ -124,20 +126,22 @@ class Shedder:
             one.version.key for one in await ask_copies(self._link, versions, home=home, prove=False) if one.offloaded
         }
 
-    async def _shed(self, claims: Sequence[ClaimId], part: int = 0) -> int:
+    async def _drop_local_copies(self, claims: Sequence[ClaimId], part: int = 0) -> int:
         """Shed the parts of claims from this number on, and wait for the disk space; return the number behind them."""
         with suppress(IntegrityError, NotFoundError):  # a damaged part is fetched again, and must not end the put
-            while (reply := await self._link.ask(Offload(tuple(claims), OffloadStep.SHED, part), OffloadReply)).part:
+            while (
+                reply := await self._link.ask(Offload(tuple(claims), OffloadStep.DROP_LOCAL_COPY, part), OffloadReply)
+            ).part:
                 part, self._short = reply.part, reply if reply.short else self._short
                 self._staying.update(claims[place] for place in reply.short if self._to_targets)
         return part
 
 
-def _is_worth_shedding(version: VersionEntry) -> bool:
+def _is_worth_dropping(version: VersionEntry) -> bool:
     return version.packing is not None or version.size > TINY_SIZE_MAX
 
 
-def can_be_shed(stored: Stored, to_targets: bool = False) -> bool:
+def can_drop_local_copy(stored: Stored, to_targets: bool = False) -> bool:
     """Whether a backup without a local copy drops that of this file."""
     is_packed = stored.cap is not None and stored.cap.stored > 0  # even a tiny file would keep its pack here
     return stored.error is None and (is_packed or stored.size > TINY_SIZE_MAX) and (stored.wanted > 1 or to_targets)

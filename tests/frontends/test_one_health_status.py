@@ -1,4 +1,4 @@
-"""All that shows the verdict shows the same: `status`, `doctor`, `top`, the page, `/metrics`, Python, `on_problem`."""
+"""`status`, `doctor`, `top`, the web UI, `/metrics`, Python and `on_problem` all show the same health status."""
 
 from __future__ import annotations
 
@@ -50,9 +50,9 @@ def agree(site, safety, words):
     doctor, top = run(site.home, "doctor"), run_well(site.home, "top", "--count", "1").last
     with capsa.Client(site.home) as client:
         python = client.health()
-    faces = [doctor.last["files"], top["files"], site.call("GET", "/health").json]
-    faces += [{name: getattr(python, name) for name in status["files"]}, asyncio.run(told_to_command(site.home))]
-    assert [{name: face[name] for name in status["files"]} for face in faces] == [status["files"]] * 5
+    frontends = [doctor.last["files"], top["files"], site.call("GET", "/health").json]
+    frontends += [{name: getattr(python, name) for name in status["files"]}, asyncio.run(told_to_command(site.home))]
+    assert [{name: frontend[name] for name in status["files"]} for frontend in frontends] == [status["files"]] * 5
     metrics = site.ask("GET", "/metrics", headers={"Authorization": f"Bearer {site.token}"}).body.decode()
     assert f'capsa_safety{{level="{safety}"}} 1' in metrics
     assert f'capsa_health{{state="{top["health"]}"}} 1' in metrics

@@ -18,7 +18,7 @@ from dataclasses import replace
 from typing import Final
 
 from capsa.api.drill.run import drill
-from capsa.api.health.verdict import Health, ask_health
+from capsa.api.health.assessment import Health, ask_health
 from capsa.api.home.connection import CommandContext
 from capsa.api.snapshots.listing import list_snapshots
 from capsa.core.catalog.entries import VersionEntry
@@ -40,7 +40,7 @@ _NOTICED_SECONDS: Final = max(Settings().gone_after_s, QUICK.confirm_returned) +
 """Within which a node knows that another is gone, or has audited one that is back."""
 
 
-class Verdicts:
+class HealthChecks:
     """Asks for verdicts, and drills."""
 
     def __init__(self, cast: Cast, book: Book) -> None:

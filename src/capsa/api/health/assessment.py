@@ -1,4 +1,4 @@
-"""Gather the facts for the one verdict (`capsa.core.health.verdict`), and return it as programs see it."""
+"""Gather the facts for the one verdict (`capsa.core.health.status`), and return it as programs see it."""
 
 from __future__ import annotations
 
@@ -39,9 +39,9 @@ from capsa.core.health.diagnosis.findings import Finding, Level
 from capsa.core.health.diagnosis.network import check_gaps
 from capsa.core.health.files import FileFacts, Safety, judge_files, targets_to_check
 from capsa.core.health.lost_catalogs import check_lost_catalogs
+from capsa.core.health.status import HealthFacts, HealthStatus, Notice, judge
 from capsa.core.health.targets import check_targets
 from capsa.core.health.totals import total_status
-from capsa.core.health.verdict import HealthFacts, Notice, Verdict, judge
 from capsa.core.text.times import moment
 from capsa.errors import CapsaError, DiskError, HomeError, LockedError, UnknownKindError
 from capsa.runtime import Lane, loop_time
@@ -85,7 +85,7 @@ class Health(Struct, frozen=True):
 class Assessment(Struct, frozen=True):
     """The verdict, and what it was made of. `keys` is None if the keystore cannot be read."""
 
-    verdict: Verdict
+    health_status: HealthStatus
     facts: FileFacts
     keys: KeysState | None = None
     drilled: datetime | None = None
@@ -95,7 +95,7 @@ class Assessment(Struct, frozen=True):
 async def ask_health(connection: CommandContext) -> Health:
     """Return the verdict. With open keys the files are counted, however many they are."""
     assessment = await _assess(connection, None)
-    verdict, facts, count = assessment.verdict, assessment.facts, weigh(assessment.facts.summary)[1]
+    health_status, facts, count = assessment.health_status, assessment.facts, weigh(assessment.facts.summary)[1]
     if count is None and not facts.locked:
         count = facts.summary.count
 
@@ -105,8 +105,8 @@ async def ask_health(connection: CommandContext) -> Health:
         return None if count is None else count.of(*grades)
 
     return Health(
-        verdict.safety,
-        verdict.sentence,
+        health_status.safety,
+        health_status.sentence,
         files(*(grade for grade in Grade if grade not in unknown)),
         files(Grade.SAFE, Grade.ASLEEP, Grade.SHORT),
         files(Grade.SAFE, Grade.ASLEEP, Grade.UNCOPIED),
@@ -114,12 +114,12 @@ async def ask_health(connection: CommandContext) -> Health:
         files(*unknown),
         facts.status.repair_size,
         facts.status.repair_seconds or None,
-        facts.keepers,
+        facts.holder_names,
         facts.others,
         facts.status.alive,
-        verdict.advice,
+        health_status.advice,
         assessment.drilled,
-        verdict.notices,
+        health_status.notices,
     )
 
 
@@ -182,9 +182,9 @@ async def _assess(connection: CommandContext, patience: float | None) -> Assessm
     if status.blocks and judge_files(facts).safety is Safety.EMPTY:
         facts = structs.replace(facts, guests=await _find_guests(connection))
     can_recover = await _can_recover(connection)
-    verdict = judge(HealthFacts(facts, tuple(findings), connection.facts.refusal, can_recover), local_now)
+    health_status = judge(HealthFacts(facts, tuple(findings), connection.facts.refusal, can_recover), local_now)
     described = tuple(await describe_targets(connection, targets, summary)) if targets else ()
-    return Assessment(verdict, facts, keys, moment_if(read_drills(home.root).passed), described)
+    return Assessment(health_status, facts, keys, moment_if(read_drills(home.root).passed), described)
 
 
 async def _can_recover(connection: CommandContext) -> bool | None:
@@ -288,6 +288,6 @@ def _guess_summary(
     if own < entries:
         message = "The node runs an older capsa, which cannot account for the files of your other computers."
         findings.append(Finding("version", Level.NOTE, message, advise("Run `capsa restart`.")))
-    lacking = status.underreplicated or (own and not status.keepers)
+    lacking = status.underreplicated or (own and not status.holders)
     worst = Grade.SHORT if lacking else Grade.ASLEEP if status.away else Grade.SAFE
     return GradeSummary(worst, wanted=connection.facts.copies, entries=entries)

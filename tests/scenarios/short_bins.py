@@ -18,7 +18,7 @@ BIN = 120.0
 ROUND = 20.0
 
 
-class Keepers:
+class ShortBinNetwork:
     """A network whose members collect often what lay in the bin for two minutes, and claims of the first one's."""
 
     def __init__(self, world: World, names: Sequence[str], *, copies: int = 2) -> None:
