@@ -23,7 +23,7 @@ _SPREAD: Final = 7919
 """A prime: so the places are all over the catalog."""
 
 
-def key_of(number: int) -> str:
+def path_of(number: int) -> str:
     """Return where a file lies: a thousand are in a folder."""
     return f"files/{number // 1000:04}/a file of the user {number:07}.txt"
 
@@ -47,14 +47,14 @@ async def _add(connection: CommandContext, numbers: Sequence[int], content: int)
     items: list[ClaimItem] = []
     blocks: list[Block] = []
     entries: list[VersionEntry] = []
-    openings = await files.journal.open([Job(key_of(number), _unread) for number in numbers], private=False)
+    openings = await files.journal.open([Job(path_of(number), _unread) for number in numbers], private=False)
     for number, opening in zip(numbers, openings, strict=True):
         root = inline_root(Metadata(f"{number}", "text/plain", number, 0o644), b"%d %d" % (number, content))
         page = seal_page(owner.keys.convergence, root)
         claim = opening.claim
         blocks.append(Block(page.id, memoryview(page.block)))
         items.append(OpenClaim(claim, owner.copies, 0, [blocks[-1].sized]))
-        entries.append(SealedFile.of(root, page).entry(key_of(number), items[-1], blocks=1))
+        entries.append(SealedFile.of(root, page).entry(path_of(number), items[-1], blocks=1))
     await keep_small(recorder.link, items[0].id, owner.copies, blocks)
     await recorder.signer.commit_all(items)
 

@@ -34,7 +34,7 @@ async def bob(house, ann):
         yield bob
 
 
-async def keys_of(client, prefix):
+async def paths_of(client, prefix):
     return [file.key.removeprefix(prefix) async for file in client.ls(prefix)]
 
 
@@ -43,7 +43,7 @@ async def test_a_member_browses_an_album_until_it_ends(ann, bob):
     listing = await bob.browse("@ann/Rome/")
     assert listing.folders == ("@ann/Rome/day 2/",)
     assert await bob.read(listing.files[0].key, version=listing.files[0].version) == b"trips/Rome/sea.txt"
-    assert await keys_of(bob, "@types/node/") == [], "no member is called so"
+    assert await paths_of(bob, "@types/node/") == [], "no member is called so"
     await ann.unpublish("Rome")
     with pytest.raises(NotFoundError):
         await bob.browse("@ann/Rome/")
@@ -86,7 +86,7 @@ async def test_saving_overwrites_nothing_and_can_be_repeated(house, ann, bob):
     await ann.remove("trips", recursive=True)
     for client in (ann, bob):
         await client.empty_trash()
-    assert await keys_of(bob, "Rome/") == ["day 2/sea view.txt", "film", "sea (2).txt", "sea.txt"]
+    assert await paths_of(bob, "Rome/") == ["day 2/sea view.txt", "film", "sea (2).txt", "sea.txt"]
     assert await bob.read("Rome/sea.txt") == b"mine"
     assert await bob.read("Rome/sea (2).txt") == await bob.read("one.txt") == b"trips/Rome/sea.txt"
     assert await bob.read("Rome/film") == film
@@ -97,7 +97,7 @@ async def test_an_album_follows_its_folder_but_not_among_other_files(ann, bob):
         await ann.move("trips", "private", merge=True)
     await ann.move("trips", "journeys")
     assert [one.key for one in await ann.albums()] == ["journeys/Rome"]
-    assert await keys_of(bob, "@ann/Rome/") == ["day 2/sea view.txt", "sea.txt"]
+    assert await paths_of(bob, "@ann/Rome/") == ["day 2/sea view.txt", "sea.txt"]
 
 
 async def test_a_recovered_computer_goes_on_with_an_album(house):
@@ -110,4 +110,4 @@ async def test_a_recovered_computer_goes_on_with_an_album(house):
         assert [one.own for one in await new.albums()] == [True]
         await new.write("Rome/new", b"2")
     async with AsyncClient(house.network.root / "bob") as bob:
-        assert await keys_of(bob, "@ann/Rome/") == ["new", "old"]
+        assert await paths_of(bob, "@ann/Rome/") == ["new", "old"]

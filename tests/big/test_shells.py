@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from capsa.frontends.cli import main
-from tests.frontends.cli.commands.completions import EVIL, KEYS, stub_source
+from tests.frontends.cli.commands.completions import EVIL, PATHS, stub_source
 
 READY = b"<ready>"
 SHELLS = {"zsh": ["zsh", "-d", "-i"], "fish": ["fish", "-i"]}
@@ -53,8 +53,8 @@ def type_to(shell: str, folder: Path, typed: str) -> list[str]:
     [
         ("capsa get ev\t", ["get", EVIL]),
         ("capsa get 'ev\t", ["get", EVIL]),
-        ("capsa get it\t", ["get", KEYS[1]]),
-        ("capsa get colon:a\t", ["get", KEYS[2]]),
+        ("capsa get it\t", ["get", PATHS[1]]),
+        ("capsa get colon:a\t", ["get", PATHS[2]]),
         ("capsa get -r pho\tx", ["get", "-r", "photos/x"]),
         ("capsa put --as=ze\t", ["put", "--as=zebra"]),
         ("capsa his\tze\t", ["history", "zebra"]),

@@ -22,7 +22,7 @@ def store(site, *keys):
         assert site.file("PUT", key, key.encode()).status == 201
 
 
-def keys_of(site):
+def paths_of(site):
     return [file["key"] for file in site.call("GET", "/files").json["files"]]
 
 
@@ -43,7 +43,7 @@ def test_a_selection_is_downloaded_dragged_and_moved_back(site, open_page):
     row.drag_to(page.get_by_role("link", name="b", exact=True))  # not into what is dragged along
     row.drag_to(page.get_by_role("link", name="old", exact=True))
     expect(page.get_by_text("Moved 2 items to p/old.")).to_be_visible()
-    assert keys_of(site) == ["p/old/a.txt", "p/old/b/c.txt", "p/old/z.txt", "p/stays.txt"]
+    assert paths_of(site) == ["p/old/a.txt", "p/old/b/c.txt", "p/old/z.txt", "p/stays.txt"]
     expect(row).to_be_hidden()
     press(page, "Undo")
     store(site, "a.txt")
@@ -81,7 +81,7 @@ def test_a_folder_is_renamed_moved_shared_removed_and_taken_back(site, open_page
     check_accessible(page)
     press(page, f"Restore old/{MARKUP}")
     expect(page.get_by_text("Nothing was removed")).to_be_visible()
-    assert (keys_of(site), page.title()) == ([f"old/{MARKUP}/a", f"old/{MARKUP}/day/b", "old/c"], "Removed · capsa")
+    assert (paths_of(site), page.title()) == ([f"old/{MARKUP}/a", f"old/{MARKUP}/day/b", "old/c"], "Removed · capsa")
 
 
 def test_a_picture_that_fails_shows_its_icon_and_holds_up_no_other(site, open_page):
@@ -122,7 +122,7 @@ def test_a_backup_says_what_failed_and_an_earlier_day_comes_back(site, open_page
         "gone.txt",
         "gone.txt",
     ]
-    assert [site.file("GET", key).body for key in keys_of(site) if key.startswith("before-restore/")] == [b"spoilt"]
+    assert [site.file("GET", key).body for key in paths_of(site) if key.startswith("before-restore/")] == [b"spoilt"]
 
     def with_a_loss(route):
         """Answer as the node does for a backup that cannot be read in full."""

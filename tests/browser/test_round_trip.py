@@ -9,13 +9,13 @@ from playwright.sync_api import expect
 
 from tests.browser.conftest import DESKTOP, log_in
 from tests.browser.dropping import drop
-from tests.frontends.stored_file import DATA, KEY, stored_at_a_friends
+from tests.frontends.stored_file import DATA, STORED_PATH, stored_at_a_friends
 
 pytestmark = pytest.mark.steady
 
 
 def test_a_dropped_file_is_listed_and_outlives_its_home(tmp_path, browser):
-    key = PurePosixPath(KEY)
+    key = PurePosixPath(STORED_PATH)
     (tmp_path / key.name).write_bytes(DATA)
     with stored_at_a_friends(tmp_path) as site, browser.new_context(viewport=DESKTOP) as context:
         page = log_in(context.new_page(), site, f"#/files/{key.parent}%2F")

@@ -20,7 +20,7 @@ from capsa.core.signatures import Signed
 
 B = TypeVar("B", bound=Body)
 Kept: TypeAlias = frozenset[bytes] | None
-KeyStatus: TypeAlias = tuple[bytes, Kept, bool]
+PathStatus: TypeAlias = tuple[bytes, Kept, bool]
 """An owner, which of its statements count on the strength of one way in (None: all), whether invites are among them."""
 
 
@@ -46,7 +46,7 @@ class NaiveTrust:
         self.admissions = _of(Admission, facts)
         self.certificates = _of(Certificate, facts)
         self.revocations = _of(Revocation, facts)
-        self.standings: set[KeyStatus] = {(self.founder, None, True)}
+        self.standings: set[PathStatus] = {(self.founder, None, True)}
         while new := self._let_in() - self.standings:
             self.standings |= new
 
@@ -63,7 +63,7 @@ class NaiveTrust:
             if fact.signer in self.members and self._ruling(fact.signer, fact.body.device) is None
         }
 
-    def _let_in(self) -> set[KeyStatus]:
+    def _let_in(self) -> set[PathStatus]:
         return {
             (join.body.subject, self._kept(invite.signer, join.body.subject), both_may_invite)
             for join in self.joins

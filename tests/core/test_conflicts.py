@@ -9,7 +9,7 @@ import pytest
 from msgspec.structs import replace
 
 from capsa.core.catalog.entries import Dot, RemovalEntry, VersionEntry, encode_entry, read_entry
-from capsa.core.catalog.view import KeyView
+from capsa.core.catalog.view import PathView
 from capsa.core.conflicts import as_tracked, conflicting_versions, note_for_acknowledgement, note_for_write
 from capsa.core.files.pages import Kind
 
@@ -23,7 +23,7 @@ def play(story):
     known = {name: [] for name in "abc"}
     for sequence, step in enumerate(story.split(), 1):
         entries, device, what = known[step[0]], step[0].encode() * 32, step[2:].encode() * 32
-        view, dot, named = KeyView.of("k", entries), Dot(device, sequence, 0), []
+        view, dot, named = PathView.of("k", entries), Dot(device, sequence, 0), []
         old = next((one for one in (*view.versions, *view.removed) if one.digest == what), None)
         new = VersionEntry("k", dot, view.lamport + 1, Kind.FILE, 1, "a/b", 0, what, what, what[:16], what, 1, 1, 0)
         match step[1]:
@@ -47,7 +47,7 @@ def play(story):
 
 
 def hidden(entries):
-    return "".join(chr(one.digest[0]) for one in conflicting_versions(KeyView.of("k", entries)))
+    return "".join(chr(one.digest[0]) for one in conflicting_versions(PathView.of("k", entries)))
 
 
 STORIES = {

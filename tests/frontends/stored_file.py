@@ -10,13 +10,13 @@ from tests.frontends.cli.networks import until
 from tests.frontends.http.conftest import Site
 from tests.node.network import noise
 
-KEY = "films/Salvē.bin"
+STORED_PATH = "films/Salvē.bin"
 DATA = noise(2_500_000)
 
 
 @contextmanager
 def stored_at_a_friends(folder):
-    """Yield Ann's site; afterwards kill her node, and have Ben's give back what was stored under `KEY`."""
+    """Yield Ann's site; afterwards kill her node, and have Ben's give back what was stored under `STORED_PATH`."""
     ann, ben = folder / "ann", folder / "ben"
     capsa.create_home(ann, name="Ann", copies=1)
     with NodeProcess.started(ann, "--listen", "tcp://127.0.0.1:0", "--http", "127.0.0.1:0") as node:
@@ -26,7 +26,7 @@ def stored_at_a_friends(folder):
             until(lambda: alive(ann) == 2)
             yield Site(ann, str(node.http))
             run_well(ann, "wait")
-            cap = run_well(ann, "share", KEY).last["cap"]
+            cap = run_well(ann, "share", STORED_PATH).last["cap"]
             node.kill()
             with capsa.Client(ben) as client:
                 assert client.read(cap) == DATA

@@ -7,34 +7,34 @@ import pytest
 
 import capsa
 from capsa.frontends.cli.demo.processes import run_well
-from tests.frontends.stored_file import DATA, KEY, stored_at_a_friends
+from tests.frontends.stored_file import DATA, STORED_PATH, stored_at_a_friends
 
 pytestmark = pytest.mark.steady
 
 
 def by_commands(site):
     back = site.home.with_name("back")
-    run_well(site.home, "put", "-", "--as", KEY, stdin=DATA)
-    run_well(site.home, "get", KEY, "-o", str(back))
+    run_well(site.home, "put", "-", "--as", STORED_PATH, stdin=DATA)
+    run_well(site.home, "get", STORED_PATH, "-o", str(back))
     return back.read_bytes()
 
 
 def by_python(site):
     with capsa.Client(site.home) as client:
-        client.write(KEY, DATA)
-        return client.read(KEY)
+        client.write(STORED_PATH, DATA)
+        return client.read(STORED_PATH)
 
 
 def by_http(site):
-    assert site.file("PUT", KEY, DATA).status == 201
-    return site.file("GET", KEY).body
+    assert site.file("PUT", STORED_PATH, DATA).status == 201
+    return site.file("GET", STORED_PATH).body
 
 
 def by_fsspec(site):
     files = fsspec.filesystem("capsa", home=str(site.home))
     try:
-        files.pipe_file(KEY, DATA)
-        return files.cat_file(KEY)
+        files.pipe_file(STORED_PATH, DATA)
+        return files.cat_file(STORED_PATH)
     finally:
         files.close()
 

@@ -26,7 +26,7 @@ from capsa.api.schedule.run import keep_folder
 from capsa.client.files.disk_paths import as_text, encode_name
 from capsa.client.scan import sources
 from capsa.core.files.filenames import spell, spell_exactly
-from capsa.core.files.long_keys import shorten
+from capsa.core.files.long_paths import shorten
 from capsa.core.files.windows_names import describe_renamed
 from capsa.core.schedule import FolderHistory, RunOrder
 from capsa.frontends.cli.output import path_as_text

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from capsa.client.commit.removal import Removed
-from capsa.core.catalog.view import KeyView
+from capsa.core.catalog.view import PathView
 from capsa.core.ids import ClaimId
 from capsa.testing.world.inspection import holdings
 from capsa.testing.world.members import Circle, SimulatedClient
@@ -15,8 +15,8 @@ async def remove(client: SimulatedClient, *keys: str) -> Removed:
     return outcomes[-1]
 
 
-async def view_of(circle: Circle, name: str, key: str) -> KeyView:
-    async def work(client: SimulatedClient) -> KeyView:
+async def view_of(circle: Circle, name: str, key: str) -> PathView:
+    async def work(client: SimulatedClient) -> PathView:
         return await (await client.files.catalog.contents()).look_up(key)
 
     return await circle.run(name, work)

@@ -64,7 +64,7 @@ def test_few_changes_among_many_batches_share_a_head(changed, heads, monkeypatch
         assert spy.call_count == heads
         assert sorted(one.key for one in stored) == sorted(now)
         assert sorted(int(one.key) for one in stored if not one.unchanged) == list(changed)
-        assert {key: await client.get_key(key) for key in now} == now
+        assert {key: await client.get_path(key) for key in now} == now
 
     among(["ann"], work)
 

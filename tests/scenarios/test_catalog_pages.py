@@ -24,7 +24,7 @@ pytestmark = pytest.mark.full
 ROUNDS = 12
 
 
-async def remove_key(key: str, client: SimulatedClient) -> Removed:
+async def remove_path(key: str, client: SimulatedClient) -> Removed:
     return await remove(client, key)
 
 
@@ -33,7 +33,7 @@ async def put_and_remove(circle: Circle, rounds: int) -> None:
     for number in range(rounds):
         key = f"key {number}"
         assert (await circle.put("ann", {key: b"little"}))[key].error is None
-        assert (await circle.run("ann", partial(remove_key, key))).error is None
+        assert (await circle.run("ann", partial(remove_path, key))).error is None
 
 
 async def kept_by(circle: Circle, *names: str) -> set[BlockId]:

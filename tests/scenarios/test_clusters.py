@@ -101,7 +101,7 @@ def test_a_put_on_the_last_holder_of_a_dead_writers_file_reports_the_lack_and_hi
         servers.split()
         await servers.settle()
         await servers.catch_up()
-        assert await circle.get_key(holder, "data") == b"edited"
+        assert await circle.get_path(holder, "data") == b"edited"
 
     in_cluster(story, copies=1)
 
@@ -140,7 +140,7 @@ def test_a_later_put_that_loses_is_a_conflict_on_all_nodes_until_it_is_ended(in_
         servers.start("n1")
         answers = await agreed(servers)
         assert (answers.conflicts, [file.key for file in answers.described if file.conflict]) == (1, ["plan"])
-        assert await circle.get_key("n2", "plan") == b"third"
+        assert await circle.get_path("n2", "plan") == b"third"
         if ending == "write":
             await circle.put("n1", {"plan": b"merged"}, NEW_VERSION)
         else:

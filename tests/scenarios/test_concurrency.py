@@ -35,7 +35,7 @@ def test_two_commands_enter_both_their_keys(seed: int) -> None:
         stored = await put_together(world, circle, files)
         assert [one.error for one in stored] == [None] * 4
         for key, content in files:
-            assert await circle.get_key("ann", key) == content
+            assert await circle.get_path("ann", key) == content
 
     simulate(main, seed)
 
@@ -51,7 +51,7 @@ def test_of_two_commands_that_put_other_bytes_under_one_key_one_is_refused(seed:
         kept = [content for one, content in zip(stored, contents, strict=True) if one.error is None]
         assert len(kept) == 1
         assert [type(one.error) for one in stored if one.error] == [RefusedError]
-        assert await circle.get_key("ann", "key") == kept[0]
+        assert await circle.get_path("ann", "key") == kept[0]
 
     simulate(main, seed)
 
@@ -66,6 +66,6 @@ def test_two_commands_that_put_the_same_bytes_under_one_key_agree(seed: int) -> 
         stored = await put_together(world, circle, [("key", content)] * 2)
         assert [(one.error, one.durable) for one in stored] == [(None, 2)] * 2
         assert len({repr(one.cap) for one in stored}) == 1
-        assert await circle.get_key("ann", "key") == content
+        assert await circle.get_path("ann", "key") == content
 
     simulate(main, seed)

@@ -93,7 +93,7 @@ def test_what_was_lost_with_its_device_is_stored_by_a_put_of_the_same_bytes(
         await circle.cut_power("ann")
         monkeypatch.undo()
         await settle_again(circle, "anew", of="ann", via="cat")
-        assert isinstance(await circle.attempt("anew", lambda client: client.get_key("key")), CapsaError)
+        assert isinstance(await circle.attempt("anew", lambda client: client.get_path("key")), CapsaError)
 
         async def put(client: SimulatedClient) -> list[Stored]:
             job = Job("key", lambda: Content(content), repeatable=repeatable)

@@ -31,12 +31,12 @@ def test_a_put_into_a_home_without_space_says_so_and_goes_through_once_there_is_
                 await client.put({"new": new})
 
         await circle.run("ann", put)
-        assert await circle.get_key("ann", "old") == old
-        assert await circle.get_key("ann", "new") is None
+        assert await circle.get_path("ann", "old") == old
+        assert await circle.get_path("ann", "new") is None
         disk.capacity = capacity
         stored = await circle.put("ann", {"new": new})
         assert stored["new"].durable == 2
-        assert await circle.get_key("ann", "new") == new
+        assert await circle.get_path("ann", "new") == new
 
     simulate(main, seed)
 
@@ -101,9 +101,9 @@ def test_a_disk_whose_sync_fails_acknowledges_nothing_that_it_lost(seed: int) ->
         await circle.cut_power("ann")
         circle.start("ann")
         if not errors:
-            assert await circle.get_key("ann", "key") == content
+            assert await circle.get_path("ann", "key") == content
         assert (await circle.put("ann", {"key": content}))["key"].error is None
-        assert await circle.get_key("ann", "key") == content
+        assert await circle.get_path("ann", "key") == content
 
     simulate(main, seed)
 
@@ -155,9 +155,9 @@ def test_an_error_that_comes_once_loses_nothing_that_was_acknowledged(seed: int,
         outcome = await circle.attempt("ann", lambda client: client.put({"during": content[::-1]}))
         await circle.cut_power("ann")
         circle.start("ann")
-        assert await circle.get_key("ann", "before") == content
+        assert await circle.get_path("ann", "before") == content
         if isinstance(outcome, list) and outcome[0].error is None:
-            assert await circle.get_key("ann", "during") == content[::-1]
+            assert await circle.get_path("ann", "during") == content[::-1]
         assert (await circle.put("ann", {"after": content}))["after"].error is None
 
     simulate(main, seed)
@@ -173,7 +173,7 @@ def test_a_slow_disk_is_waited_for_or_passed_over(seed: int) -> None:
         circle.host("ben").disk.faults.lag_seconds = 2.0
         stored = await circle.put("ann", {"key": content})
         assert stored["key"].durable == 2
-        assert await circle.get_key("ann", "key") == content
+        assert await circle.get_path("ann", "key") == content
         circle.host("ben").disk.faults.lag_seconds = 0.0
 
     simulate(main, seed)

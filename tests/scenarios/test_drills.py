@@ -154,7 +154,7 @@ def test_a_block_that_only_this_computer_has_is_lost(family, place):
         assert set(done.missed) == {Miss("film", LOST), Miss("song", LOST)}
         assert read_drills(family.root).problem == "2 files could not be recovered"
         assert "film" not in (family.root / "drill.json").read_text()
-        assert await family.circle.get_key("ann", "film") == FILES["film"]
+        assert await family.circle.get_path("ann", "film") == FILES["film"]
 
     family.play(story)
 

@@ -80,7 +80,7 @@ def test_both_processes_of_a_copied_home_stop_storing_and_go_on_reading(seed: in
         for name in ("ben", COPY):
             reply = await circle.attempt(name, lambda client: client.put({"after": b"bytes"}))
             assert isinstance(reply, RefusedError) and "capsa recover" in reply.hint
-        assert await circle.get_key("ben", "before") == content
+        assert await circle.get_path("ben", "before") == content
         # Whoever is a member beside them is not concerned.
         assert not await runs_twice(circle, "ann") and not await runs_twice(circle, "cat")
         await circle.put("cat", {"other": content})
@@ -93,7 +93,7 @@ def test_both_processes_of_a_copied_home_stop_storing_and_go_on_reading(seed: in
         await asyncio.sleep(60)
         assert not await runs_twice(circle, "ben")
         await circle.put("ben", {"after": content})
-        assert await circle.get_key("ben", "after") == content
+        assert await circle.get_path("ben", "after") == content
 
     simulate(main, seed)
 

@@ -31,7 +31,7 @@ def test_a_laptop_that_is_off_hides_its_last_put_until_it_returns():
         circle = await household(world)
         await leave_with_note(circle)
         assert await seen(circle) == ({"thesis", "early"}, ["laptop"])
-        assert await circle.get_key("ann", "thesis") == b"thesis" * 500
+        assert await circle.get_path("ann", "thesis") == b"thesis" * 500
         assert (await circle.put("ann", {"letter": b"letter"}))["letter"].error is None
         circle.start("laptop")
         await circle.met()
@@ -126,7 +126,7 @@ def test_a_file_whose_removal_is_hidden_is_stored_anew(revoked):
         assert (await circle.put("ann", {"thesis": content}))["thesis"].unchanged
         for name in ("ann", "ben"):
             await circle.run(name, lambda client: client.link.ask(EmptyBin(), BinEmptied))
-        assert await circle.get_key("ann", "thesis") == content
+        assert await circle.get_path("ann", "thesis") == content
 
     simulate(main, 0)
 
@@ -246,7 +246,7 @@ def test_the_list_before_a_destroyed_one_is_saved_from_the_bin(leaves_at_once, m
         await settle_again(circle, "third", of="ann", via="ben")
         await recovered(circle, "third")
         assert (await seen(circle, "third"))[0] == set(earlier)
-        assert await circle.get_key("third", min(earlier)) == b"little"
+        assert await circle.get_path("third", min(earlier)) == b"little"
 
     simulate(main, 0)
 
@@ -309,7 +309,7 @@ def test_a_home_never_falls_back_on_its_own_chain():
         circle.start("laptop")
         await circle.met("laptop", "ben")
         await asyncio.sleep(10)
-        for work in (lambda client: client.get_key("early"), lambda client: client.put({"more": b"more"})):
+        for work in (lambda client: client.get_path("early"), lambda client: client.put({"more": b"more"})):
             outcome = await circle.attempt("laptop", work)
             error = outcome[0].error if isinstance(outcome, list) else outcome
             assert isinstance(error, UnreachableError)

@@ -73,14 +73,14 @@ def test_emptying_the_bin_gives_back_what_nobody_works_on_and_nothing_else(size:
             assert stored.error is None
 
         await circle.run("ann", put_while_emptying)
-        assert await circle.get_key("ann", "going") == going
+        assert await circle.get_path("ann", "going") == going
         assert (await empty_bin(circle, "ann")).unfinished == 0
         stored = (await circle.put("ann", {"killed": killed}))["killed"]
         assert stored.new_bytes > 0
         await circle.cut_power("ann")
         circle.start("ann")
         for key, content in {"old": old, "killed": killed, "going": going}.items():
-            assert await circle.get_key("ann", key) == content
+            assert await circle.get_path("ann", key) == content
 
     simulate(main, 1)
 
@@ -116,10 +116,10 @@ def test_a_home_that_dies_while_it_gives_up_loses_nothing_and_gives_back_later(s
         await circle.host("ann").restart()
         await empty_bin(circle, "ann")
         assert await blocks_here(circle, "ann") == before
-        assert await circle.get_key("ann", "old") == old
-        assert await circle.get_key("ann", "part of it") == large[:30_000]
+        assert await circle.get_path("ann", "old") == old
+        assert await circle.get_path("ann", "part of it") == large[:30_000]
         await circle.put("ann", {"large": large})
-        assert await circle.get_key("ann", "large") == large
+        assert await circle.get_path("ann", "large") == large
 
     simulate(main, step)
 
@@ -146,8 +146,8 @@ def test_a_put_that_finds_no_room_midway_leaves_what_a_neighbours_put_shares_wit
             neighbours = group.create_task(circle.attempt("ann", lambda client: client.put({"shared": shared})))
         if isinstance(neighbours.result(), NoSpaceError):  # it came when the other one had filled the disk
             await circle.put("ann", {"shared": shared})
-        assert await circle.get_key("ann", "shared") == shared
-        assert await circle.get_key("ann", "large") is None
+        assert await circle.get_path("ann", "shared") == shared
+        assert await circle.get_path("ann", "large") is None
         # All but the neighbour's is back, and so the same fits that did before.
         here = await blocks_here(circle, "ann")
         assert before < here < before + 60
@@ -157,7 +157,7 @@ def test_a_put_that_finds_no_room_midway_leaves_what_a_neighbours_put_shares_wit
         fits = world.chance.randbytes(40_000)
         await circle.put("ann", {"fits": fits})
         for key, content in {"old": large[-30_000:], "shared": shared, "fits": fits}.items():
-            assert await circle.get_key("ann", key) == content
+            assert await circle.get_path("ann", key) == content
 
     simulate(main, 3)
 
@@ -182,7 +182,7 @@ def test_a_clock_that_jumps_gives_up_no_put_that_a_command_works_on() -> None:
             assert stored.error is None
 
         await circle.run("ann", put_amid_a_jump)
-        assert await circle.get_key("ann", "film") == content
+        assert await circle.get_path("ann", "film") == content
 
     simulate(main, 1)
 
@@ -212,6 +212,6 @@ def test_what_a_put_shares_with_a_file_that_is_removed_meanwhile_is_sent_after_a
             assert stored.error is None
 
         await circle.run("ann", put_while_removing)
-        assert await circle.get_key("ann", "new") == content
+        assert await circle.get_path("ann", "new") == content
 
     simulate(main, seed)

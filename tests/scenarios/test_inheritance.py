@@ -158,7 +158,7 @@ def test_a_remaining_computer_makes_the_missing_copy_on_its_own_disk_and_uploads
 
         await estate.circle.host("ben").stop()
         await estate.circle.host("laptop").restart()
-        assert await estate.circle.get_key("laptop", "film") == estate.files["film"]
+        assert await estate.circle.get_path("laptop", "film") == estate.files["film"]
         assert not (await estate.ask(q.Unfinished(), q.UnfinishedReply)).unasked
 
 
@@ -219,7 +219,7 @@ def test_two_remaining_computers_that_offload_at_once_lose_nothing(copies, seed,
         await asyncio.gather(*(estate.offload("rare", name) for name in remaining))
         await asyncio.sleep(SETTLED)
         assert await estate.is_quiet()
-        assert await circle.get_key("laptop", "rare") == film
+        assert await circle.get_path("laptop", "rare") == film
 
 
 @pytest.mark.full
@@ -690,7 +690,7 @@ def test_repair_claims_a_file_again_whose_blocks_lie_unclaimed_at_a_holder():
         await estate.revoke()
         assert not (await estate.verify(repair=True)).lost
         await estate.circle.cut_power("ben")
-        assert await estate.circle.get_key("laptop", "stray") == data
+        assert await estate.circle.get_path("laptop", "stray") == data
 
 
 @pytest.mark.gate

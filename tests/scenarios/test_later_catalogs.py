@@ -10,7 +10,7 @@ from capsa.client.commit import recorder
 from capsa.client.commit.folds import TakenOver
 from capsa.core.catalog.entries import NewerEntry, StoredEntry, read_entry
 from capsa.core.catalog.folds import Fold
-from capsa.core.catalog.scan import Cursor, KeyRange
+from capsa.core.catalog.scan import Cursor, PathRange
 from capsa.core.control.commands import HeadLockTaken
 from capsa.core.encoding import encode
 from capsa.core.ids import NodeId
@@ -40,7 +40,7 @@ async def kept(circle: Circle, name: str) -> list[bytes]:
     async def work(client: SimulatedClient) -> list[bytes]:
         contents, found = await client.files.catalog.contents(), list[StoredEntry]()
         for root in contents.roots.values():
-            cursor = Cursor(root, KeyRange())
+            cursor = Cursor(root, PathRange())
             while entries := await contents.drive(cursor.next_leaf()):
                 found += entries
         return sorted(entry.written for entry in found if isinstance(entry, NewerEntry))

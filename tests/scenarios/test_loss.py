@@ -79,7 +79,7 @@ def test_a_home_that_lost_its_segments_refills(seed: int) -> None:
             await circle.host(name).stop()
         await check_files(circle, "ann", stored, files)
         for key, content in files.items():
-            assert await circle.get_key("ann", key) == content
+            assert await circle.get_path("ann", key) == content
 
     simulate(main, seed)
 

@@ -83,6 +83,6 @@ def test_a_home_whose_files_were_replaced_reports_no_success(name):
 
         await restart(circle, "ann")
         assert (await circle.put("ann", {"new": b"new"}))["new"].durable == 2
-        assert await circle.get_key("ann", "old") == b"old"
+        assert await circle.get_path("ann", "old") == b"old"
 
     simulate(main, 1)

@@ -145,7 +145,7 @@ def test_an_offloaded_file_stays_offloaded_and_is_not_moved_while_its_holders_ar
         await empty_bins(circle)
         await circle.run("ann", offloading("movie", undo=True))
         assert not (await look(circle, "movie"))[0].offloaded
-        assert (await circle.get_key("ann", "movie"), await circle.get_key("ann", "other")) == (DATA * 3, None)
+        assert (await circle.get_path("ann", "movie"), await circle.get_path("ann", "other")) == (DATA * 3, None)
 
     simulate(main, 0)
 
@@ -173,7 +173,7 @@ def test_a_file_that_one_computer_moves_while_the_other_removes_it_stays_whole()
     async def main(world):
         circle = await gathered(world, "ann ben", laptop=True)
         await circle.put("ann", {"a": DATA})
-        assert await circle.get_key("laptop", "a") == DATA
+        assert await circle.get_path("laptop", "a") == DATA
         await circle.cut_power("laptop")
         await circle.run("ann", carrying("a", "b"))
         for name in ("ann", "ben"):
@@ -183,7 +183,7 @@ def test_a_file_that_one_computer_moves_while_the_other_removes_it_stays_whole()
         circle.start("ann", "ben")
         await circle.met()
         await empty_bins(circle)
-        assert await circle.get_key("laptop", "b") == DATA
+        assert await circle.get_path("laptop", "b") == DATA
 
     simulate(main, 0)
 
@@ -295,7 +295,7 @@ def test_after_a_crash_at_any_step_the_file_has_one_name_and_a_repeat_finishes(d
                 circle.start("ann")
             await command.ended()
             circle.observer = None
-            found = [await circle.get_key("ann", key) for key in (source, target)]
+            found = [await circle.get_path("ann", key) for key in (source, target)]
             assert failures == []
             assert found == [None, b"new"] or (dies == "command" and found == [b"new", None])
             if found[0]:

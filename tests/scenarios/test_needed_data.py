@@ -49,7 +49,7 @@ from capsa.client.snapshots.settings import read_settings_records, write_setting
 from capsa.core.backups import VERSION, SettingsRecord
 from capsa.core.catalog.chains import ChainReply, TellChain
 from capsa.core.catalog.pages import NewPage
-from capsa.core.catalog.scan import KeyRange
+from capsa.core.catalog.scan import PathRange
 from capsa.core.control.catalog import DeviceReport, TellDevice
 from capsa.core.control.commands import BinEmptied, EmptyBin
 from capsa.core.files.caps import parse_cap
@@ -129,7 +129,7 @@ def test_an_unreadable_snapshot_is_named_blocks_nothing_and_can_be_forgotten(amo
         await net.at("ann", measure)
         await net.at("ann", compact)
         await net.at("ann", predict, ["ben"])
-        await net.at("ann", take_out, [KeyRange.only("docs/film")])
+        await net.at("ann", take_out, [PathRange.only("docs/film")])
         await net.at("ann", repair_copies)
         assert (await net.health()).safety == "lost"
 
@@ -356,8 +356,8 @@ def test_taking_a_file_out_never_leaves_a_copied_snapshot_without_copies(among, 
         net.write(film=8_000_000)
         await net.back_up(forget=LAST)
         with pytest.raises(UnreachableError, match=rf"still in 1 snapshot \({copied[:8]}\)"):
-            await net.at("ann", take_out, [KeyRange.only("docs/secret")])
-        await net.at("ann", take_out, [KeyRange.only("docs/film")])  # only a snapshot without copies shows it
+            await net.at("ann", take_out, [PathRange.only("docs/secret")])
+        await net.at("ann", take_out, [PathRange.only("docs/film")])  # only a snapshot without copies shows it
         first, second = (await net.snapshots()).values()
         assert (first.id, first.files, second.files) == (copied, 2, 1)
         await net.back_up(forget=LAST)
@@ -381,8 +381,8 @@ def test_taking_a_file_out_fails_while_a_damaged_snapshot_shows_it(among):
             "ann", lambda home: open_snapshot(home.link, stored).drive(pages_of(stored.record.listing))
         )
         await net.rot(leaves[0].child.page.id)
-        secret, on_the_lost_page = KeyRange.only("docs/secret"), KeyRange.only(f"docs/{0:0100}")
-        for ranges in ([secret], [on_the_lost_page, secret], [KeyRange.under("docs/")]):
+        secret, on_the_lost_page = PathRange.only("docs/secret"), PathRange.only(f"docs/{0:0100}")
+        for ranges in ([secret], [on_the_lost_page, secret], [PathRange.under("docs/")]):
             with pytest.raises(IntegrityError, match=rf"still in 1 damaged snapshot \({stored.id[:8]}\)"):
                 await net.at("ann", take_out, ranges)
         assert not (await net.at("ann", take_out, [on_the_lost_page])).own
@@ -405,7 +405,7 @@ def test_taking_a_file_out_fails_while_the_record_of_a_snapshot_is_out_of_reach(
             await net.at("ann", remove_secret)
         await net.switch_on("ben")
         await net.at("ann", remove_secret)
-        assert not (await net.at("ann", take_out, [KeyRange.only("docs/secret")])).own
+        assert not (await net.at("ann", take_out, [PathRange.only("docs/secret")])).own
 
 
 def test_taking_a_file_out_leaves_a_shared_folder_alone_that_never_showed_it(among):
@@ -416,7 +416,7 @@ def test_taking_a_file_out_leaves_a_shared_folder_alone_that_never_showed_it(amo
         shared = await net.at("ann", share, ("docs",), folders=True)
         net.write(secret=3000)
         await net.back_up()
-        await net.at("ann", take_out, [KeyRange.only("docs/secret")])
+        await net.at("ann", take_out, [PathRange.only("docs/secret")])
         await net.held_by_ben()
 
         async def read(home):
@@ -438,7 +438,7 @@ def test_taking_a_file_out_while_the_holder_sleeps_does_not_make_a_pause_count_f
         net.write(secret=3000)
         await net.back_up()
         with mock.patch.object(SnapshotService, "_write", autospec=True, side_effect=SnapshotService._write) as write:
-            await net.at("ann", take_out, [KeyRange.only("docs/secret")])
+            await net.at("ann", take_out, [PathRange.only("docs/secret")])
         assert write.call_count == 2  # the first of the copied snapshots, and the one that has the file
         assert not (await net.at("ann", forget_snapshots, SnapshotChoice(), KeepRules(within=7 * DAY))).forgotten
 
@@ -461,7 +461,7 @@ def test_a_rewritten_snapshot_is_kept_while_only_its_finished_record_lacks_copie
 
         with monkeypatch.context() as patch:
             patch.setattr(SnapshotFiles, "write_all", lose_ben_first)
-            await net.at("ann", take_out, [KeyRange.only("docs/note")])
+            await net.at("ann", take_out, [PathRange.only("docs/note")])
         assert await net.at("ann", copies) == [0]
 
         [rewritten] = await net.snapshots()
@@ -859,7 +859,7 @@ def test_the_status_follows_a_verification_of_a_large_catalog(among, monkeypatch
     async def story(net):
         async def release(home):
             needed = await NeededData.open(home.link, await home.contents())
-            claims = [need.claim async for _, need in needed.versions([KeyRange.only("docs/photo")])]
+            claims = [need.claim async for _, need in needed.versions([PathRange.only("docs/photo")])]
             await home.files().recorder.release(claims)
 
         net.write(note=3000, photo=100_000)
@@ -1093,7 +1093,7 @@ def test_a_needed_claim_that_was_released_is_renewed_within_a_week(among, claim)
 
         async def release(home):
             needed = await NeededData.open(home.link, await home.contents())
-            found = [need.claim async for _, need in needed.versions([KeyRange.only("docs/photo")])]
+            found = [need.claim async for _, need in needed.versions([PathRange.only("docs/photo")])]
             await home.files().recorder.release(
                 {"of the catalog": found[:1], "of the snapshot": found[1:]}.get(claim, found)
             )

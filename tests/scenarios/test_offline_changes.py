@@ -136,7 +136,7 @@ def test_removed_file_can_be_brought_back(bring_back):
         await bring_back(client)
         await resolve_conflicts(client.files)
         await empty_bins(circle)
-        assert await circle.get_key("laptop", "file") == DATA
+        assert await circle.get_path("laptop", "file") == DATA
 
     crossed(rm, check)
 
@@ -149,7 +149,7 @@ def test_renamed_file_has_one_name_and_can_be_moved_back():
         assert not number_removed(await view(client))
         await empty_bins(circle)
         await mv(client, "renamed", "file")
-        assert await client.get_key("file") == DATA
+        assert await client.get_path("file") == DATA
 
     crossed(mv, check)
 
@@ -176,7 +176,7 @@ def test_retained_file_stays(offline, desktop):
         await resolve_conflicts(client.files)
         await empty_bins(circle)
         assert (await view(client)).current.retain_until
-        assert await client.get_key("file") == DATA
+        assert await client.get_path("file") == DATA
 
     crossed(offline, check, desktop)
 
@@ -204,7 +204,7 @@ def test_shared_cap_that_cannot_be_kept_is_reported_until_it_is_shared_again(pat
         assert await resolve_conflicts(client.files) == [path]
         await client.files.catalog.pin((await view(client, path)).current)
         assert not await resolve_conflicts(client.files)
-        assert await client.get_key(path) == DATA
+        assert await client.get_path(path) == DATA
 
     crossed(share, check)
 

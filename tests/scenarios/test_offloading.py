@@ -52,7 +52,7 @@ def test_an_offloaded_film_lies_on_others_alone_and_is_complete_for_every_comman
         assert before - freed > 60_000
 
         for _ in range(2):
-            assert await circle.get_key("ann", "film") == film
+            assert await circle.get_path("ann", "film") == film
             found = await ask(circle, "film")
             assert (found.durable, found.wanted, found.offline, found.offloaded) == (3, 3, 0, True)
             assert not (await ask(circle, "song")).offloaded
@@ -92,7 +92,7 @@ def test_a_holder_that_is_lost_is_made_up_for_from_the_others(seed: int) -> None
         found = await ask(circle, "film")
         assert (found.durable, found.wanted, found.offline) == (3, 3, 0)
         assert (await status(circle)).size_bytes == freed
-        assert await circle.get_key("ann", "film") == film
+        assert await circle.get_path("ann", "film") == film
 
     simulate(main, seed)
 
@@ -117,7 +117,7 @@ def test_nothing_comes_back_with_an_index_that_is_made_anew_or_a_store_that_was_
             assert now.size_bytes < freed + 2_000  # a page of the catalog may have come back
             assert (await verify(circle, deep=True)).missing == 0
             assert (await ask(circle, "film")).offloaded
-            assert await circle.get_key("ann", "film") == film
+            assert await circle.get_path("ann", "film") == film
 
     simulate(main, 0)
 
@@ -185,7 +185,7 @@ def test_an_owner_who_is_evicted_elsewhere_loses_no_copy_of_what_is_offloaded(
         await circle.completed("ann", within=600)
         found = await ask(circle, "film")
         assert (found.durable, found.wanted, found.offloaded) == (3, 3, True)
-        assert await circle.get_key("ann", "film") == film
+        assert await circle.get_path("ann", "film") == film
 
     simulate(main, seed)
     assert witness.given_up
@@ -217,6 +217,6 @@ def test_a_home_that_dies_while_it_offloads_loses_nothing_and_ends_it_later(
         [done] = await offload(circle, "film")
         assert done.error is None
         assert (await status(circle)).size_bytes < before - 60_000
-        assert await circle.get_key("ann", "film") == film
+        assert await circle.get_path("ann", "film") == film
 
     simulate(main, seed)

@@ -65,7 +65,7 @@ def test_a_heavy_user_leaves_room_for_three_light_ones(seed: int) -> None:
         for name in light:
             assert (await circle.put(name, {"more": world.chance.randbytes(3_000)}))["more"].durable == 2
         for key in ("ann/0", "ann/21"):
-            assert await circle.get_key("ann", key) == heavy[key]
+            assert await circle.get_path("ann", key) == heavy[key]
 
     simulate(main, seed)
 
@@ -134,7 +134,7 @@ def test_two_puts_at_the_edge_of_a_limit(seed: int) -> None:
             assert await refusing(circle, "ann") == {"ben"}
         assert sent["ann", "ben"] < 3 * LIMIT
         for key, data in files.items():
-            assert await circle.get_key("ann", key) == data
+            assert await circle.get_path("ann", key) == data
         await restart(circle, "ben", owner_limit=4 * LIMIT)
         await circle.completed("ann", within=300)
 

@@ -57,7 +57,7 @@ class Run:
             assert again[stored.key].unchanged
             assert again[stored.key].cap == stored.cap
         for key, content in {**OLD, **NEW}.items():
-            assert await self.circle.get_key("ann", key) == content
+            assert await self.circle.get_path("ann", key) == content
         await self.circle.completed("ann", within=120)
         await self.circle.cut_power("ann")
         for key, content in NEW.items():

@@ -123,7 +123,7 @@ def test_two_computers_agree_on_what_is_hidden(tmp_path):
         await asyncio.sleep(60)
         await street.run("laptop", lambda program: program.delete("b/k"), KEEPER)
         await asyncio.sleep(60)
-        assert await street.circle.get_key("ann", "b/k") is None
+        assert await street.circle.get_path("ann", "b/k") is None
         await street.run("ann", lambda program: program.put("b/k", b"2"), KEEPER)
         await asyncio.sleep(60)
         assert await street.run("laptop", lambda program: program.history("b/k")) == [b"2", None, b"1"]

@@ -49,7 +49,7 @@ def test_at_acknowledgement_every_block_is_on_as_many_disks_as_it_says(seed: int
         assert min(counts.values()) >= stored.durable
         world.network.heal()
         circle.start("ann")
-        assert await circle.get_key("ann", "key") == content
+        assert await circle.get_path("ann", "key") == content
 
     simulate(main, seed)
 
@@ -81,7 +81,7 @@ def test_neither_content_nor_name_is_on_any_wire_or_disk_or_in_any_log(
             cap = stored[key].cap
             assert cap is not None
             assert await circle.get("dan", cap) == content
-            assert await circle.get_key("ann", key) == content
+            assert await circle.get_path("ann", key) == content
         await world.stop()
         everything = [*map(bytes, sent.values()), caplog.text.encode()]
         for host in world.hosts:

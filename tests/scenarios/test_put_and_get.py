@@ -56,6 +56,6 @@ def test_files_of_every_shape_come_back_exactly(seed: int) -> None:
         assert sorted(stored) == sorted(files)
         caps = [cap for key in files if (cap := stored[key].cap) is not None]
         assert await circle.run("cat", lambda client: gather(*map(client.get, caps))) == list(files.values())
-        assert await circle.run("ann", lambda client: gather(*map(client.get_key, files))) == list(files.values())
+        assert await circle.run("ann", lambda client: gather(*map(client.get_path, files))) == list(files.values())
 
     simulate(main, seed)

@@ -74,7 +74,7 @@ def test_a_power_failure_at_any_step_leaves_no_entry_without_blocks(step: int) -
         again = await circle.run("ann", lambda client: remove(client, "sea"))
         assert again.error is None or isinstance(again.error, NotFoundError)
         assert not (await view_of(circle, "ann", "sea")).versions
-        assert await circle.get_key("ann", "song") == b"la"
+        assert await circle.get_path("ann", "song") == b"la"
         await asyncio.sleep(10)
         await released_everywhere(circle, claim, *NAMES)
 
@@ -97,7 +97,7 @@ def test_a_command_that_is_killed_needs_no_second_one(moment: float) -> None:
         await command.ended()
         await asyncio.sleep(10)
         if (await view_of(circle, "ann", "sea")).versions:
-            assert await circle.get_key("ann", "sea") == DATA
+            assert await circle.get_path("ann", "sea") == DATA
             for name in NAMES:
                 await circle.cut_power(name)
                 assert claim in await claims_at(circle, name)
@@ -156,7 +156,7 @@ def test_what_another_device_adds_meanwhile_stays() -> None:
         for name in ("ann", "desk"):
             view = await view_of(circle, name, "sea")
             assert [version.claim == old for version in view.versions] == [False]
-            assert await circle.get_key(name, "sea") == b"another"
+            assert await circle.get_path(name, "sea") == b"another"
         await released_everywhere(circle, old, *NAMES, "desk")
 
     simulate(main, 1)
@@ -221,7 +221,7 @@ def test_a_home_put_back_from_an_old_copy_uses_no_claim_a_second_time() -> None:
         await asyncio.sleep(100)
         await circle.put("ann", {"song": b"la"})  # releases what was never finished
         await asyncio.sleep(10)
-        assert await circle.get_key("ann", "sea") == DATA
+        assert await circle.get_path("ann", "sea") == DATA
         for name in NAMES:
             await circle.cut_power(name)
             assert claim in await claims_at(circle, name)

@@ -31,7 +31,7 @@ def test_a_repeat_sends_nothing_twice(size: int) -> None:
         assert isinstance(await circle.attempt("ann", put_and_die), LostConnectionError)
         stored = await circle.put("ann", {"key": content})
         assert (stored["key"].new_bytes, stored["key"].unchanged) == (0, False)
-        assert await circle.get_key("ann", "key") == content
+        assert await circle.get_path("ann", "key") == content
         await circle.cut_power("ann")
         claims = {claim for claim, _ in await copies(circle, ["ann"])}
         assert len(claims) == 3, "the file's, that of the first try, and the catalog page's"

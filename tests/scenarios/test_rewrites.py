@@ -14,7 +14,7 @@ from capsa.client.needs.walk import NeededData
 from capsa.client.scan.jobs import PutOptions, ignore_progress
 from capsa.client.snapshots.earlier_versions import EarlierVersions, find_shown_only_by
 from capsa.client.snapshots.rewind import rewind
-from capsa.core.catalog.view import KeyView
+from capsa.core.catalog.view import PathView
 from capsa.errors import UnreachableError
 from capsa.testing.world.members import Circle
 from capsa.testing.world.world import simulate
@@ -137,7 +137,7 @@ def test_version_that_two_remaining_computers_moved_at_once_can_be_named():
         await compact(client)
         one = (await view(client)).current
         other = replace(one, dot=replace(one.dot, device=bytes(range(32))), claim=bytes(range(16)))
-        both = KeyView.of("file", [one, other])
+        both = PathView.of("file", [one, other])
         assert pick(both, version_id(one)).digest == pick(both, "1").digest == one.digest
 
     alone(work)

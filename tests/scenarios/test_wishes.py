@@ -55,7 +55,7 @@ def test_a_private_put_that_was_cut_short_goes_on_under_its_own_secret(size: int
         circle.start("ann")
         stored = await circle.put("ann", {"key": content}, PRIVATE)
         assert (stored["key"].error, stored["key"].new_bytes, stored["key"].unchanged) == (None, 0, False)
-        assert await circle.get_key("ann", "key") == content
+        assert await circle.get_path("ann", "key") == content
         other = await circle.put("ann", {"other": content}, PRIVATE)
         assert other["other"].new_bytes >= size, "each file has a secret of its own"
 
@@ -72,7 +72,7 @@ def test_a_private_put_and_another_do_not_take_up_each_other(size: int, first: P
         await put_and_die(circle, {"key": content}, first)
         stored = (await circle.put("ann", {"key": content}, PutOptions(private=not first.private)))["key"]
         assert stored.error is None and stored.new_bytes >= size
-        assert await circle.get_key("ann", "key") == content
+        assert await circle.get_path("ann", "key") == content
 
     simulate(main, 1)
 
@@ -108,7 +108,7 @@ def test_of_a_file_and_one_in_a_folder_of_its_name_one_is_refused(seed: int) -> 
         stored = await put_together(circle, puts, PutOptions())
         assert [isinstance(one.error, RefusedError) for one in stored if one.error] == [True]
         for one, (key, content) in zip(stored, puts, strict=True):
-            assert await circle.get_key("ann", key) == (None if one.error else content)
+            assert await circle.get_path("ann", key) == (None if one.error else content)
 
     simulate(main, seed)
 

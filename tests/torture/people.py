@@ -75,7 +75,7 @@ class Person:
         await self._put(name, {f"{name}/{file}": self._new_content() for file in files})
 
     async def _put_version(self) -> None:
-        key = self._any_key()
+        key = self._any_path()
         await self._put(key, {key: self._new_content()})
 
     async def _put(self, name: str, contents: Mapping[str, Content]) -> None:
@@ -95,11 +95,11 @@ class Person:
             self.kept.setdefault(key, []).append(Version(content, caps[key]))
 
     async def _get(self) -> None:
-        key = self._any_key()
+        key = self._any_path()
         await self._expect(self.kept[key][-1].content.data, key)
 
     async def _get_range(self) -> None:
-        key = self._any_key()
+        key = self._any_path()
         content = self.kept[key][-1].content
         first, last = sorted(self._chance.choices(range(content.size), k=2))
         await self._expect(content.data[first : last + 1], key, "--range", f"{first}-{last}")
@@ -112,11 +112,11 @@ class Person:
         target.unlink()
 
     async def _remove(self) -> None:
-        key = self._any_key()
+        key = self._any_path()
         await insist(self.machine, self._account, "rm", key)
         del self.kept[key]
 
-    def _any_key(self) -> str:
+    def _any_path(self) -> str:
         return self._chance.choice(list(self.kept))
 
     def _new_name(self) -> str:

@@ -52,11 +52,11 @@ def test_a_change_that_keeps_size_and_time_is_seen(top):
         return done
 
     first, path = scan(None), Path(top, "Sub/b")
-    assert not scan(first.rows).changed_keys
+    assert not scan(first.rows).changed_paths
     before = path.stat()
     path.write_bytes(b"other")
     os.utime(path, ns=(before.st_atime_ns, before.st_mtime_ns))
-    assert scan(first.rows).changed_keys == {"docs/Sub/b"}
+    assert scan(first.rows).changed_paths == {"docs/Sub/b"}
 
 
 def test_a_further_walk_reaches_a_folder_that_changed_deep_down(top):

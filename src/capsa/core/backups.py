@@ -203,8 +203,8 @@ def choose_for_restore(candidates: Sequence[Candidate], *, has_replaced: bool) -
     else:
         lost = [index for index in indices if not candidates[index].is_online] or list(indices)
         lost.sort(key=lambda index: -candidates[index].time)
-    first_of_key = {candidates[index].key: index for index in reversed(lost)}
-    return sorted(first_of_key.values(), key=lambda index: (-candidates[index].time, index))
+    first_of_path = {candidates[index].key: index for index in reversed(lost)}
+    return sorted(first_of_path.values(), key=lambda index: (-candidates[index].time, index))
 
 
 def describe_schedule(folder: FolderRecord) -> str:

@@ -17,7 +17,7 @@ from msgspec.structs import replace
 
 from capsa.core.catalog.branches import writer_of
 from capsa.core.catalog.entries import Dot, VersionEntry
-from capsa.core.catalog.view import KeyView
+from capsa.core.catalog.view import PathView
 from capsa.core.ids import NodeId
 
 _TRACKED: Final = 2**30
@@ -41,7 +41,7 @@ def is_tracked(version: VersionEntry) -> bool:
     return bool(version.dot.index & _TRACKED)
 
 
-def conflicting_versions(view: KeyView) -> list[VersionEntry]:
+def conflicting_versions(view: PathView) -> list[VersionEntry]:
     """Return the versions that the current one hides, although its writer had not seen them; the newest first.
 
     Only the newest version of each device counts, and not if it has the same content as the current one.
@@ -61,7 +61,7 @@ def conflicting_versions(view: KeyView) -> list[VersionEntry]:
     return found
 
 
-def note_for_write(view: KeyView, device: NodeId) -> list[Dot]:
+def note_for_write(view: PathView, device: NodeId) -> list[Dot]:
     """Return the dots of the note that a device adds when it writes a key; none if it has seen nothing new.
 
     Removed versions are covered too, since they may be restored from the bin.
@@ -70,20 +70,20 @@ def note_for_write(view: KeyView, device: NodeId) -> list[Dot]:
     return _note(view, (one for one in versions if _writer(view, one) != device[:_WRITER_SIZE]))
 
 
-def note_for_acknowledgement(view: KeyView) -> list[Dot]:
+def note_for_acknowledgement(view: PathView) -> list[Dot]:
     """Return the dots of the note that ends a conflict. It leaves out the current version, which may still lose."""
     originals = _originals(view)
     return _note(view, (originals[one] for one in conflicting_versions(view)))
 
 
-def _note(view: KeyView, versions: Iterable[VersionEntry]) -> list[Dot]:
+def _note(view: PathView, versions: Iterable[VersionEntry]) -> list[Dot]:
     vector = _highest((_writer(view, one), one.lamport) for one in versions)
     seen = _seen(view) if vector else {}
     news = ((writer, lamport) for writer, lamport in vector.items() if lamport > seen.get(writer, -1))
     return [Dot(NodeId(_FIELDS.pack(_MARK, writer, lamport)), 0, 0) for writer, lamport in sorted(news)]
 
 
-def _seen(view: KeyView) -> Vector:
+def _seen(view: PathView) -> Vector:
     """Return the union of the vectors in a key's notes."""
     vectors = (note.removes for note in view.notes if note.removes[0].device[0] == _MARK)
     return _highest(_FIELDS.unpack(dot.device)[1:] for dots in vectors for dot in dots)
@@ -93,13 +93,13 @@ def _highest(times: Iterable[tuple[bytes, int]]) -> Vector:
     return dict(sorted(times))
 
 
-def _writer(view: KeyView, version: VersionEntry) -> bytes:
+def _writer(view: PathView, version: VersionEntry) -> bytes:
     # Only the removals of a joined fork have the time 0, and they come last.
     has_forked = bool(view.removals) and not view.removals[-1].lamport
     return (writer_of(version, view.removals) if has_forked else version.dot.device)[:_WRITER_SIZE]
 
 
-def _originals(view: KeyView) -> dict[VersionEntry, VersionEntry]:
+def _originals(view: PathView) -> dict[VersionEntry, VersionEntry]:
     """Return for each version the entry of its write.
 
     Compaction and a restore from the bin record a version again, maybe on another device. They keep its Lamport time.

@@ -19,7 +19,7 @@ from msgspec import Meta, Struct
 from capsa.core.batches import batched
 from capsa.core.catalog.pages import PageRef
 from capsa.core.encoding import decode, encode
-from capsa.core.files.names import KEY_SIZE_MAX, SEPARATOR, is_sound
+from capsa.core.files.names import PATH_SIZE_MAX, SEPARATOR, is_sound
 from capsa.core.ids import NetworkId, NodeId, OwnerId
 from capsa.core.keys import Label, SigningKey, length_prefixed, verify
 from capsa.core.messages import Count, Id, Ids, Message
@@ -60,7 +60,7 @@ class Folder(msgspec.Struct, frozen=True, array_like=True):
     """
 
     name: Annotated[str, Meta(min_length=1, max_length=NAME_LENGTH_MAX)]
-    key: Annotated[str, Meta(min_length=1, max_length=KEY_SIZE_MAX)]
+    key: Annotated[str, Meta(min_length=1, max_length=PATH_SIZE_MAX)]
     begun: Mark
     renewed: Number
     listing: PageRef | None

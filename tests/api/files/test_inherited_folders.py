@@ -16,7 +16,7 @@ from tests.node.network import PATIENCE_SECONDS, noise
 
 pytestmark = pytest.mark.gate
 NAMES = ("a", "b", "in/c", "in/d", "é e")
-KEYS = [f"docs/{name}" for name in NAMES]
+PATHS = [f"docs/{name}" for name in NAMES]
 
 
 @asynccontextmanager
@@ -58,7 +58,7 @@ async def test_an_empty_or_half_restored_folder_removes_nothing(tmp_path):
     async with after_the_loss(tmp_path) as (house, new):
         docs = tmp_path / "new" / "docs"
         docs.mkdir(parents=True)
-        assert await mirror(new, docs) == ([], dict.fromkeys(KEYS, "unrestored"))
+        assert await mirror(new, docs) == ([], dict.fromkeys(PATHS, "unrestored"))
         fill(docs, *NAMES[:-1])
         said = await house.command("new", "put", "-r", "--mirror", "--snapshot", str(docs))
         assert (said.code, "still listed: docs/é e, from the computer that this one replaces" in said.stderr) == (

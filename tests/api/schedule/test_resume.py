@@ -31,7 +31,7 @@ from capsa.client.listings import snapshots as lookup
 from capsa.client.snapshots.checkpoints import write_checkpoint
 from capsa.client.snapshots.recorder import SnapshotFiles
 from capsa.client.snapshots.series import newest_first
-from capsa.core.catalog.scan import KeyRange
+from capsa.core.catalog.scan import PathRange
 from capsa.core.control.copies import Finding, Verified, Verify
 from capsa.core.copies.redundancy import CopyStatus
 from capsa.core.ids import format_id
@@ -342,7 +342,7 @@ async def test_resume_restores_the_snapshot_that_came_back_after_a_theft(house, 
         [whole] = await find_snapshots(connection)
         for _ in range(2):  # so that what is left has a higher number than what comes back
             async with snapshot_service(connection) as service:
-                await service.take_out([KeyRange.only("documents/plan")], await find_snapshots(connection))
+                await service.take_out([PathRange.only("documents/plan")], await find_snapshots(connection))
     new = await house.next("new", "laptop")
     async with new.connected() as connection, snapshot_service(connection) as service:
         cut = await find_snapshots(connection)

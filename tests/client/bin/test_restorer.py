@@ -15,7 +15,7 @@ from capsa.client.catalog.versions import pick_removed
 from capsa.client.files.blocks import block_ids
 from capsa.client.scan.jobs import PutOptions, Stored
 from capsa.core.catalog.entries import VersionEntry
-from capsa.core.catalog.view import KeyView
+from capsa.core.catalog.view import PathView
 from capsa.core.claims import ClaimItem, make_part
 from capsa.core.control import commands as c
 from capsa.core.control.claims import BIN_SECONDS
@@ -107,8 +107,8 @@ class Bench:
         for name in names or self.names:
             await self.circle.run(name, lambda client: client.link.ask(c.EmptyBin(), c.BinEmptied))
 
-    async def view(self, key: str) -> KeyView:
-        async def work(client: SimulatedClient) -> KeyView:
+    async def view(self, key: str) -> PathView:
+        async def work(client: SimulatedClient) -> PathView:
             return await (await client.files.catalog.contents()).look_up(key)
 
         return await self.circle.run("ann", work)
@@ -148,11 +148,11 @@ def test_what_was_removed_comes_back_with_the_same_bytes_under_a_new_claim(data:
         assert before is not None and after is not None
         assert after.claim != before.claim
         assert structs.replace(after, dot=before.dot, lamport=before.lamport, claim=before.claim) == before
-        assert await bench.circle.get_key("ann", "album/sea") == data
+        assert await bench.circle.get_path("ann", "album/sea") == data
         assert stored.cap is not None
         assert await bench.circle.get("ben", stored.cap) == data
         await bench.empty()
-        assert await bench.circle.get_key("ann", "album/sea") == data
+        assert await bench.circle.get_path("ann", "album/sea") == data
 
     walk(story)
 
@@ -185,7 +185,7 @@ def test_what_is_missing_at_home_comes_from_others_bins() -> None:
         back = await bench.restore("sea")
         assert (back.error, back.durable) == (None, 3)
         assert back.new_bytes > len(LONG)
-        assert await bench.circle.get_key("ann", "sea") == LONG
+        assert await bench.circle.get_path("ann", "sea") == LONG
 
     walk(story)
 
@@ -202,7 +202,7 @@ def test_what_nobody_has_is_not_found_and_leaves_no_entry() -> None:
         assert isinstance(back.error, NotFoundError)
         assert await bench.current("sea") is None
         assert await bench.trashed(later=BIN_SECONDS) == []  # it was removed too long ago to be told of
-        assert await bench.circle.get_key("ann", "song") == SHORT
+        assert await bench.circle.get_path("ann", "song") == SHORT
 
     walk(story)
 
@@ -260,8 +260,8 @@ def test_a_key_that_holds_other_bytes_is_refused_and_another_key_is_not() -> Non
             assert isinstance(back.error, RefusedError)
             assert "--as" in back.error.hint
         assert (await bench.restore("sea", to="old/sea")).error is None
-        assert await bench.circle.get_key("ann", "old/sea") == LONG
-        assert await bench.circle.get_key("ann", "sea") == SHORT
+        assert await bench.circle.get_path("ann", "old/sea") == LONG
+        assert await bench.circle.get_path("ann", "sea") == SHORT
 
     walk(story)
 
@@ -279,7 +279,7 @@ def test_many_come_back_with_one_head_and_what_fails_stops_nothing() -> None:
         dots = {one.dot.sequence for key in contents if key != "k07" and (one := await bench.current(key))}
         assert len(dots) == 1
         for key in ("k00", "k01", "k20", "k39"):
-            assert await bench.circle.get_key("ann", key) == contents[key]
+            assert await bench.circle.get_path("ann", key) == contents[key]
 
     walk(story)
 
@@ -298,9 +298,9 @@ def test_another_device_brings_back_what_it_never_had() -> None:
             back = await bench.restore(key, at="desk")
             assert (back.error, back.durable) == (None, 3)
             assert back.new_bytes >= len(data)
-            assert await bench.circle.get_key("ann", key) == data
+            assert await bench.circle.get_path("ann", key) == data
         await bench.circle.host("ann").stop()
-        assert await bench.circle.get_key("desk", "sea") == LONG
+        assert await bench.circle.get_path("desk", "sea") == LONG
 
     walk(story, "ann ben cat dan")
 
@@ -313,7 +313,7 @@ def test_a_version_of_its_own_keys_comes_back_as_well(key: str) -> None:
         await bench.remove(key)
         back = await bench.restore(key)
         assert (back.error, back.durable, back.wanted) == (None, 2, 2)
-        assert await bench.circle.get_key("ann", key) == LONG
+        assert await bench.circle.get_path("ann", key) == LONG
 
     walk(story)
 
@@ -364,7 +364,7 @@ def test_emptying_the_bin_meanwhile_loses_nothing_that_comes_back(delay: float) 
         if restoring.result().error is None:
             for name in ("ann", "ben", "cat"):
                 await bench.empty(name)
-            assert await bench.circle.get_key("ann", "sea") == LONG
+            assert await bench.circle.get_path("ann", "sea") == LONG
         else:
             assert isinstance(restoring.result().error, NotFoundError | IntegrityError)
             assert await bench.current("sea") is None
@@ -394,8 +394,8 @@ def test_power_that_fails_on_the_way_leaves_no_half_and_a_repeat_works(step: int
         after = await bench.current("sea")
         assert after is not None and after.cap == stored.cap
         await bench.empty()
-        assert await bench.circle.get_key("ann", "sea") == LONG
-        assert await bench.circle.get_key("ann", "song") == SHORT
+        assert await bench.circle.get_path("ann", "sea") == LONG
+        assert await bench.circle.get_path("ann", "song") == SHORT
 
     walk(story)
 
@@ -411,10 +411,10 @@ def test_a_command_that_is_killed_leaves_no_entry_or_a_whole_one(moment: float) 
         command.power_off()
         await command.ended()
         if await bench.current("sea") is not None:
-            assert await bench.circle.get_key("ann", "sea") == LONG
+            assert await bench.circle.get_path("ann", "sea") == LONG
         back = await bench.restore("sea")
         assert back.error is None
-        assert await bench.circle.get_key("ann", "sea") == LONG
+        assert await bench.circle.get_path("ann", "sea") == LONG
         assert len((await bench.view("sea")).versions) == 1
 
     walk(story)

@@ -15,23 +15,23 @@ from capsa.client.catalog.versions import (
     version_id,
 )
 from capsa.core.catalog.entries import VersionEntry
-from capsa.core.catalog.view import KeyView
+from capsa.core.catalog.view import PathView
 from capsa.core.ids import ClaimId
 from capsa.errors import CapsaError, NotFoundError, UsageError
 from tests.core.catalog.samples import DESKTOP, removal, version
 
 OLD, MIDDLE, NEW = version("a", 1), version("a", 2), version("a", 3)
-VIEW = KeyView.of("a", [NEW, OLD, MIDDLE, removal(MIDDLE, 4)])
+VIEW = PathView.of("a", [NEW, OLD, MIDDLE, removal(MIDDLE, 4)])
 
 
 def test_the_oldest_is_one_and_a_removal_renames_none() -> None:
     assert number_versions(VIEW) == [Numbered(3, NEW), Numbered(1, OLD)]
-    assert number_versions(KeyView.of("a", [OLD, MIDDLE, NEW]))[0] == Numbered(3, NEW)
+    assert number_versions(PathView.of("a", [OLD, MIDDLE, NEW]))[0] == Numbered(3, NEW)
 
 
 def test_numbers_follow_the_order_of_the_view_between_devices() -> None:
     here, there = version("a", 5, lamport=7), version("a", 1, device=DESKTOP, lamport=7)
-    view = KeyView.of("a", [here, there])
+    view = PathView.of("a", [here, there])
     assert [numbered.version for numbered in number_versions(view)] == list(view.versions)
     assert [numbered.number for numbered in number_versions(view)] == [2, 1]
 
@@ -51,7 +51,7 @@ def test_numbers_and_ids_name_versions(version: VersionEntry) -> None:
 def test_two_versions_that_an_id_fits_are_told_apart_only_by_more_of_it() -> None:
     ids = (ClaimId(bytes(15) + b"\x01"), ClaimId(bytes(15) + b"\x80"))
     twins = [structs.replace(entry, claim=claim) for entry, claim in zip((OLD, NEW), ids, strict=True)]
-    view = KeyView.of("a", twins)
+    view = PathView.of("a", twins)
     with pytest.raises(UsageError):
         pick(view, "a" * ID_LENGTH_MIN)
     assert pick(view, version_id(twins[0])) == twins[0]
@@ -80,12 +80,12 @@ def test_what_names_none_is_told_with_the_way_to_those_that_are(wanted: str, err
 
 def test_a_key_without_versions_has_no_current_one() -> None:
     with pytest.raises(NotFoundError) as caught:
-        pick(KeyView.of("a", [OLD, removal(OLD)]), None)
+        pick(PathView.of("a", [OLD, removal(OLD)]), None)
     assert caught.value.message == "Nothing is stored under a."
 
 
 def test_of_what_was_removed_the_newest_is_meant_and_numbers_stay() -> None:
-    view = KeyView.of("a", [OLD, MIDDLE, NEW, removal(OLD, 4), removal(MIDDLE, 5)])
+    view = PathView.of("a", [OLD, MIDDLE, NEW, removal(OLD, 4), removal(MIDDLE, 5)])
     assert number_removed(view) == [Numbered(2, MIDDLE), Numbered(1, OLD)]
     assert pick_removed(view, None) is MIDDLE
     for wanted in ("1", version_id(OLD), version_id(OLD)[:ID_LENGTH_MIN]):
@@ -95,13 +95,13 @@ def test_of_what_was_removed_the_newest_is_meant_and_numbers_stay() -> None:
 @pytest.mark.parametrize(
     ("view", "wanted", "error"),
     [
-        (KeyView.of("a", [NEW]), None, NotFoundError),
-        (KeyView.of("a", []), None, NotFoundError),
+        (PathView.of("a", [NEW]), None, NotFoundError),
+        (PathView.of("a", []), None, NotFoundError),
         (VIEW, "3", NotFoundError),
         (VIEW, "9", NotFoundError),
         (VIEW, "first", UsageError),
     ],
 )
-def test_what_was_not_removed_is_in_no_bin(view: KeyView, wanted: str | None, error: type[CapsaError]) -> None:
+def test_what_was_not_removed_is_in_no_bin(view: PathView, wanted: str | None, error: type[CapsaError]) -> None:
     with pytest.raises(error):
         pick_removed(view, wanted)

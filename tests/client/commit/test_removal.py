@@ -15,7 +15,7 @@ from capsa.client.scan.jobs import Job, PutOptions
 from capsa.client.scan.sources import FileSource, Fingerprint
 from capsa.client.scan.walk import walk
 from capsa.core.catalog.heads import Head
-from capsa.core.catalog.view import KeyView
+from capsa.core.catalog.view import PathView
 from capsa.core.control import commands as c
 from capsa.core.files.names import NotStoredError
 from capsa.core.files.restore_paths import Selection
@@ -32,7 +32,7 @@ async def remove_under(client: Client, prefix: str) -> list[Removed]:
     return [removed async for removed in client.files.remover.remove_under(Selection.of(prefix))]
 
 
-async def keys_of(client: Client) -> list[str]:
+async def paths_of(client: Client) -> list[str]:
     return [view.key async for view in (await client.files.catalog.contents()).scan()]
 
 
@@ -47,7 +47,7 @@ async def test_a_key_that_holds_another_version_than_expected_keeps_all(tmp_path
         await put_all(ann, tmp_path, ["film"])
         [refused] = [one async for one in ann.files.remover.remove(["film"], expected=lambda version: version is None)]
         assert isinstance(refused.error, SurpriseError)
-        assert await keys_of(ann) == ["film"]
+        assert await paths_of(ann) == ["film"]
 
 
 @pytest.mark.full
@@ -92,19 +92,19 @@ async def test_a_file_that_looks_as_it_did_is_stored_again(tmp_path: Path) -> No
             [stored] = [one async for one in ann.files.put([job()])]
             assert (stored.unchanged, stored.error) == (False, None)
             await remove(ann, "film")
-        assert await keys_of(ann) == []
+        assert await paths_of(ann) == []
 
 
 @pytest.mark.gate
 async def test_many_go_with_few_heads_and_one_after_the_other(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(removal, "KEYS_MAX", 16)
+    monkeypatch.setattr(removal, "PATHS_MAX", 16)
     names = [f"a/{number:03}" for number in range(50)]
     beside = ["a", "a-b/c", "a0"]
     async with live(tmp_path, "ann", copies=0) as network, network.client("ann") as ann:
         await put_all(ann, tmp_path, [*names, *beside[1:]])
         outcomes = await remove_under(ann, "a")
         assert [one.key for one in outcomes] == names
-        assert await keys_of(ann) == beside[1:]
+        assert await paths_of(ann) == beside[1:]
         [head] = (await ann.link.ask(c.Heads(), c.HeadsReply)).heads
         number = Head.parse(head, network.home("ann").network).sequence
         assert number == 1 + 4, "one for the puts, four for the removals"
@@ -113,15 +113,15 @@ async def test_many_go_with_few_heads_and_one_after_the_other(tmp_path: Path, mo
 
 @pytest.mark.full
 async def test_a_large_folder_is_not_read_again_for_each_head(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(removal, "KEYS_MAX", 10)
+    monkeypatch.setattr(removal, "PATHS_MAX", 10)
     (tmp_path / "a" / "in").mkdir(parents=True)
     for number in range(200):
         write(tmp_path / "a" / "in" / f"{number:03}", b"x")
     async with live(tmp_path, "ann", copies=0) as network, network.client("ann") as ann:
         jobs = [found for found in walk(str(tmp_path / "a"), "a") if isinstance(found, Job)]
         assert len([one async for one in ann.files.put(jobs)]) == 200 + 2
-        read = mock.Mock(wraps=KeyView.of)
-        monkeypatch.setattr(KeyView, "of", read)
+        read = mock.Mock(wraps=PathView.of)
+        monkeypatch.setattr(PathView, "of", read)
         assert len(await remove_under(ann, "a")) == 200
         assert read.call_count < 10 * 200, "20 heads, each after reading all keys, would be 20 * 200"
         assert not [view async for view in (await ann.files.catalog.contents()).scan_all() if view.metadata]
@@ -146,7 +146,7 @@ async def test_a_key_of_more_versions_than_one_head_takes(tmp_path: Path, monkey
             "c": (1, 50),
         }
         assert [type(one.error) for one in outcomes if one.error] == [NotStoredError]
-        assert await keys_of(ann) == []
+        assert await paths_of(ann) == []
 
 
 @pytest.mark.gate
@@ -171,4 +171,4 @@ async def test_a_preview_removes_nothing(tmp_path: Path) -> None:
             ("a/b", 1, True),
             ("a", 0, False),
         ]
-        assert await keys_of(ann) == ["a/b", "a/c"]
+        assert await paths_of(ann) == ["a/b", "a/c"]

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from capsa.core.catalog.scan import KeyRange, KeyRanges
+from capsa.core.catalog.scan import PathRange, PathRanges
 
 
 @pytest.mark.parametrize(
@@ -20,4 +20,4 @@ from capsa.core.catalog.scan import KeyRange, KeyRanges
     ],
 )
 def test_a_range_has_changed_if_any_changed_one_overlaps_it(changed, asked, expected):
-    assert KeyRanges(KeyRange(*keys) for keys in changed).within(KeyRange(*asked)) is expected
+    assert PathRanges(PathRange(*keys) for keys in changed).within(PathRange(*asked)) is expected

@@ -29,7 +29,7 @@ async def put_all(client: Client, jobs: list[Job]) -> dict[str, Stored]:
     return {stored.key: stored async for stored in client.files.put(jobs)}
 
 
-async def keys_of(client: Client) -> list[str]:
+async def paths_of(client: Client) -> list[str]:
     contents = await client.files.catalog.contents()
     return [view.key async for view in contents.scan()]
 
@@ -80,7 +80,7 @@ async def test_one_bad_file_does_not_stop_the_rest(tmp_path: Path) -> None:
         jobs = [job_of(small, "a"), Job("b", missing), Job("c", torn), job_of(large, "d")]
         stored = await put_all(ann, jobs)
         assert [type(stored[key].error) for key in "abcd"] == [type(None), NotFoundError, ChangedError, type(None)]
-        assert await keys_of(ann) == ["a", "d"]
+        assert await paths_of(ann) == ["a", "d"]
 
 
 @pytest.mark.gate
@@ -115,7 +115,7 @@ async def test_many_small_files_are_stored_together(tmp_path: Path) -> None:
     async with live(tmp_path, "ann bob", copies=1) as network, network.client("ann") as ann:
         stored = await put_all(ann, [job_of(path, f"notes/{path.name}") for path in paths])
         assert all((one.durable, one.wanted) == (2, 2) for one in stored.values())
-        assert await keys_of(ann) == sorted(stored)
+        assert await paths_of(ann) == sorted(stored)
         for path in paths[::50]:
             out = await ann.get(stored[f"notes/{path.name}"], tmp_path / f"out-{path.name}")
             assert out == noise(50, path.stem)
@@ -219,7 +219,7 @@ async def test_two_commands_of_one_home_at_once_lose_nothing(tmp_path: Path) -> 
             tasks.create_task(put(paths[:4]))
             tasks.create_task(put(paths[4:]))
         async with network.client("ann") as ann:
-            assert await keys_of(ann) == sorted(path.name for path in paths)
+            assert await paths_of(ann) == sorted(path.name for path in paths)
 
 
 @pytest.mark.gate

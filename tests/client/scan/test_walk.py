@@ -19,7 +19,7 @@ from capsa.client.scan.mounts import ScanLimits, made_up_devices
 from capsa.client.scan.sources import Fingerprint
 from capsa.client.scan.walk import Found, Skipped, folder_id, walk
 from capsa.core.files.filenames import spell_exactly
-from capsa.core.files.long_keys import shorten
+from capsa.core.files.long_paths import shorten
 from capsa.core.files.names import folders_of
 from capsa.core.files.pages import Kind
 from capsa.core.files.restore_paths import UNFINISHED

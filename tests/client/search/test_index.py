@@ -48,7 +48,7 @@ async def test_it_says_what_a_scan_of_the_catalog_says(
     seed: int, tmp_path: Path, workers: ThreadWorkers, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     chance, catalogs, known = random.Random(seed), Catalogs(), list[VersionEntry]()
-    monkeypatch.setattr(index, "PART_KEYS", 7)
+    monkeypatch.setattr(index, "PART_PATHS", 7)
     for sequence in range(1, 12):
         device = chance.choice((LAPTOP, DESKTOP))
         entries = some_entries(chance, device, sequence, known)

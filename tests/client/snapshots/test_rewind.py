@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from capsa.client.listings.snapshots import open_snapshot
 from capsa.client.scan.jobs import Stored
 from capsa.core.catalog.heads import make_head
-from capsa.core.catalog.scan import KeyRange
+from capsa.core.catalog.scan import PathRange
 from capsa.core.control import commands as c
 from capsa.core.control.claims import BinShares, DescribeBin
 from capsa.core.control.status import Status, StatusReply
@@ -71,7 +71,7 @@ async def test_garbage_that_is_still_there_stays_below_and_emptied_snapshots_go(
 
     async def work(client):
         await client.put({"docs/thesis": b"###", "ransom": b"pay"}, FURTHER)
-        await snapshots_of(client).take_out([KeyRange.only("docs/note")], await ann.snapshots(client))
+        await snapshots_of(client).take_out([PathRange.only("docs/note")], await ann.snapshots(client))
 
     await ann.circle.run("ann", work)
     assert await ann.go_back("ann", "other") == []

@@ -13,7 +13,7 @@ from capsa.client.snapshots.maker import SnapshotService
 from capsa.client.snapshots.revival import Revival
 from capsa.client.snapshots.rewind import read_past, rewind
 from capsa.core.catalog.heads import make_head
-from capsa.core.catalog.scan import KeyRange
+from capsa.core.catalog.scan import PathRange
 from capsa.core.control import commands as c
 from capsa.testing.world.members import SHAPE, TIMING, Circle
 from capsa.testing.world.world import simulate
@@ -60,7 +60,7 @@ class Story:
             await client.put(GARBAGE, FURTHER)
             service = snapshots_of(client)
             await service.make("docs")
-            await service.take_out([KeyRange.under("docs/")], await self.snapshots(client))
+            await service.take_out([PathRange.under("docs/")], await self.snapshots(client))
             assert not [one async for one in client.files.remover.remove(list(GARBAGE)) if one.error]
             await service.forget(await self.snapshots(client))
             await client.link.ask(c.EmptyBin(), c.BinEmptied)

@@ -10,7 +10,7 @@ from blake3 import blake3
 
 from capsa.core.catalog.entries import Dot, Entry, NewerEntry, RemovalEntry, StoredEntry, VersionEntry, read_entry
 from capsa.core.catalog.pages import PageRef, Steps, open_page
-from capsa.core.catalog.scan import Cursor, KeyRange
+from capsa.core.catalog.scan import Cursor, PathRange
 from capsa.core.catalog.update import Update, insert
 from capsa.core.encoding import encode
 from capsa.core.files.pages import Kind
@@ -109,9 +109,9 @@ class Shelf:
         self.blocks.update((page.id, page.block) for page in update.pages)
         return update
 
-    def read(self, root: PageRef | None, keys: KeyRange | None = None) -> list[StoredEntry]:
+    def read(self, root: PageRef | None, keys: PathRange | None = None) -> list[StoredEntry]:
         """All entries of a range, in order."""
-        cursor = Cursor(root, keys or KeyRange())
+        cursor = Cursor(root, keys or PathRange())
         found: list[StoredEntry] = []
         while entries := self.drive(cursor.next_leaf()):
             found += entries
@@ -124,7 +124,7 @@ class Shelf:
 
 def lookup(root: PageRef | None, key: str) -> Steps[tuple[StoredEntry, ...]]:
     """Return all entries of one key in the tree at `root`. Raises as `Cursor.next_leaf`."""
-    cursor = Cursor(root, KeyRange.only(key))
+    cursor = Cursor(root, PathRange.only(key))
     found: list[StoredEntry] = []
     while entries := (yield from cursor.next_leaf()):
         found += entries

@@ -6,7 +6,7 @@ from msgspec.structs import replace
 
 from capsa.core.catalog.branches import separate
 from capsa.core.catalog.entries import Dot, RemovalEntry, StoredEntry, VersionEntry
-from capsa.core.catalog.view import KeyView
+from capsa.core.catalog.view import PathView
 from capsa.core.ids import NodeId
 from tests.core.catalog.samples import version
 
@@ -23,7 +23,7 @@ def removal(sequence: int, *removed: VersionEntry) -> RemovalEntry:
 
 def sizes(*sides: list[StoredEntry]) -> list[int]:
     """The sizes of the versions that are left, in the union of some sides."""
-    return sorted(one.size for one in KeyView.of("key", [entry for side in sides for entry in side]).versions)
+    return sorted(one.size for one in PathView.of("key", [entry for side in sides for entry in side]).versions)
 
 
 OLD, OURS, THEIRS = at(1, 1), at(2, 10), at(2, 20)

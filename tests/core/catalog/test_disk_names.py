@@ -5,10 +5,10 @@ from pathlib import Path
 import pytest
 
 from capsa.client.gets.order import Order
-from capsa.core.catalog.disk_names import exact_names, full_key
+from capsa.core.catalog.disk_names import exact_names, full_path
 from capsa.core.catalog.notes import describe
 from capsa.core.files.attributes import with_name
-from capsa.core.files.long_keys import shorten
+from capsa.core.files.long_paths import shorten
 from capsa.core.files.restore_paths import Selection
 from capsa.errors import RefusedError
 from tests.core.catalog.samples import version
@@ -26,7 +26,7 @@ def test_names_and_long_keys_are_written_as_ever():
     assert with_name(PLAIN.encode(), "e\u0301".encode()).hex() == VECTORS["named"]
     assert shorten(f"{ANCHOR}/{REST}") == f"{ANCHOR}/{VECTORS['shortened']}"
     assert shorten("k" * 1024) == "k" * 1024
-    assert full_key(named(shorten(f"{ANCHOR}/{REST}"), REST.encode())) == f"{ANCHOR}/{REST}"
+    assert full_path(named(shorten(f"{ANCHOR}/{REST}"), REST.encode())) == f"{ANCHOR}/{REST}"
 
 
 @pytest.mark.parametrize("name", ["e\u0301".encode(), b"..", b"../renamed", b"renamed\0"])

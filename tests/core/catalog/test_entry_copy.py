@@ -9,8 +9,8 @@ from hypothesis import strategies as st
 from capsa.core.catalog.entries import StoredEntry
 from capsa.core.catalog.entry_copy import can_be_taken, next_share
 from capsa.core.catalog.pages import PageRef
-from capsa.core.catalog.scan import KeyRange
-from capsa.core.catalog.view import KeyView, UnionCursor
+from capsa.core.catalog.scan import PathRange
+from capsa.core.catalog.view import PathView, UnionCursor
 from capsa.errors import IntegrityError
 from tests.core.catalog.samples import DESKTOP, Shelf, later, removal, version
 
@@ -19,9 +19,9 @@ mine = st.sets(names, max_size=60)
 silent = st.sets(names, max_size=60)
 
 
-def union(shelf: Shelf, *roots: PageRef | None) -> list[KeyView]:
-    cursor = UnionCursor(roots, KeyRange())
-    return list(iter(lambda: shelf.drive(cursor.next_key()), None))
+def union(shelf: Shelf, *roots: PageRef | None) -> list[PathView]:
+    cursor = UnionCursor(roots, PathRange())
+    return list(iter(lambda: shelf.drive(cursor.next_path()), None))
 
 
 @pytest.mark.gate

@@ -15,7 +15,7 @@ from capsa.core.catalog.entries import NewerEntry, StoredEntry, VersionEntry, en
 from capsa.core.catalog.live import Siblings
 from capsa.core.catalog.lookup import survey
 from capsa.core.catalog.pages import PAGE_SIZE_MAX, Leaf, Page, PageRef, parse_page, seal_page
-from capsa.core.catalog.scan import KeyRange
+from capsa.core.catalog.scan import PathRange
 from capsa.core.catalog.view import UnionCursor, look_up
 from capsa.core.encoding import encode
 from capsa.core.encryption import SEAL_OVERHEAD, unseal
@@ -39,8 +39,8 @@ def sealed(shelf: Shelf, page: Page) -> PageRef:
 
 
 def shown(shelf: Shelf, *roots: PageRef | None) -> list[str]:
-    cursor = UnionCursor(roots, KeyRange())
-    return [view.key for view in iter(lambda: shelf.drive(cursor.next_key()), None) if view.versions]
+    cursor = UnionCursor(roots, PathRange())
+    return [view.key for view in iter(lambda: shelf.drive(cursor.next_path()), None) if view.versions]
 
 
 @pytest.mark.parametrize("vector", VECTORS["read"], ids=lambda vector: vector["why"])

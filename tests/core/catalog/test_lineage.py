@@ -6,7 +6,7 @@ import pytest
 
 from capsa.core.catalog.branches import separate
 from capsa.core.catalog.entries import MOVED, Dot, PackedVersion, Packing, RemovalEntry
-from capsa.core.catalog.view import KeyView
+from capsa.core.catalog.view import PathView
 from capsa.core.files.pages import Kind
 
 DESKTOP, LAPTOP = b"d" * 32, b"l" * 32
@@ -47,4 +47,4 @@ CASES = {
 
 @pytest.mark.parametrize(("entries", "left"), CASES.values(), ids=CASES)
 def test_versions_that_are_left(entries, left):
-    assert {one.claim[0] for one in KeyView.of("a", [FIRST, *entries]).versions} == set(left)
+    assert {one.claim[0] for one in PathView.of("a", [FIRST, *entries]).versions} == set(left)

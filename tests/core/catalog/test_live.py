@@ -11,8 +11,8 @@ from capsa.core.catalog.entries import Dot
 from capsa.core.catalog.live import LiveCursor
 from capsa.core.catalog.markers import Marker
 from capsa.core.catalog.name_order import NameCursor
-from capsa.core.catalog.scan import KeyRange
-from capsa.core.files.exact_names import key_of_name, name_of_key
+from capsa.core.catalog.scan import PathRange
+from capsa.core.files.exact_names import name_of_path, path_of_name
 from capsa.core.files.pages import Kind
 from capsa.errors import UsageError
 from tests.core.catalog.samples import DESKTOP, LAPTOP, Shelf, removal, version
@@ -37,7 +37,7 @@ PARTS = [
 
 def listed(shelf, roots, keys, spent):
     shelf.forget()
-    return [view.key for view in shelf.drive(LiveCursor(roots, keys, spent).next_keys(10**6))]
+    return [view.key for view in shelf.drive(LiveCursor(roots, keys, spent).next_paths(10**6))]
 
 
 def test_the_second_listing_reads_few_pages_however_many_keys_were_removed():
@@ -45,10 +45,10 @@ def test_the_second_listing_reads_few_pages_however_many_keys_were_removed():
     gone = [version(f"gone/{number:05}", index=number) for number in range(1500)]
     ends = [removal(one, index=index) for index, one in enumerate(gone)]
     root = shelf.insert(None, [version("a"), *gone, *ends, version("z", 3)]).root
-    assert listed(shelf, [root], KeyRange(), spent) == ["a", "z"]
+    assert listed(shelf, [root], PathRange(), spent) == ["a", "z"]
     assert len(shelf.asked) > 400
     root = shelf.insert(root, [version("gone/00700", 4)]).root
-    assert listed(shelf, [root], KeyRange(), spent) == ["a", "gone/00700", "z"]
+    assert listed(shelf, [root], PathRange(), spent) == ["a", "gone/00700", "z"]
     assert len(shelf.asked) < 100
 
 
@@ -73,7 +73,7 @@ def test_spent_pages_never_hide_a_key_whatever_two_devices_do(seed):
             elif deed == "show" and key in hidden:
                 entries.append(place(hidden.pop(key), index=len(entries)))
         roots[device] = shelf.insert(roots[device], entries).root
-        for keys in (KeyRange.under(str(chance.randrange(9))), KeyRange()):
+        for keys in (PathRange.under(str(chance.randrange(9))), PathRange()):
             wanted = sorted(key for key in versions if key not in hidden and key in keys)
             assert listed(shelf, roots.values(), keys, spent) == wanted
 
@@ -85,7 +85,7 @@ def test_names_come_in_the_order_of_their_bytes_from_any_place(seed):
     def any_name():
         return "/".join(chance.choices(PARTS, k=chance.randint(1, 3))) + chance.choice(["", "", "/"])
 
-    names = {key_of_name(name): name for name in (any_name() for _ in range(60))}
+    names = {path_of_name(name): name for name in (any_name() for _ in range(60))}
     kinds = {key: Kind.FOLDER if name.endswith("/") else Kind.FILE for key, name in names.items()}
     root = shelf.insert(None, [version(key, index=n, kind=kinds[key]) for n, key in enumerate(names)]).root
     for _ in range(25):
@@ -105,10 +105,10 @@ def test_names_come_in_the_order_of_their_bytes_from_any_place(seed):
 
 @pytest.mark.parametrize("name", [*PARTS, "b/e\u0301/\u00e9", "x" * 255])
 def test_a_name_comes_back_byte_for_byte(name):
-    assert name_of_key(key_of_name(name)) == name
+    assert name_of_path(path_of_name(name)) == name
 
 
 @pytest.mark.parametrize("name", ["a//b", "/a", "a/./b", "a/..", "a\n", "a\x85", "x" * 256, "a\U0010fe80", "a//"])
 def test_a_name_that_no_key_stands_for_is_refused(name):
     with pytest.raises(UsageError):
-        key_of_name(name)
+        path_of_name(name)

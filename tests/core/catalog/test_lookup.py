@@ -7,16 +7,16 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from capsa.core.catalog.entries import Entry
-from capsa.core.catalog.lookup import KeyStatus, survey
-from capsa.core.catalog.view import KeyView, look_up
+from capsa.core.catalog.lookup import PathStatus, survey
+from capsa.core.catalog.view import PathView, look_up
 from capsa.core.files.pages import Kind
 from tests.core.catalog.samples import DESKTOP, LAPTOP, Shelf, removal, version
 from tests.variants import some
 
-KEYS = ["a", "a b", "a/b", "a/b/c", "a0", "b", "b/c", "b/d/e", "z"]
+PATHS = ["a", "a b", "a/b", "a/b/c", "a0", "b", "b/c", "b/d/e", "z"]
 versions = st.builds(
     version,
-    st.sampled_from(KEYS),
+    st.sampled_from(PATHS),
     st.integers(1, 2),
     st.integers(0, 2),
     device=st.sampled_from([LAPTOP, DESKTOP]),
@@ -27,7 +27,7 @@ catalogs = st.lists(versions | removals, unique_by=lambda entry: (entry.key, ent
 
 
 @settings(max_examples=some(60))
-@given(catalogs, catalogs, st.sets(st.sampled_from(KEYS)))
+@given(catalogs, catalogs, st.sets(st.sampled_from(PATHS)))
 def test_many_keys_stand_as_each_alone(one: list[Entry], two: list[Entry], keys: set[str]) -> None:
     shelf = Shelf()
     roots = [shelf.insert(None, entries).root for entries in (one, two)]
@@ -52,7 +52,7 @@ def test_a_survey_reads_each_page_at_most_once_and_those_that_matter_only() -> N
 
 
 def test_an_empty_catalog_has_nothing_against_a_key() -> None:
-    assert Shelf().drive(survey([None], ["a"])) == {"a": KeyStatus(KeyView.of("a", ()))}
+    assert Shelf().drive(survey([None], ["a"])) == {"a": PathStatus(PathView.of("a", ()))}
 
 
 CLASHES = [

@@ -9,9 +9,9 @@ import pytest
 from msgspec.structs import replace
 
 from capsa.core.catalog.entries import Dot, RemovalEntry, VersionEntry, encode_entry, read_entry
-from capsa.core.catalog.lookup import KeyStatus
+from capsa.core.catalog.lookup import PathStatus
 from capsa.core.catalog.moves import RENAMES_MAX, Route, Step, former_roots, note_of, plan_step, removals_of
-from capsa.core.catalog.view import KeyView
+from capsa.core.catalog.view import PathView
 from capsa.core.files.pages import Kind
 from capsa.errors import RefusedError
 
@@ -37,7 +37,7 @@ def test_these_bytes_are_written():
 
 @pytest.mark.parametrize("vector", VECTORS["removals"], ids=lambda vector: vector["what"])
 def test_these_bytes_are_read(vector):
-    view = KeyView.of("a", [VERSION, read_entry(bytes.fromhex(vector["entry"]))])
+    view = PathView.of("a", [VERSION, read_entry(bytes.fromhex(vector["entry"]))])
     formers = [root.hex() for root in former_roots(view, VERSION)]
     assert (not view.versions, view.has_moved(VERSION), formers) == (vector["ends"], vector["moved"], vector["formers"])
 
@@ -46,7 +46,7 @@ def test_a_version_is_renamed_only_as_often_as_its_caps_can_be_kept():
     def plan(renames, target):
         note = removal(note_of(VERSION.root, [number.to_bytes(32, "big") for number in range(1, renames + 1)]))
         return plan_step(
-            Route("a", target, move=True), KeyView.of("a", [VERSION, note]), KeyStatus(KeyView.of("b", ())), 0
+            Route("a", target, move=True), PathView.of("a", [VERSION, note]), PathStatus(PathView.of("b", ())), 0
         )
 
     assert plan(RENAMES_MAX - 1, "b").carried == plan(RENAMES_MAX, "folder/a").carried == (VERSION,)
@@ -55,7 +55,7 @@ def test_a_version_is_renamed_only_as_often_as_its_caps_can_be_kept():
 
 
 def test_an_older_version_that_is_retained_keeps_the_file_in_its_place_until_its_time():
-    view = KeyView.of("a", [replace(VERSION, retain_until=100), replace(VERSION, dot=Dot(DEVICE, 2, 0), lamport=2)])
+    view = PathView.of("a", [replace(VERSION, retain_until=100), replace(VERSION, dot=Dot(DEVICE, 2, 0), lamport=2)])
     with pytest.raises(RefusedError, match="retained"):
-        plan_step(Route("a", "b", move=True), view, KeyStatus(KeyView.of("b", ())), 99)
-    assert len(plan_step(Route("a", "b", move=True), view, KeyStatus(KeyView.of("b", ())), 100).carried) == 2
+        plan_step(Route("a", "b", move=True), view, PathStatus(PathView.of("b", ())), 99)
+    assert len(plan_step(Route("a", "b", move=True), view, PathStatus(PathView.of("b", ())), 100).carried) == 2

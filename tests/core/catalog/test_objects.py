@@ -14,7 +14,7 @@ from capsa.core.catalog.histories import Edit, Keeping, delete, history_of, over
 from capsa.core.catalog.labels import NO_LABELS, Labels, Versioning, labels_of, lasting_id, with_labels
 from capsa.core.catalog.markers import Marker, marker_in
 from capsa.core.catalog.notes import as_entries, attributes_of, describe
-from capsa.core.catalog.view import KeyView
+from capsa.core.catalog.view import PathView
 from capsa.core.encoding import encode
 from capsa.core.files.uploads import PartRecord, UploadRecord, open_record, seal_record
 from capsa.core.keys import OwnerKeys
@@ -36,7 +36,7 @@ def stored(sequence, *, replaceable=False, until=0):
 
 def view_of(*layers):
     entries = [[one.as_entry()] if isinstance(one, Marker) else as_entries(one) for one in layers]
-    return KeyView.of("k", [entry for some in entries for entry in some])
+    return PathView.of("k", [entry for some in entries for entry in some])
 
 
 @pytest.mark.parametrize("vector", VECTORS["labels"], ids=lambda vector: vector["name"])
@@ -83,7 +83,7 @@ def test_a_marker_hides_a_key_until_a_later_version_comes_or_it_is_removed():
     assert (hidden.current, hidden.versions, hidden.removed) == (None, (stored(1),), ())
     assert view_of(stored(1), marker(2), stored(3)).current == stored(3)
     end = RemovalEntry("k", Dot(DESKTOP, 1, 0), 3, (marker(2).dot,))
-    assert KeyView.of("k", [*as_entries(stored(1)), marker(2).as_entry(), end]).current == stored(1)
+    assert PathView.of("k", [*as_entries(stored(1)), marker(2).as_entry(), end]).current == stored(1)
 
 
 def test_the_history_has_markers_in_their_places():

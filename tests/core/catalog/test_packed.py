@@ -10,7 +10,7 @@ import pytest
 from capsa.core.catalog.entries import NewerEntry, encode_entry, read_entry
 from capsa.core.catalog.notes import as_entries, attributes_of
 from capsa.core.catalog.pages import PageRef, open_page, parse_page, seal_page
-from capsa.core.catalog.view import KeyView
+from capsa.core.catalog.view import PathView
 from capsa.core.compression import Compressor
 from capsa.core.encryption import SUITE_COMPRESSED, pad, unseal
 from capsa.core.files.caps import format_cap
@@ -29,7 +29,7 @@ def opened(vector):
 
 
 def shown(vector):
-    [version] = KeyView.of("sea.txt", [read_entry(bytes.fromhex(one)) for one in vector["entries"]]).versions
+    [version] = PathView.of("sea.txt", [read_entry(bytes.fromhex(one)) for one in vector["entries"]]).versions
     return version
 
 

@@ -9,22 +9,22 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from capsa.core.catalog.pages import Child, Inner, Leaf, Page, PageRef, parse_page, seal_page
-from capsa.core.catalog.scan import Cursor, KeyRange
+from capsa.core.catalog.scan import Cursor, PathRange
 from capsa.core.encryption import unseal
 from capsa.core.ids import ClaimId
 from capsa.core.keys import Label
 from capsa.errors import FormatError, IntegrityError
 from tests.core.catalog.samples import DESKTOP, SECRET, Shelf, lookup, version
 
-KEYS = [f"photos/{year}/{number:03}" for year in (2021, 2022, 2023) for number in range(100)]
+PATHS = [f"photos/{year}/{number:03}" for year in (2021, 2022, 2023) for number in range(100)]
 CLAIM = ClaimId(bytes(16))
 
 
 def test_a_prefix_touches_only_its_pages() -> None:
     shelf = Shelf()
-    root = shelf.insert(None, [version(key) for key in KEYS]).root
+    root = shelf.insert(None, [version(key) for key in PATHS]).root
     shelf.forget()
-    found = shelf.read(root, KeyRange.under("photos/2022/01"))
+    found = shelf.read(root, PathRange.under("photos/2022/01"))
     assert [entry.key for entry in found] == [f"photos/2022/01{digit}" for digit in range(10)]
     assert len(shelf.asked) <= 14 < len(shelf.blocks) // 5
 
@@ -44,23 +44,23 @@ def test_a_key_is_found_with_all_its_versions_over_many_leaves() -> None:
     st.text("ab", max_size=3),
 )
 def test_ranges_are_what_their_names_say(keys: set[str], prefix: str, after: str) -> None:
-    assert {key for key in keys if key in KeyRange.under(prefix)} == {key for key in keys if key.startswith(prefix)}
-    assert {key for key in keys if key in KeyRange.only(prefix)} == keys & {prefix}
-    continued = KeyRange.under(prefix).after(after)
+    assert {key for key in keys if key in PathRange.under(prefix)} == {key for key in keys if key.startswith(prefix)}
+    assert {key for key in keys if key in PathRange.only(prefix)} == keys & {prefix}
+    continued = PathRange.under(prefix).after(after)
     assert {key for key in keys if key in continued} == {k for k in keys if k.startswith(prefix) and k > after}
 
 
 def test_reading_continues_after_a_failure() -> None:
     shelf = Shelf()
-    root = shelf.insert(None, [version(key) for key in KEYS]).root
-    cursor = Cursor(root, KeyRange())
+    root = shelf.insert(None, [version(key) for key in PATHS]).root
+    cursor = Cursor(root, PathRange())
     first = shelf.drive(cursor.next_leaf())
     failing = cursor.next_leaf()
     next(failing)
     with pytest.raises(ConnectionError):
         failing.throw(ConnectionError())
     rest = [entry for leaf in iter(lambda: shelf.drive(cursor.next_leaf()), ()) for entry in leaf]
-    assert [entry.key for entry in (*first, *rest)] == KEYS
+    assert [entry.key for entry in (*first, *rest)] == PATHS
 
 
 def leaf(*keys: str) -> Leaf:
@@ -123,7 +123,7 @@ def test_a_page_opens_only_with_its_key() -> None:
 
 def test_no_representation_shows_a_key() -> None:
     shelf = Shelf()
-    update = shelf.insert(None, [version(key, device=DESKTOP) for key in KEYS])
+    update = shelf.insert(None, [version(key, device=DESKTOP) for key in PATHS])
     assert update.root is not None
     page = parse_page(unseal(update.root.key, Label.SEAL_CATALOG_PAGE, shelf.blocks[update.root.id]))
     assert isinstance(page, Inner)
@@ -137,4 +137,4 @@ def test_no_representation_shows_a_key() -> None:
     [("a", "a", True), ("a", "a/b", True), ("a", "a.txt", False), ("a", "ab/c", False), ("", "any/key", True)],
 )
 def test_a_folder_has_its_own_key_and_those_below_it(folder, key, expected):
-    assert any(key in keys for keys in KeyRange.of_folder(folder)) is expected
+    assert any(key in keys for keys in PathRange.of_folder(folder)) is expected

@@ -21,7 +21,7 @@ from capsa.core.catalog.folds import Fold, Folds
 from capsa.core.catalog.heads import Head, keep, make_head, newest, open_root
 from capsa.core.catalog.live import Siblings
 from capsa.core.catalog.pages import PageRef
-from capsa.core.catalog.scan import KeyRange
+from capsa.core.catalog.scan import PathRange
 from capsa.core.catalog.view import UnionCursor, look_up, look_up_all
 from capsa.core.ids import NetworkId, NodeId
 from capsa.core.keys import OwnerKeys
@@ -144,9 +144,9 @@ class CatalogMachine(RuleBasedStateMachine):
 
     def seen(self, device: Device) -> Versions:
         """What it sees in the trees, where the order within a key is that of Lamport times, then dots."""
-        cursor = UnionCursor(device.roots, KeyRange())
+        cursor = UnionCursor(device.roots, PathRange())
         found: Versions = {}
-        while (view := self.shelf.drive(cursor.next_key())) is not None:
+        while (view := self.shelf.drive(cursor.next_path())) is not None:
             order = [(entry.lamport, entry.dot) for entry in view.versions]
             assert order == sorted(order, reverse=True)
             found |= {entry.dot: (entry.key, entry.lamport) for entry in view.versions}

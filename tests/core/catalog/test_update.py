@@ -12,7 +12,7 @@ from capsa.core.catalog.entries import REMOVES_MAX, Dot, Entry, RemovalEntry, or
 from capsa.core.catalog.pages import PAGE_SIZE_MAX, Inner, PageRef, parse_page
 from capsa.core.catalog.update import Update
 from capsa.core.encryption import SEAL_OVERHEAD, unseal
-from capsa.core.files.names import KEY_SIZE_MAX
+from capsa.core.files.names import PATH_SIZE_MAX
 from capsa.core.ids import block_id
 from capsa.core.keys import Label
 from capsa.errors import FormatError, IntegrityError
@@ -102,7 +102,7 @@ def test_pages_of_full_size_keep_to_their_bound() -> None:
 def test_the_largest_entries_fit_into_pages() -> None:
     shelf = Shelf()
     dots = tuple(Dot(LAPTOP, 2**63 - 1, 2**32 - REMOVES_MAX + index) for index in range(REMOVES_MAX))
-    keys = [f"{number:04}".rjust(KEY_SIZE_MAX, "k") for number in range(200)]
+    keys = [f"{number:04}".rjust(PATH_SIZE_MAX, "k") for number in range(200)]
     entries = [RemovalEntry(key, Dot(LAPTOP, 2**63 - 1, 2**32 - 1), 2**63 - 1, dots) for key in keys]
     update = shelf.insert(None, entries, PAGE_SIZE_MAX)
     assert all(len(page.block) <= PAGE_SIZE_MAX + SEAL_OVERHEAD for page in update.pages)
@@ -111,7 +111,7 @@ def test_the_largest_entries_fit_into_pages() -> None:
 
 def test_keys_longer_than_small_pages_still_make_a_tree() -> None:
     shelf = Shelf()
-    entries = [version(f"{number:04}".rjust(KEY_SIZE_MAX, "k")) for number in range(33)]
+    entries = [version(f"{number:04}".rjust(PATH_SIZE_MAX, "k")) for number in range(33)]
     update = shelf.insert(None, entries, 1024)
     assert shelf.read(update.root) == entries
     assert height_of(shelf, update.root) <= 5

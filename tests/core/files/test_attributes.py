@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from capsa.core.catalog.entries import Dot, RemovalEntry
 from capsa.core.catalog.notes import as_entries, attributes_of, describe, note_on, read_attributes
-from capsa.core.catalog.view import KeyView
+from capsa.core.catalog.view import PathView
 from capsa.core.encoding import decode, encode
 from capsa.core.files.attributes import (
     ACCESS_ACL,
@@ -48,7 +48,7 @@ def test_the_newest_note_counts_for_its_own_version_and_removes_nothing():
     old, new = version("a"), replace(version("a", 2), root=b"\x07" * 32)
     later = note_on(describe(old, RICH.encode()), Dot(old.dot.device, 3, 0), 3)
     for entries in itertools.permutations([*as_entries(describe(old, PLAIN.encode())), new, later]):
-        view = KeyView.of("a", entries)
+        view = PathView.of("a", entries)
         assert [*map(read_attributes, view.versions)] == [None, RICH]
         assert (view.removed, view.removals) == ((), ())
 
@@ -64,7 +64,9 @@ def test_what_is_too_long_is_named_and_the_rest_fits_a_note():
     assert set(EXTENDED) < set(extras.extended)
     longest = b"\x01" * ATTRIBUTES_SIZE_MAX
     bare, note = as_entries(describe(version("a"), longest))
-    assert attributes_of(KeyView.of("a", [bare, decode(RemovalEntry, encode(note), size_max=2**16)]).current) == longest
+    assert (
+        attributes_of(PathView.of("a", [bare, decode(RemovalEntry, encode(note), size_max=2**16)]).current) == longest
+    )
 
 
 @pytest.mark.parametrize(

@@ -19,7 +19,7 @@ from capsa.core.files.filenames import (
     spell_target,
     unspell,
 )
-from capsa.core.files.names import check_new_key, is_sound, spellings
+from capsa.core.files.names import check_new_path, is_sound, spellings
 from capsa.core.files.pages import check_name, name_on_page
 
 VECTORS = json.loads((Path(__file__).parents[2] / "vectors" / "names.json").read_text("utf-8"))
@@ -53,7 +53,7 @@ def test_every_name_has_a_key_and_comes_back(name: bytes) -> None:
     assert unspell(usual) == (name if has_spelling(usual) else usual.encode())
     assert spell(unspell(usual)) == usual
     for part in (exact, usual):
-        assert check_new_key(f"a/{part}/b") == f"a/{part}/b"
+        assert check_new_path(f"a/{part}/b") == f"a/{part}/b"
         assert is_sound(part) and (part.isascii() or is_spelling(part))
         check_name(name_on_page(part))
 

@@ -13,16 +13,16 @@ from hypothesis import strategies as st
 
 from capsa.core.files.filenames import spell_exactly
 from capsa.core.files.names import (
-    as_key,
-    check_key,
-    check_new_key,
+    as_stored_path,
+    check_new_path,
+    check_path,
     check_prefix,
     folders_of,
     is_sound,
     last_part,
     prefix_spellings,
     spellings,
-    typed_new_key,
+    typed_new_path,
 )
 from capsa.errors import UsageError
 
@@ -31,26 +31,26 @@ VECTORS = json.loads((Path(__file__).parents[2] / "vectors" / "names.json").read
 
 @pytest.mark.parametrize("vector", VECTORS["keys"], ids=lambda vector: vector["why"])
 def test_keys(vector: dict[str, str]) -> None:
-    assert check_key(vector["in"]).encode().hex() == vector["utf8"]
+    assert check_path(vector["in"]).encode().hex() == vector["utf8"]
 
 
 @pytest.mark.parametrize("vector", VECTORS["refused"], ids=lambda vector: vector["why"])
 def test_refused_keys(vector: dict[str, str]) -> None:
     with pytest.raises(UsageError) as caught:
-        check_key(vector["in"])
+        check_path(vector["in"])
     assert caught.value.hint
 
 
 @pytest.mark.parametrize("vector", VECTORS["reserved"], ids=lambda vector: vector["why"])
 def test_reserved_characters_are_read_and_not_written(vector: dict[str, str]) -> None:
-    assert check_key(vector["in"]) == vector["in"]
+    assert check_path(vector["in"]) == vector["in"]
     with pytest.raises(UsageError, match="reserved"):
-        check_new_key(vector["in"])
+        check_new_path(vector["in"])
 
 
 @pytest.mark.parametrize("vector", VECTORS["not reserved"] + VECTORS["keys"], ids=lambda vector: vector["why"])
 def test_all_other_keys_can_be_written(vector: dict[str, str]) -> None:
-    assert check_new_key(vector["in"]) == check_key(vector["in"])
+    assert check_new_path(vector["in"]) == check_path(vector["in"])
 
 
 @pytest.mark.parametrize(
@@ -100,17 +100,17 @@ def test_a_key_may_be_typed_as_a_path(path: str, key: str) -> None:
 
 
 def test_a_new_key_may_be_typed_as_a_path() -> None:
-    assert typed_new_key("./photos/x", folder=False) == typed_new_key("/photos/x/", folder=True) == "photos/x"
+    assert typed_new_path("./photos/x", folder=False) == typed_new_path("/photos/x/", folder=True) == "photos/x"
     with pytest.raises(UsageError, match="names a folder"):
-        typed_new_key("photos/", folder=False)
+        typed_new_path("photos/", folder=False)
     for path, folder in (("", False), ("/", True), (".", True)):
         with pytest.raises(UsageError):
-            typed_new_key(path, folder=folder)
+            typed_new_path(path, folder=folder)
 
 
 @pytest.mark.parametrize("path", ["", ".", "./", "/"])
 def test_a_path_to_all_keys_is_a_prefix_and_no_key(path: str) -> None:
-    assert as_key(path) == ""
+    assert as_stored_path(path) == ""
     assert prefix_spellings(path) == ("",)
     with pytest.raises(UsageError):
         spellings(path)
@@ -126,7 +126,7 @@ def test_a_path_that_leads_elsewhere_is_no_key(path: str) -> None:
 def test_stored_keys_are_sound_if_any_python_could_have_written_them(text: str) -> None:
     """The same rules but for the normal form, which is the only one that depends on tables."""
     try:
-        assert is_sound(check_key(text))
+        assert is_sound(check_path(text))
     except UsageError:
         with suppress(UnicodeEncodeError):
             assert not is_sound(text)
@@ -135,16 +135,16 @@ def test_stored_keys_are_sound_if_any_python_could_have_written_them(text: str) 
 @given(st.text(max_size=40))
 def test_the_normal_form_is_its_own(text: str) -> None:
     try:
-        key = check_key(text)
+        key = check_path(text)
     except UsageError:
         return
-    assert check_key(key) == key
-    assert check_key("/".join((*list(folders_of(key))[-1:], last_part(key)))) == key
+    assert check_path(key) == key
+    assert check_path("/".join((*list(folders_of(key))[-1:], last_part(key)))) == key
 
 
 def test_a_huge_text_is_refused_without_being_normalised() -> None:
     with pytest.raises(UsageError, match="longer"):
-        check_key("e\u0301" * 100_000)
+        check_path("e\u0301" * 100_000)
 
 
 @pytest.mark.parametrize(("text", "prefix"), [("", ""), ("a", "a"), ("a/", "a/"), ("e\u0301/", "\u00e9/")])

@@ -9,7 +9,7 @@ from capsa.api.backup import mass_changes
 from capsa.core.catalog.entries import MOVED, Dot, RemovalEntry, VersionEntry
 from capsa.core.catalog.labels import Labels, with_labels
 from capsa.core.catalog.notes import as_entries
-from capsa.core.catalog.view import KeyView
+from capsa.core.catalog.view import PathView
 from capsa.core.files.pages import Kind
 from capsa.core.health.mass_changes import ChangeTally, ChangeWatch, FolderChange
 from tests.core.catalog.samples import removal, version
@@ -31,7 +31,7 @@ def view(key, history):
             fields = (Kind.FILE, 1, "text/plain", 0, digest, digest, bytes(16), digest, 1, 1, 0)
             entries.append(VersionEntry(key, dot, lamport, *fields))
             dots.append(dot)
-    return KeyView.of(key, entries)
+    return PathView.of(key, entries)
 
 
 def after(histories, watch=WATCH, now=NOW, lamport=9):
@@ -95,7 +95,7 @@ def test_objects_that_a_program_made_and_deleted_since_are_no_alarm(stored_at, h
     tally = ChangeTally(WATCH)
     for number in range(30):
         made = with_labels(version(f"locks/{number}", stored_at), Labels())
-        tally.add(KeyView.of(made.key, [*as_entries(made), removal(made, 4)]))
+        tally.add(PathView.of(made.key, [*as_entries(made), removal(made, 4)]))
     assert tally.result(9, NOW).hit == hit
 
 

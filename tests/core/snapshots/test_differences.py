@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.pages import PageRef
-from capsa.core.catalog.scan import KeyRange
+from capsa.core.catalog.scan import PathRange
 from capsa.core.files.pages import MEDIA_TYPE_FOLDER_METADATA, Kind
 from capsa.core.snapshots.differences import Differences
 from tests.core.catalog.samples import DESKTOP, Shelf, removal, version
@@ -23,10 +23,10 @@ def stored(files: dict[str, int]) -> list[VersionEntry]:
 
 
 def differing(
-    shelf: Shelf, before: Iterable[PageRef | None], after: Iterable[PageRef | None], keys: KeyRange | None = None
+    shelf: Shelf, before: Iterable[PageRef | None], after: Iterable[PageRef | None], keys: PathRange | None = None
 ) -> list[tuple[str, int | None, int | None]]:
     """The keys that differ, with the numbers of their versions."""
-    differences = Differences([*before], [*after], keys or KeyRange())
+    differences = Differences([*before], [*after], keys or PathRange())
     found = []
     while (one := shelf.drive(differences.next_one())) is not None:
         was, is_now = (None if each is None else each.dot.sequence for each in (one.before, one.after))
@@ -63,7 +63,7 @@ def test_pages_that_both_have_are_not_read() -> None:
 def test_only_a_range_is_compared() -> None:
     shelf = Shelf()
     root = shelf.insert(None, stored({f"{folder}/{number}": 1 for folder in "abc" for number in range(99)})).root
-    found = differing(shelf, [None], [root], KeyRange.under("b/"))
+    found = differing(shelf, [None], [root], PathRange.under("b/"))
     assert [key for key, _, _ in found] == sorted(f"b/{number}" for number in range(99))
 
 

@@ -6,14 +6,14 @@ from itertools import pairwise
 
 from capsa.core.snapshots.listing import layers
 
-KEYS = ["a", "docs", "docs-2", "docs/a", "docs/sub", "docs/sub/b", "docs/z", "docs0", "photos", "photos/a", "z"]
+PATHS = ["a", "docs", "docs-2", "docs/a", "docs/sub", "docs/sub/b", "docs/z", "docs0", "photos", "photos/a", "z"]
 
 
 def _told(prefixes: list[str]) -> list[str | None]:
     """By which folder's snapshot each of the keys is told."""
     found = layers(prefixes)
     assert all(one.high is not None and one.high <= other.low for (one, _), (other, _) in pairwise(found))
-    return [next((prefixes[place] for keys, place in found if key in keys), None) for key in KEYS]
+    return [next((prefixes[place] for keys, place in found if key in keys), None) for key in PATHS]
 
 
 def test_the_last_that_has_a_key_tells_of_it() -> None:
@@ -21,4 +21,4 @@ def test_the_last_that_has_a_key_tells_of_it() -> None:
     assert _told([other, docs, sub]) == [other, docs, other, docs, sub, sub, docs, other, other, other, other]
     assert _told([docs, sub]) == [None, docs, None, docs, sub, sub, docs, None, None, None, None]
     assert _told([sub, docs]) == [None, docs, None, docs, docs, docs, docs, None, None, None, None]
-    assert _told([docs, other]) == [other] * len(KEYS)
+    assert _told([docs, other]) == [other] * len(PATHS)

@@ -8,7 +8,7 @@ from typing import Final
 
 from capsa.core.catalog import pages as catalog
 from capsa.core.catalog.entries import NewerEntry, encode_entry, read_entry
-from capsa.core.catalog.view import KeyView
+from capsa.core.catalog.view import PathView
 from capsa.core.compression import Compressor
 from capsa.core.encoding import encode
 from capsa.core.encryption import SUITE_COMPRESSED, seal
@@ -111,7 +111,7 @@ def _entry(data: bytes) -> None:
     entry = read_entry(data)
     assert encode_entry(entry) == data
     if not isinstance(entry, NewerEntry) or entry.known:
-        for version in KeyView.of(entry.key, [entry]).versions:
+        for version in PathView.of(entry.key, [entry]).versions:
             assert parse_cap(format_cap(version.cap)) == version.cap
 
 

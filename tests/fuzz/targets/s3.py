@@ -8,7 +8,7 @@ from typing import Final
 from capsa.core.catalog.labels import labels_of
 from capsa.core.catalog.notes import describe
 from capsa.core.files.attributes import ATTRIBUTES_SIZE_MAX
-from capsa.core.files.exact_names import key_of_name, name_of_key
+from capsa.core.files.exact_names import name_of_path, path_of_name
 from capsa.frontends.s3 import documents
 from capsa.frontends.s3.bodies import Body
 from capsa.frontends.s3.messages import Request
@@ -37,7 +37,7 @@ def _chunks(data):
 
 def _name(data):
     name = data.decode(errors="replace")
-    assert name_of_key(key_of_name(name)) == name.removesuffix("/")
+    assert name_of_path(path_of_name(name)) == name.removesuffix("/")
 
 
 def _labels(data):

@@ -15,9 +15,9 @@ from capsa.client.scan.exclusions import NO_RULES
 from capsa.core.files.caps import Cap, format_cap, parse_cap
 from capsa.core.files.filenames import has_spelling, spell, spell_exactly, unspell
 from capsa.core.files.names import (
-    KEY_SIZE_MAX,
-    check_key,
-    check_new_key,
+    PATH_SIZE_MAX,
+    check_new_path,
+    check_path,
     check_prefix,
     folders_of,
     last_part,
@@ -92,10 +92,10 @@ def _key(data: bytes) -> None:
     text = typed(data)
     with suppress(CapsaError):
         assert check_prefix(text).rstrip("/") == unicodedata.normalize("NFC", text).rstrip("/")
-    key = check_key(text)
-    assert check_key(key) == key == unicodedata.normalize("NFC", text)
-    assert 0 < len(key.encode()) <= KEY_SIZE_MAX
-    assert all(check_key(folder) == folder for folder in folders_of(key))
+    key = check_path(text)
+    assert check_path(key) == key == unicodedata.normalize("NFC", text)
+    assert 0 < len(key.encode()) <= PATH_SIZE_MAX
+    assert all(check_path(folder) == folder for folder in folders_of(key))
     assert last_part(key) not in ("", ".", "..") and not any(ord(character) < ord(" ") for character in key)
 
 
@@ -105,8 +105,8 @@ def _file_name(data: bytes) -> None:
     if name not in (b"", b".", b".."):
         for part in (spell(name), spell_exactly(name)):
             assert unspell(part) == name or not has_spelling(part)
-            if len(part.encode()) <= KEY_SIZE_MAX:
-                assert check_new_key(part) == part
+            if len(part.encode()) <= PATH_SIZE_MAX:
+                assert check_new_path(part) == part
                 assert b"\\" in name or part in spellings(safe_line(part))
     key = data.decode(errors="replace")
     assert unspell(key).count(b"/") == key.count("/")

@@ -17,7 +17,7 @@ from tests.node.network import Client, live, noise, write
 M = TypeVar("M", bound=Message)
 
 
-async def keys_of(client: Client) -> list[str]:
+async def paths_of(client: Client) -> list[str]:
     return [view.key async for view in (await client.files.catalog.contents()).scan()]
 
 
@@ -44,7 +44,7 @@ async def test_a_head_whose_lock_has_passed_on_is_made_anew(tmp_path: Path, monk
         monkeypatch.setattr(first.link, "ask_on", ask_on_a_line_that_breaks)
         await first.put(one, "one")
         assert broken
-        assert await keys_of(second) == ["one", "other"]
+        assert await paths_of(second) == ["one", "other"]
 
 
 async def test_a_head_is_refused_from_whoever_does_not_hold_the_lock(tmp_path: Path) -> None:
@@ -63,4 +63,4 @@ async def test_several_puts_over_one_line_all_stay(tmp_path: Path) -> None:
     paths = [write(tmp_path / name, noise(20, name)) for name in names]
     async with live(tmp_path, "ann", copies=0) as network, network.client("ann") as ann:
         await asyncio.gather(*(ann.put(path, path.name) for path in paths))
-        assert await keys_of(ann) == names
+        assert await paths_of(ann) == names

@@ -21,9 +21,9 @@ from capsa.client.commit.removal import Removed
 from capsa.client.listings.snapshots import read_snapshots
 from capsa.client.needs.releases import ReleaseGate
 from capsa.client.needs.walk import NeededData
-from capsa.core.catalog.disk_names import full_key
-from capsa.core.catalog.scan import KeyRange
-from capsa.core.catalog.view import KeyView
+from capsa.core.catalog.disk_names import full_path
+from capsa.core.catalog.scan import PathRange
+from capsa.core.catalog.view import PathView
 from capsa.core.files.mirror import ALL_MAY_GO
 from capsa.core.messages import LIST_MAX
 from capsa.core.snapshots.listing import UNCLAIMED
@@ -81,16 +81,16 @@ class Deletions:
             if waiting := await find_waiting(gate, views):
                 raise CopiesPendingError(len(waiting))
 
-    async def _check_shown(self, views: Sequence[KeyView]) -> None:
+    async def _check_shown(self, views: Sequence[PathView]) -> None:
         """Note whether lasting snapshots show the current versions of some keys."""
         link, contents = self._connection.link, await self._connection.contents()
         lasting = [one for one in await read_snapshots(link, contents) if not one.interim]
         needed = await NeededData.open(link, contents, lasting)
-        shown = needed.pages.versions([KeyRange.only(view.key) for view in views])
+        shown = needed.pages.versions([PathRange.only(view.key) for view in views])
         dots = {version.dot async for version, _ in shown if version.claim != UNCLAIMED}
         given_up = given_up_until(self._connection.home.root, self._key)
         current = (view.versions[0] for view in views)
-        unshown = (full_key(one) for one in current if one.dot not in dots and one.lamport > given_up)
+        unshown = (full_path(one) for one in current if one.dot not in dots and one.lamport > given_up)
         self._unshown = self._unshown or next(unshown, "")
 
     async def _snapshot_if_needed(self) -> None:

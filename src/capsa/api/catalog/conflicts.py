@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 from capsa.api.home.connection import CommandContext
 from capsa.client.batches import abatched
 from capsa.client.catalog.current import CurrentContents
-from capsa.core.catalog.view import KeyView
+from capsa.core.catalog.view import PathView
 from capsa.core.conflicts import conflicting_versions, note_for_acknowledgement
 from capsa.core.files.names import Spellings
 from capsa.core.files.restore_paths import Selection
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from capsa.client.commit.recorder import CatalogTransaction
 
 
-async def find_conflicts(connection: CommandContext, path: Spellings) -> AsyncIterator[KeyView]:
+async def find_conflicts(connection: CommandContext, path: Spellings) -> AsyncIterator[PathView]:
     """Yield the keys with conflicting versions at a path or below it. Snapshots and published folders have none."""
     if isinstance(contents := await connection.shown(), CurrentContents):
         async for view in contents.scan_folder(await contents.spelling(path)):
@@ -36,7 +36,7 @@ async def acknowledge_conflicts(connection: CommandContext, path: str = "") -> i
     return count
 
 
-async def _record(views: Sequence[KeyView], transaction: CatalogTransaction) -> None:
+async def _record(views: Sequence[PathView], transaction: CatalogTransaction) -> None:
     for view in views:
         transaction.add_removal(view.key, note_for_acknowledgement(view))
     await transaction.publish()

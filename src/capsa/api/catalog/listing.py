@@ -17,8 +17,8 @@ from capsa.client.catalog.versions import number_versions, pick, version_id
 from capsa.client.copies.counts import ask_copies, each_copies, with_conflicts
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.live import Siblings
-from capsa.core.catalog.scan import KeyRange
-from capsa.core.catalog.view import KeyView
+from capsa.core.catalog.scan import PathRange
+from capsa.core.catalog.view import PathView
 from capsa.core.files.names import Spellings, prefix_spellings, spellings
 from capsa.errors import UsageError
 
@@ -58,23 +58,23 @@ async def browse(connection: CommandContext, prefix: str, *, delimiter: str, aft
     check_limit(limit)
     contents = await connection.shown()
     begin = await contents.spelling(prefix_spellings(prefix), prefix=True)
-    keys = KeyRange.under(begin)
+    keys = PathRange.under(begin)
     if after:
         is_folder = delimiter and after.endswith(delimiter)
-        beyond = max(keys.low, KeyRange.under(after).high or "")
-        keys = KeyRange(beyond, keys.high) if is_folder else keys.after(after)
+        beyond = max(keys.low, PathRange.under(after).high or "")
+        keys = PathRange(beyond, keys.high) if is_folder else keys.after(after)
     cursor = contents.live(keys)
-    views: list[KeyView] = []
+    views: list[PathView] = []
     folders: list[str] = []
     last = ""
-    while (view := await contents.drive(cursor.next_key())) is not None:
+    while (view := await contents.drive(cursor.next_path())) is not None:
         if len(views) + len(folders) == limit:
             break
         name, found, _ = view.key[len(begin) :].partition(delimiter) if delimiter else ("", "", "")
         if found:
             last = f"{begin}{name}{delimiter}"
             folders.append(last)
-            cursor.skip_to(KeyRange.under(last).high or "")
+            cursor.skip_to(PathRange.under(last).high or "")
         else:
             last = view.key
             views.append(view)
@@ -114,7 +114,7 @@ async def read_link(connection: CommandContext, link: VersionEntry) -> str:
     return (await connection.reader().open(link.cap)).link_target
 
 
-async def complete_key(root: Path, prefix: str, unlock: Unlock, limit: int) -> AsyncIterator[str]:
+async def complete_path(root: Path, prefix: str, unlock: Unlock, limit: int) -> AsyncIterator[str]:
     """Yield up to `limit` keys and folders that begin with a prefix. Needs the home's running node, and starts none."""
     home = DataDirectory.open(root)
     with closing(link_to_node(home)) as link:

@@ -10,7 +10,7 @@ from capsa.api.home.connection import CommandContext
 from capsa.client.catalog.contents import CatalogView
 from capsa.client.catalog.versions import pick
 from capsa.core.catalog.entries import VersionEntry
-from capsa.core.catalog.view import KeyView
+from capsa.core.catalog.view import PathView
 from capsa.core.files.caps import looks_like_cap
 from capsa.core.files.names import Spellings, nothing_under, usual
 from capsa.errors import NotFoundError, UsageError
@@ -21,7 +21,7 @@ async def find_version(connection: CommandContext, key: Spellings, wanted: str |
     return pick(await find_history(connection, key), wanted)
 
 
-async def find_history(connection: CommandContext, key: Spellings) -> KeyView:
+async def find_history(connection: CommandContext, key: Spellings) -> PathView:
     """Return all versions of a key in `view_now`; `NotFoundError`."""
     return await find_view(await (await view_now(connection, key)).shown(), key)
 
@@ -39,7 +39,7 @@ async def view_now(connection: CommandContext, asked: Spellings = ("",)) -> Comm
     return replace(connection, view=await connection.shown())
 
 
-async def find_keys(connection: CommandContext, keys: Sequence[Spellings]) -> list[str]:
+async def find_paths(connection: CommandContext, keys: Sequence[Spellings]) -> list[str]:
     """Return the spelling of each key under which something is stored, or was."""
     if all(len(spellings) == 1 for spellings in keys):  # as nearly always: the catalog need not be read
         return [spellings[0] for spellings in keys]
@@ -47,7 +47,7 @@ async def find_keys(connection: CommandContext, keys: Sequence[Spellings]) -> li
     return [await contents.spelling(spellings) for spellings in keys]
 
 
-async def find_view(contents: CatalogView, spellings: Spellings) -> KeyView:
+async def find_view(contents: CatalogView, spellings: Spellings) -> PathView:
     """Return the versions of a key, at least one; `NotFoundError`.
 
     Raises `UsageError` for a cap, and does not repeat it: it is a secret.

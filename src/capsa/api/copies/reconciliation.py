@@ -32,7 +32,7 @@ from capsa.core.control.claims import RepeatReleases
 from capsa.core.control.commands import Done
 from capsa.core.copies.grades import TargetCoverage
 from capsa.core.copies.reconciliation import WEEK_SECONDS
-from capsa.core.files.names import as_key
+from capsa.core.files.names import as_stored_path
 from capsa.core.health.targets import advise_other_disk
 from capsa.errors import IncompleteError, UsageError
 
@@ -54,13 +54,13 @@ async def verify_and_count(
     targets = await update_targets(connection, check=deep, progress=observers.get("progress", ignore_progress))
     repair = (await ask_coverage(connection)).replace_members
     report = await verify_copies(connection, key, deep=deep, repair=repair, **observers)
-    may_renew = repair and report.missing and not as_key(key)
+    may_renew = repair and report.missing and not as_stored_path(key)
     if may_renew and (await cached_summary(connection.link)).suspects_loss:
         report.renewed = await renew_claims(connection)
     if report.renewed:
         targets = [one.after(targets) for one in await update_targets(connection)]
         report.update(await verify_copies(connection, repair=True))
-    if not as_key(key):
+    if not as_stored_path(key):
         report.lost_catalogs = await find_lost_catalogs(connection)
     has_found_fault = report.missing or report.damaged_snapshots or report.lost_catalogs
     if has_found_fault or (await cached_summary(connection.link)).suspects_loss:
@@ -110,11 +110,11 @@ async def repair_copies(
     The targets that are present are read whole first, and their damaged blocks are written again.
     With `release_unneeded`, unexplained claims do not wait for a week. Raises as `verify_copies` and `release_claims`.
     """
-    if as_key(key) and release_unneeded:
+    if as_stored_path(key) and release_unneeded:
         raise UsageError("Unneeded data belongs to no file or folder.", "Leave out the name.")
     targets = await update_targets(connection, check=True, progress=observers.get("progress", ignore_progress))
     deep = (await ask_coverage(connection)).replace_members  # no holder's proof would reveal local damage
-    if as_key(key):
+    if as_stored_path(key):
         report = await verify_copies(connection, key, deep=deep, repair=True, **observers)
         return await _add_targets(connection, report, targets)
     await wait_for_inheritance(connection.link)

@@ -23,11 +23,11 @@ from capsa.client.link import ControlClient
 from capsa.client.needs.unneeded import disregard_unnamed
 from capsa.client.needs.walk import Need, NeededData
 from capsa.core.catalog.entries import VersionEntry
-from capsa.core.catalog.scan import KeyRange, KeyRanges
+from capsa.core.catalog.scan import PathRange, PathRanges
 from capsa.core.control.copies import Repairs, RepairsReply
 from capsa.core.copies.grades import Grade, Replication
 from capsa.core.copies.holder_status import bits_of
-from capsa.core.files.names import as_key, nothing_under, prefix_spellings
+from capsa.core.files.names import as_stored_path, nothing_under, prefix_spellings
 from capsa.core.files.pages import DEFAULT_SHAPE, Shape
 from capsa.core.files.restore_paths import Selection
 from capsa.core.hash_set import HashSet
@@ -139,7 +139,7 @@ async def verify_copies(
     """
     link, contents = connection.link, await connection.contents()
     refuse_caps(key)
-    within = await _select(contents, key) if as_key(key) else None
+    within = await _select(contents, key) if as_stored_path(key) else None
     if repair:
         await wait_for_inheritance(link)
         await disregard_unnamed(link, contents)
@@ -180,9 +180,9 @@ class _Pass:
         self._damaged = 0
         self._imports = bits_of(place for place, one in enumerate(needed.snapshots) if one.imported)
         """The imported snapshots, as a bit mask like `Need.snapshots`."""
-        self._imported_keys = HashSet()
+        self._imported_paths = HashSet()
 
-    async def run(self, within: Sequence[KeyRange] | None) -> CopyReport:
+    async def run(self, within: Sequence[PathRange] | None) -> CopyReport:
         needed, report = self._needed, self._report
         needs = needed.everything() if within is None else (need async for _, need in needed.versions(within))
         async for batch in abatched(needs, BATCH_MAX):
@@ -193,11 +193,11 @@ class _Pass:
                 await self._verifier.verify_pages(self._metadata, pages, needed.contents.copies)
         if within is None:
             self._add(self._metadata)
-        asked = KeyRanges(within or [KeyRange()])
+        asked = PathRanges(within or [PathRange()])
         selected = bits_of(
             place
             for place, one in enumerate(needed.snapshots)
-            if any(map(asked.within, KeyRange.of_folder(one.prefix)))
+            if any(map(asked.within, PathRange.of_folder(one.prefix)))
         )
         damaged = needed.select((self._damaged | needed.pages.lost) & selected)
         report.unchecked_snapshots = (needed.pages.out_of_reach & selected).bit_count()
@@ -220,10 +220,10 @@ class _Pass:
 
     async def _count_imported(self, versions: Sequence[VersionEntry]) -> None:
         """Count each file of an imported snapshot once. Files that the catalog lists are counted already."""
-        keys = {one.key for one in versions if not one.is_folder_metadata and one.key not in self._imported_keys}
+        keys = {one.key for one in versions if not one.is_folder_metadata and one.key not in self._imported_paths}
         if keys:
             for key, view in (await self._needed.contents.look_up_all(keys)).items():
-                self._imported_keys.add(key)
+                self._imported_paths.add(key)
                 self._report.files += not view.versions
 
     async def _verify_shown(self, shown: Sequence[tuple[VersionEntry, Need]]) -> None:
@@ -286,11 +286,11 @@ async def _finish_repairs(link: ControlClient) -> int:
         await asyncio.sleep(_LOOK_SECONDS)
 
 
-async def _select(contents: CurrentContents, key: str) -> list[KeyRange]:
+async def _select(contents: CurrentContents, key: str) -> list[PathRange]:
     """Return the keys that are meant: the file or folder of that name, else those that begin so."""
     folder = await contents.spelling(Selection.spellings(key))
-    named = KeyRange.of_folder(folder)[-1:] if key.endswith("/") else KeyRange.of_folder(folder)
+    named = PathRange.of_folder(folder)[-1:] if key.endswith("/") else PathRange.of_folder(folder)
     for keys in named:
         if await contents.kept(keys, 1):
             return named
-    return [KeyRange.under(await contents.spelling(prefix_spellings(key), prefix=True))]
+    return [PathRange.under(await contents.spelling(prefix_spellings(key), prefix=True))]

@@ -36,7 +36,7 @@ from capsa.client.copies.replication import cached_summary
 from capsa.client.files.disk_paths import part_of
 from capsa.core.backups import FolderRecord, describe_schedule
 from capsa.core.control.claims import BIN_DAYS
-from capsa.core.files.names import SEPARATOR, check_new_key
+from capsa.core.files.names import SEPARATOR, check_new_path
 from capsa.core.health.lost_catalogs import describe_lost_catalogs
 from capsa.core.schedule import BackupSettings, describe_failures, history_of
 from capsa.core.snapshots.rules import KEEP_EVERYTHING, KeepRules, default_rules, describe_rules
@@ -208,16 +208,16 @@ async def _find_rule(connection: CommandContext, folder: str) -> tuple[BackupSet
         )
     taken = {one.key for one in others} | {one.key for one in read_schedules(root)}
     albums = {one.key.partition(SEPARATOR)[0] for one in await list_published(connection)}  # all members would read it
-    key = await _free_key(connection, path, taken | albums)
+    key = await _free_stored_path(connection, path, taken | albums)
     return replace(new_rule(path, key), every=_EVERY_S, forget=_RULES), True
 
 
-async def _free_key(connection: CommandContext, path: Path, taken: set[str]) -> str:
+async def _free_stored_path(connection: CommandContext, path: Path, taken: set[str]) -> str:
     """Return the folder's name; with that of this computer, and then a number, if a folder or a program has it."""
     name = part_of(path.name)
     computer = part_of((await connection.roster()).device_name(connection.home.node).replace(SEPARATOR, "-"))
     for key in (name, f"{name} ({computer or 1})", *(f"{name} ({number})" for number in range(2, _NAMES_TRIED))):
-        if key not in taken and not await find_clash(connection, str(path), check_new_key(key)):
+        if key not in taken and not await find_clash(connection, str(path), check_new_path(key)):
             with suppress(RefusedError):
                 await check_backup_folder(connection, key)
                 return key

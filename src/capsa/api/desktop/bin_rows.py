@@ -16,7 +16,7 @@ from capsa.api.restore.removed_files import BackupFolders, write_to_disk
 from capsa.api.results import FailedFile, StoredFile
 from capsa.client.bin.listing import removed_of
 from capsa.client.catalog.contents import CatalogView
-from capsa.core.catalog.scan import KeyRange
+from capsa.core.catalog.scan import PathRange
 from capsa.core.files.names import SEPARATOR, folders_of, prefix_spellings, spellings
 from capsa.core.files.restore_paths import Selection
 
@@ -68,7 +68,7 @@ async def list_rows(connection: CommandContext, folder: str = "", *, after: str 
         if not (rows and rows[-1].key.endswith(SEPARATOR) and entry.key.startswith(rows[-1].key)):
             if len(rows) == limit:
                 return BinRows(tuple(rows), last, tuple(sorted(silent)))
-            key = await _row_key(contents, entry, prefix)
+            key = await _row_path(contents, entry, prefix)
             rows = [row for row in rows if row.key != key]  # it was stored empty, and filled later
             rows.append(BinRow(key, entry.state, until=entry.until))
         _add(rows[-1], entry)
@@ -76,7 +76,7 @@ async def list_rows(connection: CommandContext, folder: str = "", *, after: str 
     return BinRows(tuple(rows), None, tuple(sorted(silent)))
 
 
-async def _row_key(contents: CatalogView, entry: BinDetails, prefix: str) -> str:
+async def _row_path(contents: CatalogView, entry: BinDetails, prefix: str) -> str:
     """Return the outermost folder below a prefix that went with a version, or else its own key."""
     for folder in folders_of(entry.key):
         if len(folder) >= len(prefix) and not await contents.is_folder(folder):
@@ -106,7 +106,7 @@ async def take_back(connection: CommandContext, row: str, *, to_disk: bool = Fal
     folders = await BackupFolders.find(connection) if to_disk else BackupFolders({})
     removed = [one.version for one in removed_of(await contents.look_up(key), contents)]
     is_in_the_way = not is_folder and folders.has_other(key, next(iter(removed), None))
-    to = await _free_key(contents, folders, key) if is_taken or is_in_the_way else None
+    to = await _free_stored_path(contents, folders, key) if is_taken or is_in_the_way else None
     done = TakenBack(to or key)
     restored = await _count(restore(connection, [(key,)], recursive=is_folder or not is_taken, to=to), done)
     if to_disk:
@@ -135,10 +135,10 @@ async def _count(results: AsyncIterator[object], done: TakenBack) -> list[str]:
 
 
 async def _is_taken(contents: CatalogView, key: str) -> bool:
-    return any([await contents.views(keys, 1) for keys in KeyRange.of_folder(key)])
+    return any([await contents.views(keys, 1) for keys in PathRange.of_folder(key)])
 
 
-async def _free_key(contents: CatalogView, folders: BackupFolders, key: str) -> str:
+async def _free_stored_path(contents: CatalogView, folders: BackupFolders, key: str) -> str:
     stem, extension = splitext(key)
     names = (f"{stem} (restored{f' {number}' * (number > 1)}){extension}" for number in count(1))
     return await anext(name for name in names if not (folders.has_other(name, None) or await _is_taken(contents, name)))

@@ -29,7 +29,7 @@ from capsa.client.needs.walk import NeededData
 from capsa.client.puts.file_writer import FileWriter
 from capsa.client.puts.mirror import FolderMirror, StoredFolder
 from capsa.client.scan.walk import shown
-from capsa.core.catalog.view import KeyView
+from capsa.core.catalog.view import PathView
 from capsa.core.files.mirror import FEW, MirrorLimit
 from capsa.core.ids import NodeId
 from capsa.core.text.quantities import count_of
@@ -78,7 +78,7 @@ async def finish_put(
     for one in made[reported:]:
         yield one
     for path in sources.paths if snapshot and not dry_run else ():
-        key = sources.key_of(path)
+        key = sources.stored_path_of(path)
         if key and sources.findings is not None and path in sources.findings.mounts:
             run = await RunSnapshot.open(connection, sources, path)
             try:
@@ -107,7 +107,7 @@ class Mirror:
         sources: PutSources,
         limit: MirrorLimit | None,
         predecessors: Collection[NodeId] = (),
-        on_gone: Callable[[Sequence[KeyView]], Awaitable[None]] | None = None,
+        on_gone: Callable[[Sequence[PathView]], Awaitable[None]] | None = None,
         *,
         track: Callable[[str, str], Sequence[str]] = lambda folder, key: (),
     ) -> None:
@@ -125,10 +125,10 @@ class Mirror:
                 files,
                 StoredFolder(
                     path,
-                    sources.key_of(path),
+                    sources.stored_path_of(path),
                     sources.exclusions.of(path),
                     borders=sources.borders_of(Path(path)),
-                    former=track(path, sources.key_of(path)),
+                    former=track(path, sources.stored_path_of(path)),
                 ),
                 sources.unstored,
                 predecessors,
@@ -192,7 +192,7 @@ class Mirror:
             going.append(gone)
 
 
-async def find_waiting(gate: ReleaseGate, views: Sequence[KeyView]) -> set[str]:
+async def find_waiting(gate: ReleaseGate, views: Sequence[PathView]) -> set[str]:
     """Return the keys that cannot be removed yet: a snapshot or a renamed file needs their copies."""
     versions = [version for view in views for version in view.versions]
     waiting = (await gate.check(versions)).waiting if versions else set()

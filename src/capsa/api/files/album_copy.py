@@ -25,7 +25,7 @@ from capsa.client.thumbnails.foreign import mark_foreign
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.files.caps import Cap
-from capsa.core.files.names import check_new_key, nothing_under
+from capsa.core.files.names import check_new_path, nothing_under
 from capsa.core.files.pages import Kind
 from capsa.core.files.restore_paths import Selection
 from capsa.core.text.times import moment
@@ -44,7 +44,7 @@ async def save_published(connection: CommandContext, source: str, target: str) -
     A file whose name is taken by other bytes gets a number: `sea (2).jpg`. A repeat stores only what is missing. The
     error of a damaged or refused file is raised after the rest is stored.
     """
-    target = check_new_key(target)
+    target = check_new_path(target)
     album = await open_published(connection, source)
     source = await album.spelling(Selection.spellings(source))
     files = (one async for view in album.scan_folder(source) if (one := view.current) and one.kind is Kind.FILE)
@@ -52,7 +52,7 @@ async def save_published(connection: CommandContext, source: str, target: str) -
     async for versions in abatched(files, _FILES_TOGETHER):
         own, missing = await connection.contents(), dict[str, VersionEntry]()
         for version in versions:
-            if key := await _free_key(own, target + version.key[len(source) :], version, missing):
+            if key := await _free_stored_path(own, target + version.key[len(source) :], version, missing):
                 missing[key] = version
         for some in batched(missing.items(), size_max=_SIZE_TOGETHER, size=lambda pair: pair[1].size):
             errors = [*errors, *await _copy(connection, some, is_foreign=not album.is_own)][:1]
@@ -73,7 +73,7 @@ async def as_foreign(
     await mark_foreign(connection.files().recorder, {digest.digest(): thumbnail})
 
 
-async def _free_key(
+async def _free_stored_path(
     own: CatalogView, wanted: str, version: VersionEntry, planned: dict[str, VersionEntry]
 ) -> str | None:
     """Return the key for a copy; None if one is stored already."""

@@ -13,7 +13,7 @@ from typing import Final, TypeAlias
 from msgspec import Struct
 
 from capsa.advice import at_terminal
-from capsa.api.catalog.lookup import find_keys
+from capsa.api.catalog.lookup import find_paths
 from capsa.api.files.expired_past import find_expired
 from capsa.api.files.put_run import StoredDetails, result_of
 from capsa.api.home.connection import CommandContext
@@ -37,7 +37,7 @@ from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.control.claims import BinShares, DescribeBin
 from capsa.core.control.commands import BinEmptied, EmptyBin
-from capsa.core.files.names import Spellings, check_key, check_new_key, overlap
+from capsa.core.files.names import Spellings, check_new_path, check_path, overlap
 from capsa.core.files.restore_paths import Selection
 from capsa.core.ids import NodeId, format_id
 from capsa.core.snapshots.moments import EXAMPLES, parse_moment
@@ -145,7 +145,7 @@ async def restore(
     skipped, and `NotFoundError` is raised if no other is left. With `history`, older versions come back without it.
     `to` takes the place of the key or prefix. `begin` is called with a key of each batch.
     """
-    keys = await find_keys(connection, asked)
+    keys = await find_paths(connection, asked)
     contents, files = await connection.contents(), connection.files()
     await files.catalog.release_stale()
     any_found = False
@@ -273,7 +273,7 @@ async def _check_may_remove_from(connection: CommandContext, folder: str) -> Non
 
 def _rename(key: str, old: str, new: str) -> str:
     """Return a key with `new` in the place of the key or folder `old`; `UsageError` if that is not valid."""
-    return check_new_key(new) if key == old else check_key(f"{new}/{key.removeprefix(Selection(old).prefix)}")
+    return check_new_path(new) if key == old else check_path(f"{new}/{key.removeprefix(Selection(old).prefix)}")
 
 
 async def _find(contents: CurrentContents, keys: Sequence[str], version: str | None) -> AsyncIterator[list[_Found]]:

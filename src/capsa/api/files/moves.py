@@ -15,7 +15,7 @@ from capsa.client.catalog.versions import Expected, pick
 from capsa.client.listings.publications import read_publications
 from capsa.client.puts.moves import MakeWay
 from capsa.core.catalog.moves import Route
-from capsa.core.files.names import SEPARATOR, as_key, last_part
+from capsa.core.files.names import SEPARATOR, as_stored_path, last_part
 from capsa.core.files.restore_paths import Selection
 from capsa.core.members.named_nodes import AwayLine
 from capsa.core.publications import combine
@@ -68,7 +68,7 @@ async def find_ends(contents: CatalogView, source: str, target: str) -> tuple[st
         raise UsageError("A path is empty.", "Name a file or a folder.")
     refuse_caps(source, target)
     found = await contents.spelling(Selection.spellings(source))
-    into = target.endswith(SEPARATOR) or not as_key(target)
+    into = target.endswith(SEPARATOR) or not as_stored_path(target)
     key = await contents.spelling(Selection.spellings(target))
     return found, Selection(key).prefix + last_part(found) if into and found else key
 

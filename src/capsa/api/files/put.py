@@ -19,7 +19,7 @@ from capsa.api.files.after_put import finish_put
 from capsa.api.files.moved_folders import track_folder
 from capsa.api.files.put_run import BeforeRemoval, PlannedFile, PutResult, PutRun, stored_or_raise
 from capsa.api.files.small_changes import write_small
-from capsa.api.files.sources import PutSources, is_folder, key_of, make_sources
+from capsa.api.files.sources import PutSources, is_folder, make_sources, stored_path_of
 from capsa.api.files.stream_bridge import arriving
 from capsa.api.home.connection import CommandContext
 from capsa.api.keywords import check_keywords
@@ -34,7 +34,7 @@ from capsa.client.scan.sources import StreamSource
 from capsa.client.scan.walk import only_in_cloud
 from capsa.core.control.commands import Greet, Greeted
 from capsa.core.files.mirror import MirrorLimit, parse_mirror_limit
-from capsa.core.files.names import check_new_key
+from capsa.core.files.names import check_new_path
 from capsa.core.members.statements import COPIES_MAX
 from capsa.core.snapshots.moments import parse_retention
 from capsa.errors import CapsaError, SurpriseError, UsageError
@@ -96,7 +96,7 @@ async def put_sources(
     options = await _for_network(connection, options)
     files, run = connection.files(), PutRun(sources, options, begin=begin, before_removal=before_removal)
     for folder in () if dry_run else filter(is_folder, sources.paths):
-        track_folder(connection, folder, sources.key_of(folder))
+        track_folder(connection, folder, sources.stored_path_of(folder))
     if expected is not None:
         assert sources.key is not None
         (await files.catalog.contents()).check_whole(CONDITION_UNKNOWN)  # before a byte is sent
@@ -119,7 +119,7 @@ async def _compare_placeholders(sources: PutSources, contents: CatalogView) -> N
     await placeholders.compare(contents)
     if not placeholders.has_new_folders:
         return
-    if findings and (changed := findings.changed_keys) is not None:
+    if findings and (changed := findings.changed_paths) is not None:
         views = (view async for some in contents.views_of(changed) for view in some)
     else:
         views = (view for key in sources.keys async for view in contents.scan_folder(key))
@@ -181,7 +181,7 @@ async def put_file(
     path = in_disk_case(os.fspath(path))
     if is_folder(path):
         raise UsageError(f"{path} is a folder.", "Use put_folder.")
-    sources = PutSources([path], check_new_key(key_of(path) if key is None else key))
+    sources = PutSources([path], check_new_path(stored_path_of(path) if key is None else key))
     return await _put_alone(connection, sources, put_options, progress)
 
 
@@ -195,7 +195,7 @@ async def write(
     expected: Expected | None = None,
 ) -> StoredFile:
     """Store bytes, or all that a reader gives, under a key."""
-    key, mtime_ns = check_new_key(key), _nanoseconds(modified)
+    key, mtime_ns = check_new_path(key), _nanoseconds(modified)
     async with AsyncExitStack() as stack:
         if isinstance(data, bytes | bytearray | memoryview):
             put_options = await _for_network(connection, put_options)
@@ -222,7 +222,7 @@ async def write_several(
     results: list[StoredFile | FailedFile] = []
     for file in files:
         try:
-            jobs.append(_job_of_bytes(check_new_key(file.key), file.data, _nanoseconds(file.modified)))
+            jobs.append(_job_of_bytes(check_new_path(file.key), file.data, _nanoseconds(file.modified)))
         except CapsaError as error:
             results.append(FailedFile(file.key, error))
     async for result in put_sources(connection, PutSources(streams=jobs), put_options):
@@ -280,7 +280,7 @@ async def put_folder(
     path = in_disk_case(os.fspath(folder))
     if not is_folder(path):
         raise UsageError(f"{path} is not a folder.", "Use put for a file.")
-    key, patterns = None if key is None else check_new_key(key), [exclude] if isinstance(exclude, str) else exclude
+    key, patterns = None if key is None else check_new_path(key), [exclude] if isinstance(exclude, str) else exclude
     sources = make_sources([path], key, homes=[connection.home.root], exclude=patterns, snapshot=snapshot)
     if mirror is not None:
         put_options = replace_options(put_options, new_version=True)

@@ -5,15 +5,15 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Callable, Sequence
 
 from capsa.advice import at_terminal
-from capsa.api.catalog.lookup import find_keys, refuse_caps
+from capsa.api.catalog.lookup import find_paths, refuse_caps
 from capsa.api.files.small_changes import remove_plainly
 from capsa.api.home.connection import CommandContext
 from capsa.api.results import FailedFile, RemovedFile, removal_result
-from capsa.api.snapshots.forget import ShownKeys, check_all_searched, find_showing, take_out
+from capsa.api.snapshots.forget import ShownPaths, check_all_searched, find_showing, take_out
 from capsa.client.catalog.versions import Expected
 from capsa.client.commit.removal import Removed, Remover
 from capsa.core.catalog.histories import check_unretained
-from capsa.core.catalog.scan import KeyRange
+from capsa.core.catalog.scan import PathRange
 from capsa.core.files.names import nothing_under, spellings
 from capsa.core.files.restore_paths import Selection
 from capsa.errors import CapsaError, IntegrityError, NotFoundError, SurpriseError, UnreachableError, UsageError
@@ -50,7 +50,7 @@ class Removal:
         self._version = version
         self._dry_run = dry_run
         self._from_snapshots = from_snapshots
-        self.shown = ShownKeys([], [])
+        self.shown = ShownPaths([], [])
         """The snapshots that showed the files, if `run` looked for them."""
         self.withheld = False
         """Whether no other member has the new catalog, so that the copies stay for now."""
@@ -67,8 +67,8 @@ class Removal:
         `expected` is asked about each key or prefix itself: a folder has no version. With `on_unreadable`, the
         snapshots are searched first, and it is called if one cannot be read; with `from_snapshots` that is raised.
         """
-        keys, prefixes = await find_keys(connection, self._keys), await find_keys(connection, self._prefixes)
-        ranges = [*map(KeyRange.only, keys), *(some for prefix in prefixes for some in KeyRange.of_folder(prefix))]
+        keys, prefixes = await find_paths(connection, self._keys), await find_paths(connection, self._prefixes)
+        ranges = [*map(PathRange.only, keys), *(some for prefix in prefixes for some in PathRange.of_folder(prefix))]
         if self._from_snapshots:
             self.shown = await find_showing(connection, ranges)
         elif on_unreadable is not None and not self._only_hidden:
@@ -118,11 +118,11 @@ async def remove(
     """Run a `Removal` of one key or prefix, or raise its first error. If one file is retained, none is removed."""
     removal = Removal([key], version=version, recursive=recursive)
     if version is None and not recursive:
-        [stored] = await find_keys(connection, [spellings(key)])
+        [stored] = await find_paths(connection, [spellings(key)])
         if removed := await remove_plainly(connection, stored, expected):
             return [removed]
     if recursive:
-        [prefix], now = await find_keys(connection, [Selection.spellings(key)]), connection.clock.now()
+        [prefix], now = await find_paths(connection, [Selection.spellings(key)]), connection.clock.now()
         async for view in (await connection.contents()).scan_folder(prefix):
             check_unretained(view.key, view.versions, now)
     results = [one async for one in removal.run(connection, expected=expected)]

@@ -32,10 +32,10 @@ from capsa.client.scan.walk import Placeholder, Skipped, find_tag, read_start, s
 from capsa.client.snapshots.checkpoints import read_checkpoint, write_checkpoint
 from capsa.client.snapshots.maker import Difference
 from capsa.client.snapshots.series import count_changes, newest_first
-from capsa.core.catalog.disk_names import full_key
+from capsa.core.catalog.disk_names import full_path
 from capsa.core.catalog.entries import VersionEntry
-from capsa.core.catalog.scan import KeyRange, KeyRanges
-from capsa.core.catalog.view import KeyView
+from capsa.core.catalog.scan import PathRange, PathRanges
+from capsa.core.catalog.view import PathView
 from capsa.core.files.names import SEPARATOR, overlap
 from capsa.core.files.pages import Kind
 from capsa.core.snapshots.listing import LISTING
@@ -71,7 +71,7 @@ class RunSnapshot:
         self._sources = sources
         self._findings = sources.findings
         self._path = path
-        self.key = sources.key_of(path)
+        self.key = sources.stored_path_of(path)
         self.before = before
         """The last snapshot of the folder by this computer, or by one that it replaces."""
         self._lamport = 0
@@ -102,7 +102,7 @@ class RunSnapshot:
         Unless this one is `interim`, it is compared with the last regular snapshot. If the owner `acknowledged` all
         changes, the folder may be empty, and disks that are away do not keep their files.
         """
-        key, here = sources.key_of(path), connection.home.node
+        key, here = sources.stored_path_of(path), connection.home.node
         own = (await connection.roster()).predecessors(here) | {here}
         series = [one for one in await find_recorded_snapshots(connection) if one.prefix == key and one.maker in own]
         earlier = newest_first(one for one in series if (one.run or not one.name) and not one.imported)
@@ -218,8 +218,8 @@ class RunSnapshot:
         self._findings.passed.update(self.away)
         count = partial(count_changes, now=contents, folder=self.key, shown=self._shown, verbose=verbose)
         with suppress(IntegrityError, NotFoundError, UnreachableError):  # else the list of the last one is not there
-            if self.before and self.before.id == self._findings.snapshot and self._findings.changed_keys is not None:
-                tally = await count(self._listing(), keys=self._findings.changed_keys)
+            if self.before and self.before.id == self._findings.snapshot and self._findings.changed_paths is not None:
+                tally = await count(self._listing(), keys=self._findings.changed_paths)
                 return replace(tally, files=self.before.record.files)
             return await count(self._listing())
         return await count(CatalogView(self._connection.link, {}))
@@ -235,8 +235,8 @@ class RunSnapshot:
 
     async def make(self, *, owns: bool = False) -> Snapshot:
         """Make the snapshot, after `compare`."""
-        keys = self._findings.changed_keys
-        since = None if keys is None else Difference(self._findings.snapshot, KeyRanges(map(KeyRange.only, keys)))
+        keys = self._findings.changed_paths
+        since = None if keys is None else Difference(self._findings.snapshot, PathRanges(map(PathRange.only, keys)))
         async with snapshot_service(self._connection) as service:
             made = await service.make(self.key, run=self.record(owns=owns), shown=self._shown, since=since)
         return await check_snapshot(self._connection, Snapshot.of(made))
@@ -289,7 +289,7 @@ class RunSnapshot:
             continues=self._continues,
         )
 
-    def _shown(self, view: KeyView) -> Sequence[VersionEntry]:
+    def _shown(self, view: PathView) -> Sequence[VersionEntry]:
         """Return what the run read under a key, even if another command or computer has stored a version since."""
         self._last_change = max(self._last_change, view.lamport)
         entries = [one for one in current_of(view) if self._shows(one)]
@@ -328,7 +328,7 @@ class RunSnapshot:
             return False
         if placeholders.has_other_spelling(version.key):  # Windows and macOS still find it under its old name
             return True
-        within = full_key(version).removeprefix(self.key + SEPARATOR)
+        within = full_path(version).removeprefix(self.key + SEPARATOR)
         return status_of(Path(self._path, name_of(within)), follow=False) is None
 
     def is_needed_at_once(self, tally: Tally) -> bool:

@@ -17,7 +17,7 @@ from capsa.core.files.pages import Kind
 from capsa.errors import RefusedError, UsageError
 
 
-class SharedKey(Struct, frozen=True):
+class SharedPath(Struct, frozen=True):
     """A file or a `folder`, and the `cap` that lets members read it: a secret."""
 
     key: str
@@ -25,12 +25,12 @@ class SharedKey(Struct, frozen=True):
     folder: bool
 
     def __repr__(self) -> str:
-        return f"SharedKey(key={self.key!r})"
+        return f"SharedPath(key={self.key!r})"
 
 
 async def share(
     connection: CommandContext, asked: Spellings, *, folders: bool = False, at: str | None = None
-) -> SharedKey:
+) -> SharedPath:
     """Return the cap of the file that a connection shows; with `folders` also of a folder, as it is or was `at`."""
     contents = await connection.shown()
     key = await contents.spelling(asked)
@@ -38,13 +38,13 @@ async def share(
         raise UsageError("You cannot share all files at once.", "Name a file or a folder.")
     if await contents.is_folder(key):
         if folders:
-            return SharedKey(key, await share_folder(connection, key, at), folder=True)
+            return SharedPath(key, await share_folder(connection, key, at), folder=True)
         kind = Kind.FOLDER
     else:
         version = pick(await find_view(contents, (key,)), None)
         if (kind := version.kind) is Kind.FILE:
             version = await connection.files().catalog.pin(version)
-            return SharedKey(key, format_cap(version.cap), folder=False)
+            return SharedPath(key, format_cap(version.cap), folder=False)
     what = f"{key} is a {kind.name.lower()}"
     if folders:
         raise RefusedError(f"{what}, and only files and folders can be shared.", "Share the folder that it is in.")

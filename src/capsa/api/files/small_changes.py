@@ -12,10 +12,10 @@ from capsa.api.results import RemovedFile, StoredFile, stored_file_of
 from capsa.client.catalog.versions import Expected, version_id
 from capsa.client.commit.changes import Change
 from capsa.client.encode.intake import Content
-from capsa.client.scan.jobs import PutOptions, Stored, check_put_key
+from capsa.client.scan.jobs import PutOptions, Stored, check_put_path
 from capsa.core.catalog.entries import REMOVES_MAX
 from capsa.core.catalog.histories import Edit, history_of
-from capsa.core.catalog.view import KeyView
+from capsa.core.catalog.view import PathView
 from capsa.core.files.pages import INLINE_SIZE_MAX, Kind, nearest_mtime
 from capsa.errors import ChangedError, SurpriseError
 
@@ -31,7 +31,7 @@ async def write_small(
     """Store bytes that fit into a root page, under a new key or as a new version with other content."""
     if len(data) > INLINE_SIZE_MAX or not options.wait:
         return None
-    check_put_key(key)
+    check_put_path(key)
     if (seen := await _look(connection, key, expected)) is None:
         return None
     before = seen.current
@@ -41,7 +41,7 @@ async def write_small(
     mtime_ns = int(connection.clock.now() * 1e9) if mtime_ns is None else nearest_mtime(mtime_ns)
     arrival = await files.intake(await files.destination_after(key, before, options)).file(Content(data), mtime_ns)
 
-    def decide(view: KeyView) -> Edit:
+    def decide(view: PathView) -> Edit:
         _check_same(view, seen)
         return Edit()
 
@@ -62,7 +62,7 @@ async def remove_plainly(connection: CommandContext, key: str, expected: Expecte
     if seen is None or not 0 < len(seen.versions) <= REMOVES_MAX:
         return None
 
-    def decide(view: KeyView) -> Edit:
+    def decide(view: PathView) -> Edit:
         _check_same(view, seen)
         return Edit(tuple(history_of(seen)))
 
@@ -75,7 +75,7 @@ async def remove_plainly(connection: CommandContext, key: str, expected: Expecte
     return RemovedFile(key, len(seen.versions), sum(version.size for version in seen.versions))
 
 
-async def _look(connection: CommandContext, key: str, expected: Expected | None) -> KeyView | None:
+async def _look(connection: CommandContext, key: str, expected: Expected | None) -> PathView | None:
     """Return the view of a key, unless the catalog has gaps or forks; `SurpriseError` if it is not as expected."""
     if not (contents := await connection.contents()).is_plain:
         return None
@@ -85,6 +85,6 @@ async def _look(connection: CommandContext, key: str, expected: Expected | None)
     return view
 
 
-def _check_same(view: KeyView, seen: KeyView) -> None:
+def _check_same(view: PathView, seen: PathView) -> None:
     if (view.versions, view.markers) != (seen.versions, seen.markers):
         raise ChangedError(f"{view.key} was changed meanwhile.")

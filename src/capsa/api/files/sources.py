@@ -75,11 +75,11 @@ class PutSources(Struct, frozen=True):
     @property
     def keys(self) -> list[str]:
         """Return the keys of the paths, which those in folders begin with; an empty one stands for everything."""
-        return [self.key_of(path) for path in self.paths]
+        return [self.stored_path_of(path) for path in self.paths]
 
-    def key_of(self, path: str) -> str:
+    def stored_path_of(self, path: str) -> str:
         """Return the key of one of the paths."""
-        return key_of(path) if self.key is None else self.key
+        return stored_path_of(path) if self.key is None else self.key
 
     def find(self, select: Select = select_all) -> Iterator[Found]:
         """Yield all files to put, finding each when it is asked for; of folders, those that are selected."""
@@ -92,11 +92,11 @@ class PutSources(Struct, frozen=True):
 
     def lies_in_folder(self, key: str) -> bool:
         """Whether a file was found in a folder, or is the source of a backup, rather than named to a put."""
-        prefixes = [self.key_of(path) for path in self.paths if self.borders.specials or is_folder(path)]
+        prefixes = [self.stored_path_of(path) for path in self.paths if self.borders.specials or is_folder(path)]
         return any(not prefix or f"{key}/".startswith(f"{prefix}/") for prefix in prefixes)
 
     def _found(self, path: str, select: Select) -> Iterator[Found]:
-        key = self.key_of(path)
+        key = self.stored_path_of(path)
         if is_folder(path):
             if self.findings is not None:
                 self.findings.mounts.setdefault(path, Mounts(path))
@@ -173,7 +173,7 @@ def _check_apart(paths: Sequence[str]) -> None:
         if not os.access(path, os.R_OK):
             continue
         try:
-            key = key_of(path)
+            key = stored_path_of(path)
         except CapsaError:
             continue
         _check_same(taken.setdefault(key, path), path, key)
@@ -195,7 +195,7 @@ def _check_same(one: str, other: str, key: str) -> None:
         )
 
 
-def key_of(path: str) -> str:
+def stored_path_of(path: str) -> str:
     """Return the key of a file, and what those of a folder's files begin with: its name; nothing for `.` and `/`."""
     named = Path(path)
     return own_part(named.resolve() if named.name == ".." else named)

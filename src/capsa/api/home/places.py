@@ -106,7 +106,7 @@ def find_place(root: Path, path: str | os.PathLike[str]) -> tuple[Path, str] | N
     return None
 
 
-def key_at(root: Path, text: str) -> str:
+def stored_path_at(root: Path, text: str) -> str:
     """Return the key that an absolute path stands for, if it lies in a noted folder; else the text as it is."""
     if not is_typed_path(text) or text.startswith("./") or not text.strip("/"):
         return text

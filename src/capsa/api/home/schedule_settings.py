@@ -15,7 +15,7 @@ from capsa.client.files.disk_paths import part_of
 from capsa.core.backups import FolderRecord
 from capsa.core.claims import COPIES_MAX
 from capsa.core.files.mirror import parse_mirror_limit
-from capsa.core.files.names import typed_new_key
+from capsa.core.files.names import typed_new_path
 from capsa.core.schedule import DAY, EVERY_SECONDS, FOLDERS_MAX, LOCAL_COPY, BackupSettings, is_tag
 from capsa.core.snapshots.moments import parse_time_of_day
 from capsa.core.snapshots.rules import KEEP_ALL, KeepRules, parse_keep_count, parse_keep_within
@@ -179,7 +179,7 @@ def _rule(table: Mapping[str, object], path: Path) -> BackupSettings:
     where = _expanded(folder, path)
     return BackupSettings(
         str(where),
-        _key(table, where, path),
+        _stored_path(table, where, path),
         _every(table, path),
         _at(table, path),
         flags["watch"] is True,
@@ -235,12 +235,12 @@ def _expanded(folder: str, path: Path) -> Path:
         raise _error("folder", path) from None
 
 
-def _key(table: Mapping[str, object], folder: Path, path: Path) -> str:
+def _stored_path(table: Mapping[str, object], folder: Path, path: Path) -> str:
     key = table.get("key", part_of(folder.name))
     if not isinstance(key, str) or not key:
         raise _error("key", path)
     try:
-        return typed_new_key(key, folder=True)
+        return typed_new_path(key, folder=True)
     except UsageError as error:
         raise UsageError(f"key in {path} cannot be used: {error.message}", error.advice) from None
 

@@ -247,7 +247,7 @@ class Volume:
             scope, tree = shelf.scopes[name], await shelf.open(name)
         else:
             return None
-        item = await tree.find(await tree.key_of(rest.encode(errors="surrogateescape")))
+        item = await tree.find(await tree.stored_path_of(rest.encode(errors="surrogateescape")))
         return None if item is None else _Place(scope, tree, item)
 
     async def _made_up(self, path: str) -> dict[str, Stat]:

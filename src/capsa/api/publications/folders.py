@@ -22,7 +22,7 @@ from capsa.client.publications.reader import (
     path_of,
 )
 from capsa.core.catalog.moves import Route
-from capsa.core.catalog.scan import KeyRange
+from capsa.core.catalog.scan import PathRange
 from capsa.core.files.names import SEPARATOR, last_part
 from capsa.core.files.restore_paths import Selection
 from capsa.core.ids import OwnerId, format_id
@@ -171,7 +171,7 @@ async def leads_into_album(connection: CommandContext, path: str) -> bool:
 
 async def means_published(connection: CommandContext, key: str) -> bool:
     """Whether a key is the path of something published: no file of one's own begins with it."""
-    return key.startswith(SIGN) and not await (await connection.contents()).views(KeyRange.under(key), 1)
+    return key.startswith(SIGN) and not await (await connection.contents()).views(PathRange.under(key), 1)
 
 
 async def _read(connection: CommandContext, age_max: float = 0.0) -> tuple[dict[OwnerId, str], list[PublishingMember]]:

@@ -36,8 +36,8 @@ from capsa.client.snapshots.settings import read_settings_records
 from capsa.core.catalog.branches import writer_of
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.notes import attributes_of
-from capsa.core.catalog.scan import KeyRange
-from capsa.core.files.long_keys import is_deep
+from capsa.core.catalog.scan import PathRange
+from capsa.core.files.long_paths import is_deep
 from capsa.core.files.names import SEPARATOR
 from capsa.core.files.restore_paths import Selection
 from capsa.core.snapshots.differences import Differences
@@ -351,7 +351,7 @@ class Later(Struct):
 
 async def find_later(connection: CommandContext, key: str, before: CatalogView | None, after: CatalogView) -> Later:
     roots = [*before.roots.values()] if before else []
-    differences = Differences(roots, [*after.roots.values()], KeyRange.under(key + SEPARATOR))
+    differences = Differences(roots, [*after.roots.values()], PathRange.under(key + SEPARATOR))
     later, verifier, folders = Later(0, {}), CopyVerifier(connection.link), set[str]()
     unverified: dict[str, VersionEntry] = {}
     reader = before if before and before.made else after  # only these contents have their pages in memory

@@ -31,12 +31,12 @@ from capsa.client.scan.exclusions import IGNORE_FILE, IGNORE_SIZE_MAX, NO_RULES,
 from capsa.client.scan.jobs import Job, Stored
 from capsa.client.scan.mounts import CACHE_TAG, Mounts
 from capsa.client.scan.walk import Skipped, find_tag, job_at, shown, walk
-from capsa.core.catalog.disk_names import full_key, is_within
+from capsa.core.catalog.disk_names import full_path, is_within
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.notes import read_attributes
-from capsa.core.catalog.scan import KeyRange
+from capsa.core.catalog.scan import PathRange
 from capsa.core.files.filenames import plain, spell_target
-from capsa.core.files.long_keys import is_shortened, shorten
+from capsa.core.files.long_paths import is_shortened, shorten
 from capsa.core.files.names import SEPARATOR, folders_of
 from capsa.core.files.pages import Kind
 from capsa.core.files.restore_paths import RestorePath
@@ -181,12 +181,12 @@ class DiskComparison:
             if version.kind is Kind.FOLDER and self._only_encloses(version):
                 with suppress(CapsaError):  # the restore reports a name that it cannot write
                     path = str(self._tree.path_of(self._order.place(version)))
-                    self._enclosing.append(EnclosingFolder(full_key(version), path, read_attributes(version)))
+                    self._enclosing.append(EnclosingFolder(full_path(version), path, read_attributes(version)))
             yield version
 
     def _only_encloses(self, folder: VersionEntry) -> bool:
         """Whether a folder is not restored for its own sake. That includes a mount point that was not entered."""
-        key = full_key(folder)
+        key = full_path(folder)
         was_not_entered = key in self._skipped and not folder.is_folder_metadata
         return was_not_entered or key in self._shared or self._plan.only_encloses(key)
 
@@ -272,7 +272,7 @@ class DiskComparison:
         run, mounted = self._run, {f"{key}{SEPARATOR}{inner}" for inner in Mounts(folder).disks}
         spared = {*run.unread, *run.skipped, *mounted.difference(run.disks)} if run else mounted
         for tagged, tag in (one for one in self._tagged if one[0] != self._top and one[0] not in spared):
-            if len(await self._contents.views(KeyRange.under(tagged + SEPARATOR), 2)) == 1:
+            if len(await self._contents.views(PathRange.under(tagged + SEPARATOR), 2)) == 1:
                 spared.add(tagged)  # the record names only the first few folders whose content was skipped
             elif CACHE_TAG in self._tags and find_tag(str(tag.parent), [tag.name], [CACHE_TAG]):
                 self._tags.remove(CACHE_TAG)  # the backup has stored caches
@@ -287,7 +287,7 @@ class DiskComparison:
         while some := await self._connection.workers.run(Lane.SEAL, lambda: list(islice(found, _TOGETHER))):
             for one in some:
                 if self._plan.merges and isinstance(one, Job) and not self._is_wanted(one):
-                    self._shared.update(folders_of(self._full_key(one)))
+                    self._shared.update(folders_of(self._full_path(one)))
                 if isinstance(one, Skipped):
                     spared.add(one.key)
                 elif isinstance(one, Stored):
@@ -296,10 +296,10 @@ class DiskComparison:
                 elif self._is_wanted(one):
                     if one.is_folder and one.fingerprint and not one.fingerprint.mode & stat.S_IWUSR:
                         self.read_only.append(one.path)
-                elif not await self._is_left_out(self._full_key(one), spared, is_folder=one.is_folder):
+                elif not await self._is_left_out(self._full_path(one), spared, is_folder=one.is_folder):
                     self.extra.append(one)
 
-    def _full_key(self, job: Job) -> str:
+    def _full_path(self, job: Job) -> str:
         if not is_shortened(job.key):
             return job.key
         return SEPARATOR.join(

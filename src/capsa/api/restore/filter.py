@@ -14,7 +14,7 @@ from capsa.client.files.blocks import unless_unreadable
 from capsa.client.files.disk_paths import part_of
 from capsa.client.gets.order import selected
 from capsa.client.scan.exclusions import NO_RULES, Exclusions, with_slashes
-from capsa.core.catalog.disk_names import full_key
+from capsa.core.catalog.disk_names import full_path
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.files.filenames import plain
 from capsa.core.files.names import SEPARATOR, folders_of, is_under, last_part
@@ -68,11 +68,11 @@ class RestoreFilter:
         """Count what is wanted."""
         self.entries = self.files = self.size = 0
         async for version in selected(contents, Selection(self.key)):
-            if not self.name or self.admits(full_key(version), is_folder=version.kind is Kind.FOLDER):
+            if not self.name or self.admits(full_path(version), is_folder=version.kind is Kind.FOLDER):
                 self.entries += 1
                 self.files += not version.is_folder_metadata
                 self.size += version.size
-                self._folders.update(folders_of(full_key(version)) if self.name else ())
+                self._folders.update(folders_of(full_path(version)) if self.name else ())
             elif version.kind is not Kind.FOLDER:
                 self._unwanted_files.add(version.key)
 
@@ -90,7 +90,7 @@ class RestoreFilter:
         """Whether a version is restored."""
         if not self.name:
             return True
-        return (key := full_key(version)) in self._folders or self.admits(key, is_folder=version.kind is Kind.FOLDER)
+        return (key := full_path(version)) in self._folders or self.admits(key, is_folder=version.kind is Kind.FOLDER)
 
     def admits(self, key: str, *, is_folder: bool) -> bool:
         """Whether the patterns leave a key in."""

@@ -18,15 +18,15 @@ from capsa.client.listings.snapshots import StoredSnapshot, open_snapshot
 from capsa.client.scan.walk import shown
 from capsa.client.snapshots.series import newest_first
 from capsa.core.catalog.disk_names import exact_names
-from capsa.core.files.long_keys import shorten
-from capsa.core.files.names import KEY_SIZE_MAX, SEPARATOR, as_key, folders_of, overlap
+from capsa.core.files.long_paths import shorten
+from capsa.core.files.names import PATH_SIZE_MAX, SEPARATOR, as_stored_path, folders_of, overlap
 from capsa.core.files.restore_paths import Selection
 from capsa.core.snapshots.selector import shows
 from capsa.errors import NotFoundError, RefusedError, UsageError
 from capsa.shell import quote
 
 
-async def find_key(
+async def find_stored_path(
     connection: CommandContext, what: str, snapshots: Sequence[StoredSnapshot], *, in_place: bool, at: object = None
 ) -> tuple[str, Path | None]:
     """Return the key that a text means, and the path if it is one. A bare name is a key, if anything has that key."""
@@ -85,8 +85,8 @@ async def _with_newest_backup(
 
 
 async def _spelled(contents: CatalogView, name: str) -> str:
-    key = SEPARATOR.join(map(part_of, as_key(name).rstrip(SEPARATOR).split(SEPARATOR)))
-    return key if len(key.encode()) > KEY_SIZE_MAX else await contents.spelling(Selection.spellings(name))
+    key = SEPARATOR.join(map(part_of, as_stored_path(name).rstrip(SEPARATOR).split(SEPARATOR)))
+    return key if len(key.encode()) > PATH_SIZE_MAX else await contents.spelling(Selection.spellings(name))
 
 
 def folder_of(snapshot: StoredSnapshot | None) -> Path | None:

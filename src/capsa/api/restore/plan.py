@@ -14,7 +14,7 @@ from capsa.api.home.connection import CommandContext
 from capsa.api.home.places import without_links
 from capsa.api.restore.choice import NAMED_MAX, ChosenBackup, choose_backup, find_diverged, find_unasked
 from capsa.api.restore.filter import RestoreFilter
-from capsa.api.restore.places import find_key, find_origin, folder_of, made_from, names_on_disk
+from capsa.api.restore.places import find_origin, find_stored_path, folder_of, made_from, names_on_disk
 from capsa.api.snapshots.listing import Snapshot, find_snapshots
 from capsa.api.snapshots.point_in_time import When, catalog_at
 from capsa.api.snapshots.restores import UnfinishedRestore, read_unfinished
@@ -23,7 +23,7 @@ from capsa.client.gets.order import Order, selected
 from capsa.client.listings.pages import fetch_all_pages
 from capsa.client.listings.snapshots import StoredSnapshot, open_remains, open_snapshot, read_forgotten
 from capsa.client.snapshots.series import newest_first
-from capsa.core.catalog.disk_names import full_key
+from capsa.core.catalog.disk_names import full_path
 from capsa.core.files.filenames import plain
 from capsa.core.files.names import is_under, nothing_under
 from capsa.core.files.pages import Kind
@@ -171,7 +171,7 @@ async def plan_restore(
     """Plan the restore of a key or path into the folder `target`; without that or `into`, to where it came from."""
     root, into, at = connection.home.root, options.get("into"), options.get("at")
     snapshots, in_place = await find_snapshots(connection), target is None and into is None
-    key, typed = await find_key(connection, what, snapshots, in_place=in_place, at=at)
+    key, typed = await find_stored_path(connection, what, snapshots, in_place=in_place, at=at)
     showing, chosen = [one for one in snapshots if shows(one, key)], RestoreFilter(key, options)
     done = RestoreSummary(key, "")
 
@@ -307,7 +307,7 @@ def _describe(backup: ChosenBackup, chosen: RestoreFilter, done: RestoreSummary)
 async def _path_in(folder: Path, contents: CatalogView, key: str, name: str) -> Path:
     """Return the folder itself for a restored folder, and a path in it for a single file."""
     first = await anext(selected(contents, Selection(key)), None)
-    if first is not None and first.kind is not Kind.FOLDER and full_key(first) == key:
+    if first is not None and first.kind is not Kind.FOLDER and full_path(first) == key:
         return folder / name
     if not (path := without_links(folder)).name:
         raise RefusedError(

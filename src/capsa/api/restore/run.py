@@ -19,7 +19,7 @@ from capsa.api.home.connection import CommandContext
 from capsa.api.home.places import find_place, note_place
 from capsa.api.keywords import check_keywords
 from capsa.api.restore.comparison import Blocked, DiskComparison
-from capsa.api.restore.places import find_key, folder_of
+from capsa.api.restore.places import find_stored_path, folder_of
 from capsa.api.restore.plan import RestoreArguments, RestorePlan, RestoreSummary, plan_restore
 from capsa.api.restore.saved_files import SavedFiles
 from capsa.api.restore.tally import Report, RestoreTally
@@ -45,7 +45,7 @@ from capsa.client.gets.target_tree import OnlineOnlyError, TargetTree, is_missin
 from capsa.client.scan.jobs import Progress, ignore_progress
 from capsa.client.scan.walk import shown
 from capsa.client.snapshots.series import newest_first
-from capsa.core.catalog.disk_names import full_key
+from capsa.core.catalog.disk_names import full_path
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.notes import read_attributes
 from capsa.core.files.names import folders_of
@@ -132,7 +132,7 @@ async def restore_folder(
 
 async def dismiss_restore(connection: CommandContext, what: str) -> list[str]:
     """Give up the unfinished restores of a key or path, and return where they went; `NotFoundError` without any."""
-    key, _ = await find_key(connection, what, await find_snapshots(connection), in_place=False)
+    key, _ = await find_stored_path(connection, what, await find_snapshots(connection), in_place=False)
     if not (dismissed := dismiss_unfinished(connection.home.root, key)):
         raise NotFoundError(
             f"There is no unfinished restore of {key}.", at_terminal("`capsa status` lists the unfinished restores.")
@@ -321,7 +321,7 @@ class _Writer:
 
     def _is_written(self, version: VersionEntry) -> bool:
         kept = self._found.kept.paths
-        if version.key in self._found.obstacles or (kept and full_key(version) in kept):
+        if version.key in self._found.obstacles or (kept and full_path(version) in kept):
             return False
         return self._plan.filter.wants(version)
 

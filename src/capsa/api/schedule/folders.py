@@ -48,7 +48,7 @@ from capsa.client.scan.exclusions import Exclusions, matches_source
 from capsa.client.scan.jobs import Progress, ignore_progress
 from capsa.core.backups import FolderRecord, describe_schedule
 from capsa.core.files.mirror import ALL_MAY_GO
-from capsa.core.files.names import typed_new_key
+from capsa.core.files.names import typed_new_path
 from capsa.core.schedule import DAY, LOCAL_COPY, BackupSettings, history_of, is_tag, parse_every
 from capsa.core.snapshots.moments import parse_instant, parse_time_of_day
 from capsa.core.snapshots.rules import KEEP_EVERYTHING, USUAL_RULES, KeepRules, default_rules
@@ -183,7 +183,7 @@ async def backup(
     if kept and not is_moved and not is_scheduled and not history_of(kept, read_records(root).folders, began).kept:
         await check_first_run(connection, kept)
     if (kept is None or is_moved) and not options.get("adopt"):
-        await _check_key_is_free(connection, rule, kept)
+        await _check_stored_path_is_free(connection, rule, kept)
     warnings = await check_backup_folder(connection, key)
     if is_scheduled and not dry_run:
         has_new_rules = kept is None or kept.forget != rule.forget
@@ -262,7 +262,9 @@ def _source_of(rule: BackupSettings) -> str:
     return "" if rule.stdin_from else rule.folder
 
 
-async def _check_key_is_free(connection: CommandContext, rule: BackupSettings, kept: BackupSettings | None) -> None:
+async def _check_stored_path_is_free(
+    connection: CommandContext, rule: BackupSettings, kept: BackupSettings | None
+) -> None:
     """Raise `RefusedError` if a key belongs to another source, such as that of its schedule."""
     if kept and (kept.stdin_from or status_of(kept.folder)):
         raise taken(rule.key, f"the backup of {_source_of(kept) or 'a command'}", Path(rule.folder).parent.name)
@@ -329,7 +331,7 @@ def _find(root: Path, text: str, key: str | None) -> tuple[Path, str, BackupSett
     rules, path = read_schedules(root), entered(text)
     named = next((rule for rule in rules if rule.key == text.rstrip("/")), None)
     path = Path(named.folder) if named and not os.path.lexists(path) else path
-    key = None if key is None else typed_new_key(key, folder=True)
+    key = None if key is None else typed_new_path(key, folder=True)
     for rule in rules:
         if key in (None, rule.key) and without_links(Path(rule.folder)) == without_links(path):
             return Path(rule.folder), rule.key, rule

@@ -47,7 +47,7 @@ from capsa.runtime import loop_time
 
 _log = logging.getLogger(__name__)
 _NICENESS: Final = 10
-_KEYS_LOOKED_AT: Final = 100
+_PATHS_LOOKED_AT: Final = 100
 _LOOK_S: Final = 60.0
 _HOOK_S: Final = 12 * 3600.0
 """For how long a command of the owner counts as progress."""
@@ -163,7 +163,7 @@ async def _check_own(connection: CommandContext, key: str) -> None:
                 f'= "{key}".',
             )
         looked_at += 1
-        if looked_at == _KEYS_LOOKED_AT:
+        if looked_at == _PATHS_LOOKED_AT:
             return
 
 

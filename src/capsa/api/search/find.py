@@ -22,7 +22,7 @@ from capsa.client.catalog.current import CurrentContents
 from capsa.client.search.index import NameIndex, read_names
 from capsa.client.search.resolver import Fate, FoundLine, Resolver
 from capsa.core.batches import batched
-from capsa.core.catalog.scan import KeyRange
+from capsa.core.catalog.scan import PathRange
 from capsa.core.files.names import SEPARATOR, prefix_spellings
 from capsa.core.files.pages import Kind
 from capsa.core.messages import LIST_MAX
@@ -117,7 +117,7 @@ async def _find(
         prefix = await shown.spelling(prefix_spellings(options.get("prefix", "")), prefix=True)
         query = _query(prefix, options, connection.clock.now())
     if pattern := pattern or ("*" if query.type == "folder" else ""):
-        named = await _name_in_use(connection, shown, pattern, Query(scope=query.scope, keys=KeyRange.under(prefix)))
+        named = await _name_in_use(connection, shown, pattern, Query(scope=query.scope, keys=PathRange.under(prefix)))
         query = replace(query, pattern=named or parse_pattern(pattern))
     if is_published:
         async for found in _find_published(connection, prefix, query, details=details):
@@ -141,7 +141,7 @@ async def _find_published(
     for place in [path] if folders is None else [folder.path for folder in folders]:
         contents = await open_published(connection, place)
         resolver = _resolver(connection, contents)
-        async for hits in _each_hits(connection, contents, replace(query, keys=KeyRange.under(place))):
+        async for hits in _each_hits(connection, contents, replace(query, keys=PathRange.under(place))):
             for found in await resolver.resolve(hits, every=details):
                 yield found
 
@@ -159,7 +159,7 @@ def _query(prefix: str, options: FindArguments, now: float) -> Query:
     deleted, every, at = options.get("deleted", False), options.get("all_versions", False), options.get("at", "")
     if deleted + every + bool(at) > 1:
         raise UsageError("Choose only one of: removed files, all versions, or a snapshot.")
-    keys, kind = KeyRange.under(prefix), options.get("type", "").lower()
+    keys, kind = PathRange.under(prefix), options.get("type", "").lower()
     return Query(
         None,
         Scope.DELETED if deleted else Scope.ALL if every or at else Scope.NEWEST,
@@ -197,7 +197,7 @@ async def search(connection: CommandContext, text: str, *, after: str, limit: in
     Neither capitals nor accents matter.
     """
     check_limit(limit)
-    keys = KeyRange().after(after) if after else KeyRange()
+    keys = PathRange().after(after) if after else PathRange()
     query = Query(parse_words(text), Scope.CURRENT, keys)
     return _as_listing(await _first_found(connection, await connection.contents(), query, limit + 1), limit)
 
@@ -207,7 +207,7 @@ async def search_albums(connection: CommandContext, text: str, *, after: str, li
     check_limit(limit)
     words, found = parse_words(text), list[FoundLine]()
     for path in sorted(album.path + SEPARATOR for album in await list_albums(connection) if not album.own):
-        if len(found) <= limit and (keys := KeyRange.under(path).common(KeyRange().after(after))):
+        if len(found) <= limit and (keys := PathRange.under(path).common(PathRange().after(after))):
             with suppress(IntegrityError, NotFoundError):
                 contents = await open_published(connection, path)
                 found += await _first_found(connection, contents, Query(words, Scope.CURRENT, keys), limit + 1)

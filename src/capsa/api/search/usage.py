@@ -19,7 +19,7 @@ from capsa.client.files.blocks import unless_unreadable
 from capsa.client.listings.snapshots import read_snapshots
 from capsa.client.needs.walk import NeededData
 from capsa.client.search.index import NameIndex
-from capsa.core.catalog.scan import KeyRange
+from capsa.core.catalog.scan import PathRange
 from capsa.core.control.claims import BinShares, DescribeBin
 from capsa.core.files.names import nothing_under
 from capsa.core.files.restore_paths import Selection
@@ -88,13 +88,13 @@ async def measure(connection: CommandContext, prefix: str = "", depth: int = 1) 
     selection = Selection(await contents.spelling(Selection.spellings(prefix or ".")))
     usage = Usage(selection, depth, connection.home.node)
     index = NameIndex(connection.home.root, connection.keys, connection.workers, contents)
-    async for part, _ in index.parts(KeyRange(selection.key, KeyRange.under(selection.prefix).high)):
+    async for part, _ in index.parts(PathRange(selection.key, PathRange.under(selection.prefix).high)):
         await connection.workers.run(Lane.SEAL, usage.add, part)
     total = usage.folders[""]
     await _add_imported(connection, usage, selection)
     if usage.removed:
         needed = await NeededData.open(connection.link, contents)
-        async for version, _ in needed.pages.versions(map(KeyRange.only, usage.removed)):
+        async for version, _ in needed.pages.versions(map(PathRange.only, usage.removed)):
             name = version.dot.device[:ID_PART], version.dot.sequence, version.dot.index
             usage.add_shown(version.key, usage.removed.get(version.key, {}).pop(name, 0))
     elif selection.key and not (total.versions or total.snapshots):
@@ -135,7 +135,7 @@ async def _add_imported(connection: CommandContext, usage: Usage, selection: Sel
     needed = await NeededData.open(
         link, contents, [one for one in await read_snapshots(link, contents) if one.imported]
     )
-    async for batch in abatched(needed.pages.versions(KeyRange.of_folder(selection.key)), LIST_MAX):
+    async for batch in abatched(needed.pages.versions(PathRange.of_folder(selection.key)), LIST_MAX):
         views = await contents.look_up_all(version.key for version, _ in batch)
         for version, _ in batch:
             is_listed = any(one.digest == version.digest for one in views[version.key].versions)

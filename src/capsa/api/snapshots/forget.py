@@ -28,7 +28,7 @@ from capsa.client.snapshots.earlier_versions import EarlierVersions, find_shown_
 from capsa.client.snapshots.forget import NOT_FORGOTTEN
 from capsa.client.snapshots.read_back import ReadBack
 from capsa.core.catalog.pages import Page
-from capsa.core.catalog.scan import KeyRange
+from capsa.core.catalog.scan import PathRange
 from capsa.core.files.names import Spellings
 from capsa.core.ids import BlockId
 from capsa.core.snapshots.lineage import run_order
@@ -263,17 +263,17 @@ async def _size_to_free(
 # --- single files
 
 
-class ShownKeys(Struct, frozen=True):
+class ShownPaths(Struct, frozen=True):
     """The snapshots that show some keys, the oldest first: those of this computer or of revoked ones, and others."""
 
     own: list[StoredSnapshot]
     others: list[StoredSnapshot]
 
 
-async def find_showing(connection: CommandContext, ranges: Sequence[KeyRange]) -> ShownKeys:
+async def find_showing(connection: CommandContext, ranges: Sequence[PathRange]) -> ShownPaths:
     """Return the snapshots that show any file in these ranges."""
     pages: dict[BlockId, Page] = {}
-    found, snapshots = ShownKeys([], []), await find_snapshots(connection)
+    found, snapshots = ShownPaths([], []), await find_snapshots(connection)
     revoked = (await connection.roster()).revoked_devices(connection.home.owner) if snapshots else ()
     for snapshot in snapshots:
         contents = open_snapshot(connection.link, snapshot, pages)
@@ -286,7 +286,7 @@ async def find_showing(connection: CommandContext, ranges: Sequence[KeyRange]) -
     return found
 
 
-async def _remains_may_show(connection: CommandContext, snapshot: StoredSnapshot, ranges: Sequence[KeyRange]) -> bool:
+async def _remains_may_show(connection: CommandContext, snapshot: StoredSnapshot, ranges: Sequence[PathRange]) -> bool:
     """Whether the pages that are left of a damaged snapshot may show a file in these ranges."""
     pages = await ListingPages.read(connection.link, [snapshot.record.listing])
     async with aclosing(pages.versions(ranges)) as versions:
@@ -303,7 +303,7 @@ async def check_all_searched(connection: CommandContext) -> None:
             )
 
 
-async def take_out(connection: CommandContext, ranges: Sequence[KeyRange]) -> ShownKeys:
+async def take_out(connection: CommandContext, ranges: Sequence[PathRange]) -> ShownPaths:
     """Remove files from the snapshots of this computer and of revoked ones, and return what showed them."""
     async with snapshot_service(connection) as service:
         showing = await find_showing(connection, ranges)

@@ -20,7 +20,7 @@ from capsa.client.catalog.contents import CatalogView
 from capsa.client.listings.snapshots import open_snapshots
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.notes import attributes_of
-from capsa.core.catalog.scan import KeyRange
+from capsa.core.catalog.scan import PathRange
 from capsa.core.files.attributes import look_alike
 from capsa.core.files.caps import looks_like_cap
 from capsa.core.files.names import Spellings, overlap, prefix_spellings, usual
@@ -132,7 +132,7 @@ async def list_changes(
     What the snapshots of either do not cover is not compared.
     """
     old, new = await before.shown(), await after.shown()
-    keys = KeyRange.under(await new.spelling(prefix_spellings(prefix), prefix=True))
+    keys = PathRange.under(await new.spelling(prefix_spellings(prefix), prefix=True))
     async for found in _compare(old, new, keys.after(start_after) if start_after else keys, _looks):
         if not (_covers(before, found.key) and _covers(after, found.key)):
             continue
@@ -167,7 +167,7 @@ async def bring_back(connection: CommandContext, key: str, at: When) -> list[Sto
     now, restorer = await connection.contents(), connection.files().restorer
     wanted = (
         RestoreRequest(found.before, found.key)
-        for keys in KeyRange.of_folder(selection.key)
+        for keys in PathRange.of_folder(selection.key)
         async for found in _compare(past, now, keys)
         if found.before is not None
     )
@@ -176,7 +176,7 @@ async def bring_back(connection: CommandContext, key: str, at: When) -> list[Sto
 
 
 async def _compare(
-    before: CatalogView, after: CatalogView, keys: KeyRange, look: Callable[[VersionEntry], object] = content_of
+    before: CatalogView, after: CatalogView, keys: PathRange, look: Callable[[VersionEntry], object] = content_of
 ) -> AsyncIterator[Difference]:
     """Yield the keys in a range that differ, in order; pages that both sides share are not read."""
     differences = Differences([*before.roots.values()], [*after.roots.values()], keys, look=look)

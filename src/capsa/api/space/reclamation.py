@@ -20,7 +20,7 @@ from capsa.client.catalog.versions import version_id
 from capsa.client.needs.walk import NeededData
 from capsa.client.snapshots.earlier_versions import EarlierVersions
 from capsa.core.catalog.entries import VersionEntry
-from capsa.core.catalog.scan import KeyRange
+from capsa.core.catalog.scan import PathRange
 from capsa.core.files.restore_paths import Selection
 from capsa.core.health.space import SEE_USAGE, Use
 from capsa.core.snapshots.rules import KeepRules
@@ -155,5 +155,5 @@ async def _count_remaining(connection: CommandContext, versions: Sequence[Versio
     return sum((one.key, one.digest) in remaining for one in versions)
 
 
-def _ranges_of(versions: Sequence[VersionEntry]) -> list[KeyRange]:
-    return [KeyRange.only(key) for key in sorted({one.key for one in versions})]
+def _ranges_of(versions: Sequence[VersionEntry]) -> list[PathRange]:
+    return [PathRange.only(key) for key in sorted({one.key for one in versions})]

@@ -21,11 +21,11 @@ from capsa.client.listings.snapshots import StoredSnapshot, UnreadableSnapshot
 from capsa.client.needs.walk import NeededData
 from capsa.client.snapshots.earlier_versions import superseded
 from capsa.client.snapshots.series import newest_first
-from capsa.core.catalog.disk_names import full_key
+from capsa.core.catalog.disk_names import full_path
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.moves import is_shared
-from capsa.core.catalog.scan import KeyRange
-from capsa.core.catalog.view import KeyView
+from capsa.core.catalog.scan import PathRange
+from capsa.core.catalog.view import PathView
 from capsa.core.copies.holder_status import bits_of
 from capsa.core.files.names import SEPARATOR, folders_of
 from capsa.core.hash_set import HashSet
@@ -77,13 +77,13 @@ class SurveyedFolder(Struct):
         return self.source is not None and self.source.has_file(self._within(version))
 
     def _within(self, version: VersionEntry) -> str:
-        return full_key(version)[len(self.key) + 1 :]
+        return full_path(version)[len(self.key) + 1 :]
 
 
 class _History(Struct):
     """The stored versions of one path that has several, or that the newest backup does not contain."""
 
-    view: KeyView
+    view: PathView
     versions: dict[bytes, VersionEntry] = {}
     """One version for each content, by its digest."""
     snapshots: dict[bytes, int] = {}
@@ -186,11 +186,11 @@ class SpaceSurvey:
         async for keys in abatched(shown, LIST_MAX):
             for view in (await self.needed.contents.look_up_all(keys)).values():
                 self._note_history(view)
-        async for version, snapshots in self.needed.pages.versions(map(KeyRange.only, self._histories)):
+        async for version, snapshots in self.needed.pages.versions(map(PathRange.only, self._histories)):
             if not version.is_folder_metadata:
                 self._histories[version.key].add(version, snapshots)
 
-    def _note_history(self, view: KeyView) -> None:
+    def _note_history(self, view: PathView) -> None:
         history = self._histories.setdefault(view.key, _History(view))
         for version in view.versions:
             history.add(version)

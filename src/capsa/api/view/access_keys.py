@@ -17,7 +17,7 @@ from capsa.api.backup.overlaps import check_new_access_key
 from capsa.api.home.access_file import FILE, read_access_keys
 from capsa.api.home.connection import CommandContext
 from capsa.core.access import AccessKey, Right, is_reserved
-from capsa.core.files.names import typed_new_key
+from capsa.core.files.names import typed_new_path
 from capsa.core.ids import to_base32
 from capsa.core.members.statements import check_name
 from capsa.core.snapshots.moments import parse_retention
@@ -111,7 +111,7 @@ def new_access_key(
     """Return a key for a `folder` as it was typed, or for all; `UsageError`."""
     if not check_name(name).strip():
         raise UsageError("The name of the key is empty.", "Call it after its program, such as restic.")
-    key = "" if folder is None else _folder_key(folder.removeprefix("s3://"))
+    key = "" if folder is None else _folder_path(folder.removeprefix("s3://"))
     if (Right.LOCK in rights) != (longest_lock is not None):
         raise UsageError(
             "The lock permission and --longest-lock must be given together, because locked files take space on other "
@@ -130,9 +130,9 @@ def new_access_key(
     )
 
 
-def _folder_key(typed: str) -> str:
+def _folder_path(typed: str) -> str:
     if not typed.strip("./"):  # a script's variable may have been empty
         raise UsageError("No folder is named.", at_terminal("Name one with --folder, or give --all-folders."))
-    if is_reserved(key := typed_new_key(typed, folder=True)):
+    if is_reserved(key := typed_new_path(typed, folder=True)):
         raise UsageError(f"No program may reach {key}.", "Choose a name that begins with neither '.capsa-' nor '@'.")
     return key

@@ -27,15 +27,15 @@ from capsa.client.commit.changes import VERSIONS_MAX, Change, ChangeSet, ClashEr
 from capsa.client.commit.holders import is_alone, update_target
 from capsa.client.commit.recorder import CatalogTransaction
 from capsa.client.encode.intake import Observer
-from capsa.client.scan.jobs import PutOptions, check_put_key, ignore_progress
+from capsa.client.scan.jobs import PutOptions, check_put_path, ignore_progress
 from capsa.core.access import DeniedError, Right
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.histories import Edit, check_unretained, history_of
 from capsa.core.catalog.labels import Filing, Labels, labels_of, with_labels
 from capsa.core.catalog.moves import Route
-from capsa.core.catalog.view import KeyView
-from capsa.core.files.exact_names import name_of_key
+from capsa.core.catalog.view import PathView
+from capsa.core.files.exact_names import name_of_path
 from capsa.core.files.filenames import spell
 from capsa.core.files.names import SEPARATOR, folders_of, last_part
 from capsa.core.files.pages import Kind, nearest_mtime
@@ -64,7 +64,7 @@ def as_seen(item: Item | None) -> Expected:
     return lambda held: held == seen
 
 
-def _check_no_twin(now: KeyView, exact_name: bytes | None) -> None:
+def _check_no_twin(now: PathView, exact_name: bytes | None) -> None:
     """Raise `RefusedError` if a concurrent request has stored a key under another Unicode form of its name."""
     if now.current is not None:
         check_name_form(item_of(now), exact_name)
@@ -85,9 +85,9 @@ class DriveView:
 
     # --- reading
 
-    async def key_of(self, path: bytes) -> str:
+    async def stored_path_of(self, path: bytes) -> str:
         """Return the key that a path without slashes at its ends stands for."""
-        return await self._tree.key_of(path)
+        return await self._tree.stored_path_of(path)
 
     async def find(self, key: str) -> Item | None:
         """Return a file or a folder. The program's own folder always exists, and outside it only the way there."""
@@ -135,8 +135,8 @@ class DriveView:
         """Raise why the program may store nothing under a key."""
         await self.guard.check_change(self._view.sight, key, Right.ADD, as_folder=as_folder)
         await self._view.sight.check_no_default_retention(key)
-        check_put_key(key)
-        if name_of_key(name := last_part(key)) is None and name != _FINDERS_ICON and await self.find(key) is None:
+        check_put_path(key)
+        if name_of_path(name := last_part(key)) is None and name != _FINDERS_ICON and await self.find(key) is None:
             raise UsageError("A new name must be UTF-8, without control characters and those that capsa reserves.")
 
     async def check_name_forms(self, path: bytes) -> None:
@@ -144,7 +144,7 @@ class DriveView:
 
         The access key's own folder may have any form: that part of the path is typed into the client's settings.
         """
-        key = await self.key_of(path)
+        key = await self.stored_path_of(path)
         for one, name in zip((*folders_of(key), key), path.split(SEPARATOR.encode()), strict=True):
             if not self.guard.key.leads_to_folder(one + SEPARATOR) and (item := await self.find(one)):
                 check_name_form(item, name)
@@ -179,7 +179,7 @@ class DriveView:
         last = Item(key, before.current)
         arrival.entry = self._labelled(arrival.entry, labels, properties_of(last), name_form_for(last, exact_name))
 
-        def decide(now: KeyView) -> Edit:
+        def decide(now: PathView) -> Edit:
             if now.current is not None and now.current.kind is Kind.FOLDER:
                 raise ClashError(key, key + SEPARATOR)
             if expected is not None and not expected(None if now.current is None else version_id(now.current)):
@@ -217,7 +217,7 @@ class DriveView:
         arrival = await view.sight.files.mover.duplicate(version, item.key, self._own_time(before, mtime_ns), 0)
         arrival.entry = self._labelled(arrival.entry, labels, properties, name_form, stored)
 
-        def decide(now: KeyView) -> Edit:
+        def decide(now: PathView) -> Edit:
             if now.current != version:
                 raise ChangedError(f"{item.key} was changed meanwhile.", "Try again.")
             return Edit(renews=renews, unlisted=True)
@@ -241,7 +241,7 @@ class DriveView:
         name_form = name_form_for(item_of(before), exact_name)
         arrival.entry = self._labelled(arrival.entry, Labels(rules=await sight.rules_of(key)), properties, name_form)
 
-        def decide(now: KeyView) -> Edit:
+        def decide(now: PathView) -> Edit:
             _check_no_twin(now, exact_name)
             if replaces:
                 return Edit(self._removal_of(now).ended)
@@ -251,7 +251,7 @@ class DriveView:
 
         await self._view.submit(Change(key, decide, arrival, needs_holder=True))
 
-    def _own_time(self, before: KeyView, mtime_ns: int | None) -> int:
+    def _own_time(self, before: PathView, mtime_ns: int | None) -> int:
         """Return about this time, but that of no other version: labels belong to a root page."""
         wanted = self._view.room.unique_time(self._view.now) if mtime_ns is None else mtime_ns
         taken = {one.mtime_ns for one in (*before.versions, *before.removed)}
@@ -416,7 +416,7 @@ class DriveView:
         if current is not None and as_seen(file)(version_id(current)):
             await ChangeSet(sight.files.recorder, [Change(file.key, partial(hiding, sight))]).add_to(transaction)
 
-    def _removal_of(self, view: KeyView) -> Edit:
+    def _removal_of(self, view: PathView) -> Edit:
         """Return how this program deletes a key: without the right to delete, it only hides it."""
         if self.guard.removal_right() is Right.DELETE:
             return Edit(tuple(history_of(view)))
@@ -442,7 +442,7 @@ class DriveView:
         await self._left(item.key)
 
     async def _drop(self, placeholder: VersionEntry) -> None:
-        def decide(now: KeyView) -> Edit:
+        def decide(now: PathView) -> Edit:
             return Edit((placeholder,), unlisted=True) if placeholder in now.versions[1:] else Edit()
 
         with suppress(CapsaError):  # it does no harm

@@ -26,8 +26,8 @@ from capsa.core.access import DeniedError, Right
 from capsa.core.catalog.histories import Edit
 from capsa.core.catalog.labels import labels_of
 from capsa.core.catalog.markers import Marker
-from capsa.core.catalog.view import KeyView
-from capsa.core.files.names import check_new_key, nothing_under, prefix_spellings, spellings
+from capsa.core.catalog.view import PathView
+from capsa.core.files.names import check_new_path, nothing_under, prefix_spellings, spellings
 from capsa.core.files.restore_paths import Selection
 from capsa.core.messages import LIST_MAX
 from capsa.errors import NotFoundError, RefusedError, SurpriseError, UsageError
@@ -140,7 +140,7 @@ class FileView:
         if self._program is None:
             return
         guard, look = self._program
-        await guard.check_change(sight := await look(), check_new_key(key), Right.ADD)
+        await guard.check_change(sight := await look(), check_new_path(key), Right.ADD)
         if "copies" in options:
             raise DeniedError("A program cannot choose the number of copies.")
         now = sight.connection.clock.now()
@@ -210,7 +210,7 @@ class FileView:
         return await self._client.remove(key, version=version, recursive=recursive, expected=expected)
 
 
-def hiding(sight: Sight, view: KeyView) -> Edit:
+def hiding(sight: Sight, view: PathView) -> Edit:
     """Return the edit that sets a marker on a key, unless it shows nothing."""
     if view.current is None:
         return Edit()
@@ -222,7 +222,7 @@ async def hide(sight: Sight, key: str, expected: Expected | None, *, recursive: 
     """Set markers on a file or on the files in a folder; the settings of that stay."""
     connection, files = sight.connection, sight.files
 
-    def decide(view: KeyView) -> Edit:
+    def decide(view: PathView) -> Edit:
         if expected is not None and not expected(None if view.current is None else version_id(view.current)):
             raise SurpriseError(key)
         return hiding(sight, view)

@@ -17,8 +17,8 @@ from capsa.client.listings.snapshots import FOLDER, read_snapshots
 from capsa.client.puts.file_writer import FileWriter
 from capsa.core.access import AccessKey, DeniedError, Right
 from capsa.core.catalog.labels import FolderRules, labels_of
-from capsa.core.catalog.scan import KeyRange, count_entries
-from capsa.core.files.names import SEPARATOR, as_key
+from capsa.core.catalog.scan import PathRange, count_entries
+from capsa.core.files.names import SEPARATOR, as_stored_path
 from capsa.errors import RefusedError
 from capsa.platform.status import read_status
 from capsa.runtime import Clock
@@ -50,7 +50,7 @@ class Sight:
 
     async def check_no_default_retention(self, key: str) -> None:
         """Raise `DeniedError` for a key that is to be written without the retention of its bucket."""
-        top = as_key(key).partition(SEPARATOR)[0]
+        top = as_stored_path(key).partition(SEPARATOR)[0]
         if (rules := await self.rules_of(top)) and rules.retention:
             raise DeniedError(f"{top} retains all that programs store in it.", "Give a retention, or use S3.")
 
@@ -73,7 +73,7 @@ class BackedUpFolders:
         """Return them. Snapshots are read again only if their part of the catalog has more entries."""
         contents = sight.contents
         if (roots := [root and root.id for root in contents.roots.values()]) != self._roots:
-            keys = KeyRange.under(FOLDER + SEPARATOR)
+            keys = PathRange.under(FOLDER + SEPARATOR)
             counts = [await contents.drive(count_entries(root, keys)) for root in contents.roots.values()]
             if counts != self._found[0] or not contents.is_plain:
                 snapshots = await read_snapshots(sight.connection.link, contents)
@@ -91,7 +91,7 @@ class BackedUpFolders:
 
     async def check_upload(self, connection: CommandContext, key: str) -> None:
         """Raise `RefusedError` if the owner uploads into a backup: no snapshot, and no restore, would have the file."""
-        if folder := await self.find_around(Sight(connection, await connection.contents()), as_key(key)):
+        if folder := await self.find_around(Sight(connection, await connection.contents()), as_stored_path(key)):
             raise RefusedError(
                 f"{folder} is the backup of a folder on a disk, so nothing can be uploaded into it.",
                 "Put the file into that folder on the disk, or upload it to another folder.",

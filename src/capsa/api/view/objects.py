@@ -28,17 +28,17 @@ from capsa.core.catalog.markers import Marker
 from capsa.core.catalog.moves import former_roots
 from capsa.core.catalog.name_order import NameCursor
 from capsa.core.catalog.notes import attributes_of
-from capsa.core.catalog.scan import KeyRange
-from capsa.core.catalog.view import KeyView, UnionCursor
-from capsa.core.files.exact_names import key_of_name, stored_form
-from capsa.core.files.names import KEY_SIZE_MAX, SEPARATOR
+from capsa.core.catalog.scan import PathRange
+from capsa.core.catalog.view import PathView, UnionCursor
+from capsa.core.files.exact_names import path_of_name, stored_form
+from capsa.core.files.names import PATH_SIZE_MAX, SEPARATOR
 from capsa.core.files.pages import Kind
 from capsa.core.ids import CLAIM_ID_SIZE, Buffer, format_id
 from capsa.errors import CapsaError, ChangedError, NotFoundError, UsageError
 
 REPLACEABLE_ID: Final = "null"
 """The id of the version of a key that was stored without versioning."""
-_BEYOND_NAMES: Final = KEY_SIZE_MAX + 2
+_BEYOND_NAMES: Final = PATH_SIZE_MAX + 2
 """No name has so many characters: further ones change no comparison."""
 _UNKNOWN: Final = "It is not known whether this exists"
 
@@ -105,7 +105,7 @@ class ObjectView:
     async def layers(self, name: str, right: Right = Right.READ) -> list[Layer]:
         """Return the versions and markers of an object, the newest first, to a program with this right."""
         try:
-            key = key_of_name(name)
+            key = path_of_name(name)
         except UsageError:  # so it was never stored
             return []
         if self.guard.key.leads_to_folder(key + SEPARATOR) and not self.guard.key.reaches(stored_form(name)):
@@ -145,7 +145,7 @@ class ObjectView:
             end = name.find(delimiter, len(prefix)) if delimiter else -1
             if end >= 0:
                 found += [Listed(common)] if (common := name[: end + len(delimiter)]) >= low else []
-                cursor.skip_to(KeyRange.under(common).high or "")
+                cursor.skip_to(PathRange.under(common).high or "")
             elif SEPARATOR in view.key:  # else it is the top-level folder itself
                 found.append(Listed(name, tuple(_layers(view, _is_folder(name))) if history else view.versions[:1]))
         return found
@@ -221,7 +221,7 @@ class ObjectView:
         """Add a version that has arrived to the catalog."""
         keeping = Keeping.UNREPLACEABLE if is_replaceable(arrival.entry) else Keeping.ALL
 
-        def decide(view: KeyView) -> Edit:
+        def decide(view: PathView) -> Edit:
             _check_target(view, name, condition)
             return histories.overwrite(view, keeping, self.now, folder=_is_folder(name))
 
@@ -244,7 +244,7 @@ class ObjectView:
             renewal = arrival.claim.id, lasting_id(version, labels)
             arrival.entry = with_labels(arrival.entry, replace(labels, renewal=renewal))
 
-        def decide(view: KeyView) -> Edit:
+        def decide(view: PathView) -> Edit:
             if version not in view.versions:
                 raise ChangedError(f"{version.key} was changed meanwhile.", "Try again.")
             return Edit(renews=version)
@@ -257,7 +257,7 @@ class ObjectView:
         return await self.sight.connection.commits.submit(self.sight.files.catalog, change)
 
     async def _check_write(self, name: str, retain_until: int) -> str:
-        key = key_of_name(name)
+        key = path_of_name(name)
         await self.rules(name)
         await self.guard.check_change(self.sight, key, Right.ADD, as_folder=_is_folder(name))
         if retain_until:
@@ -280,7 +280,7 @@ class ObjectView:
         """
         rules, keeping, is_folder = await self.rules(name), await self._keeping(name), _is_folder(name)
         try:
-            key = key_of_name(name)
+            key = path_of_name(name)
         except UsageError:  # so it was never stored
             return Edit()
         right = self.guard.removal_right() if version is None else Right.DELETE
@@ -288,7 +288,7 @@ class ObjectView:
         identifier = self.sight.connection.entropy.take(CLAIM_ID_SIZE)
         marker = Marker(key, UNPLACED, 0, identifier, int(self.now * 1e9), keeping is not Keeping.ALL, is_folder)
 
-        def decide(view: KeyView) -> Edit:
+        def decide(view: PathView) -> Edit:
             layers = _layers(view, is_folder)
             selected = layers[:1] if version is None else [one for one in layers if id_of(one) == version][:1]
             if condition is not None and selected and isinstance(selected[0], VersionEntry):
@@ -313,15 +313,15 @@ def _ending(layer: Layer) -> str | None:
     return None if layer.kind is Kind.LINK else SEPARATOR if layer.kind is Kind.FOLDER else ""
 
 
-def _current_ending(view: KeyView) -> Iterable[str]:
+def _current_ending(view: PathView) -> Iterable[str]:
     return () if (ending := _ending(view.versions[0])) is None else (ending,)
 
 
-def _all_endings(view: KeyView) -> Iterable[str]:
+def _all_endings(view: PathView) -> Iterable[str]:
     return [ending for ending in ("", SEPARATOR) if _layers(view, bool(ending))]
 
 
-def _layers(view: KeyView, of_folder: bool) -> list[Layer]:
+def _layers(view: PathView, of_folder: bool) -> list[Layer]:
     """Return the history of a key as a file, or as a folder; nothing while its current version is something else."""
     wanted = SEPARATOR if of_folder else ""
     if view.current is not None and _ending(view.current) != wanted:
@@ -330,7 +330,7 @@ def _layers(view: KeyView, of_folder: bool) -> list[Layer]:
     return layers if view.current is not None or (layers and isinstance(layers[0], Marker)) else []
 
 
-def _check_target(view: KeyView, name: str, condition: Condition | None) -> None:
+def _check_target(view: PathView, name: str, condition: Condition | None) -> None:
     if view.current is not None and (view.current.kind is Kind.FOLDER) != _is_folder(name):
         raise ClashError(name, view.key if _is_folder(name) else view.key + SEPARATOR)
     if condition is not None:

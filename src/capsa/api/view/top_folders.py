@@ -15,9 +15,9 @@ from capsa.core.access import Right, is_reserved
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.histories import Edit, history_of
 from capsa.core.catalog.labels import FolderRules, Labels, labels_of, with_labels
-from capsa.core.catalog.scan import KeyRange
-from capsa.core.catalog.view import KeyView
-from capsa.core.files.exact_names import key_of_name, name_of_key, stored_form
+from capsa.core.catalog.scan import PathRange
+from capsa.core.catalog.view import PathView
+from capsa.core.files.exact_names import name_of_path, path_of_name, stored_form
 from capsa.core.files.names import SEPARATOR
 from capsa.core.files.pages import Kind
 from capsa.errors import CapsaError, ChangedError, RefusedError
@@ -46,13 +46,13 @@ async def list_top_folders(view: ObjectView) -> list[TopFolder]:
     program.need(Right.READ)
     contents.check_whole("The listing would be incomplete")
     found: dict[str, int] = {}
-    cursor = contents.live(KeyRange())
-    while (one := await contents.drive(cursor.next_key())) is not None:
+    cursor = contents.live(PathRange())
+    while (one := await contents.drive(cursor.next_path())) is not None:
         top, slash, _ = one.key.partition(SEPARATOR)
-        if (slash or one.versions[0].kind is Kind.FOLDER) and not is_reserved(top) and (name := name_of_key(top)):
+        if (slash or one.versions[0].kind is Kind.FOLDER) and not is_reserved(top) and (name := name_of_path(top)):
             found.setdefault(name, one.versions[0].mtime_ns)
         if slash:
-            cursor.skip_to(KeyRange.under(top + SEPARATOR).high or "")
+            cursor.skip_to(PathRange.under(top + SEPARATOR).high or "")
     return [TopFolder(name, found[name]) for name in sorted(found)]
 
 
@@ -62,14 +62,14 @@ async def is_unused(view: ObjectView, name: str) -> bool:
         await view.rules(name)
     except NoFolderError:
         return True
-    key, contents = key_of_name(name), view.sight.contents
+    key, contents = path_of_name(name), view.sight.contents
     is_own = key == view.guard.key.folder
     return is_own and (await contents.look_up(key)).current is None and not await contents.is_folder(key)
 
 
 async def make_top_folder(view: ObjectView, name: str, rules: FolderRules) -> None:
     """Make a folder that `is_unused`."""
-    key = key_of_name(name)
+    key = path_of_name(name)
     rights = (Right.ADD, Right.LOCK) if rules.lockable else (Right.ADD,)
     await view.guard.check_change(view.sight, key, *rights, as_folder=True)
     before = (await view.sight.contents.look_up(key)).current
@@ -80,7 +80,7 @@ async def make_top_folder(view: ObjectView, name: str, rules: FolderRules) -> No
 
 async def change_rules(view: ObjectView, name: str, change: Callable[[FolderRules], FolderRules]) -> None:
     """Give a folder the settings that `change` returns for those that it has."""
-    key, before = key_of_name(name), await view.rules(name)
+    key, before = path_of_name(name), await view.rules(name)
     view.guard.key.check_reach(key, as_folder=True)
     view.guard.key.need(Right.DELETE)
     rules = change(before)
@@ -93,7 +93,7 @@ async def change_rules(view: ObjectView, name: str, change: Callable[[FolderRule
 
 async def remove_top_folder(view: ObjectView, name: str) -> None:
     """Remove a folder; `NotEmptyError`."""
-    key = key_of_name(name)
+    key = path_of_name(name)
     await view.rules(name)
     await view.guard.check_change(view.sight, key, Right.DELETE, as_folder=True)
     view.sight.contents.check_whole("Nothing can be removed now")
@@ -124,7 +124,7 @@ async def _write_rules(view: ObjectView, key: str, before: VersionEntry | None, 
     arrival = intake.folder(before.mtime_ns if before else view.room.unique_time(view.now))
     arrival.entry = with_labels(arrival.entry, Labels(rules=rules))
 
-    def decide(now: KeyView) -> Edit:
+    def decide(now: PathView) -> Edit:
         is_same = now.current is not None and labels_of(now.current).rules == rules  # two programs made it at once
         if now.current != before and not is_same:
             raise ChangedError(f"{key} was changed meanwhile.", "Try again.")

@@ -8,8 +8,8 @@ from capsa.client.catalog.contents import CatalogView
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.labels import listed_name
 from capsa.core.catalog.pages import Steps
-from capsa.core.catalog.scan import KeyRange
-from capsa.core.catalog.view import KeyView, look_up
+from capsa.core.catalog.scan import PathRange
+from capsa.core.catalog.view import PathView, look_up
 from capsa.core.files.filenames import spell, spell_exactly, unspell
 from capsa.core.files.names import SEPARATOR, last_part
 from capsa.core.files.pages import Kind
@@ -44,7 +44,7 @@ class Tree:
     def __init__(self, contents: CatalogView) -> None:
         self._contents = contents
 
-    async def key_of(self, path: bytes) -> str:
+    async def stored_path_of(self, path: bytes) -> str:
         """Return the key that a path is stored under, or else would be: all normal forms of a name find its file."""
         if path.isascii() and (plain := path.decode()).isprintable():
             return plain
@@ -71,15 +71,15 @@ class Tree:
         return await self._contents.drive(self._children(folder and folder + SEPARATOR, limit, start))
 
     def _children(self, prefix: str, limit: int, start: str) -> Steps[Children]:
-        cursor = self._contents.live(KeyRange(max(prefix, start), KeyRange.under(prefix).high))
+        cursor = self._contents.live(PathRange(max(prefix, start), PathRange.under(prefix).high))
         items: list[Item] = []
-        while (view := (yield from cursor.next_key())) is not None:
+        while (view := (yield from cursor.next_path())) is not None:
             if len(items) == limit:
                 return Children(items, view.key)
             if (end := view.key.find(SEPARATOR, len(prefix))) < 0:
                 items.append(item_of(view))
                 continue
-            cursor.skip_to(KeyRange.under(view.key[: end + 1]).high or "")
+            cursor.skip_to(PathRange.under(view.key[: end + 1]).high or "")
             if items and items[-1].key == view.key[:end]:
                 continue
             own = yield from look_up(self._contents.roots.values(), view.key[:end])
@@ -88,7 +88,7 @@ class Tree:
         return Children(items)
 
 
-def item_of(view: KeyView) -> Item:
+def item_of(view: PathView) -> Item:
     """Return the file or folder that a key shows. It has no version if nothing is stored under the key itself."""
     version = view.current
     if view.metadata and (

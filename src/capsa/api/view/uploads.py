@@ -28,7 +28,7 @@ from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.labels import Checksum, Labels
 from capsa.core.encryption import padme
 from capsa.core.files.chunks import open_chunk
-from capsa.core.files.exact_names import key_of_name, stored_form
+from capsa.core.files.exact_names import path_of_name, stored_form
 from capsa.core.files.pages import CHUNK_SIZE, INLINE_SIZE_MAX, BlockRef
 from capsa.core.files.uploads import NONCE_SIZE, PartRecord, R, UploadRecord, open_record, seal_record
 from capsa.core.ids import CLAIM_ID_SIZE, Buffer, ClaimId
@@ -157,7 +157,7 @@ class Uploads:
     ) -> PartRecord:
         """Take a part, durably, in place of an earlier one of this number; the rest is as for `ObjectView.write`."""
         record, connection = upload.record, view.sight.connection
-        await view.guard.check_change(view.sight, key := key_of_name(record.name), Right.ADD)
+        await view.guard.check_change(view.sight, key := path_of_name(record.name), Right.ADD)
         to = Destination(key, upload.claim, record.copies, record.secret)
         try:
             chunks = await view.sight.files.intake(to, view.room).take_part(pieces, observe)

@@ -16,7 +16,7 @@ from capsa.client.catalog.versions import Numbered, number_removed, number_versi
 from capsa.client.files.blocks import block_ids
 from capsa.client.link import ControlClient
 from capsa.core.catalog.entries import VersionEntry
-from capsa.core.catalog.view import KeyView
+from capsa.core.catalog.view import PathView
 from capsa.core.control.claims import Whereabouts, WhereaboutsReply
 from capsa.core.files.pages import DEFAULT_SHAPE, Shape
 from capsa.core.ids import BlockId
@@ -108,7 +108,7 @@ class BinnedVersion(Struct, frozen=True):
         return BinState.UNKNOWN if self.blocks.silent else BinState.PARTLY if self.blocks.found else BinState.GONE
 
 
-def removed_of(view: KeyView, contents: CurrentContents) -> list[RemovedVersion]:
+def removed_of(view: PathView, contents: CurrentContents) -> list[RemovedVersion]:
     """Return a key's removed versions, newest first, without repeats.
 
     Left out are those whose bytes it has again, or had in a later version that moved.
@@ -123,7 +123,7 @@ def removed_of(view: KeyView, contents: CurrentContents) -> list[RemovedVersion]
     return [RemovedVersion(one.version, one.number, _recorded(one.version, view, contents)) for one in found.values()]
 
 
-def _hidden_in(view: KeyView) -> list[RemovedVersion]:
+def _hidden_in(view: PathView) -> list[RemovedVersion]:
     newest = number_versions(view)[:1] if view.hidden else ()
     return [RemovedVersion(one.version, one.number, view.markers[0].mtime_ns // 10**9, hidden=True) for one in newest]
 
@@ -132,7 +132,7 @@ def _content(version: VersionEntry) -> tuple[object, ...]:
     return version.kind, version.size, version.digest
 
 
-def _recorded(version: VersionEntry, view: KeyView, contents: CurrentContents) -> int | None:
+def _recorded(version: VersionEntry, view: PathView, contents: CurrentContents) -> int | None:
     """Return when a removal was recorded: the head that did so has the number of the removal's dot."""
     times = []
     for removal in view.removals:

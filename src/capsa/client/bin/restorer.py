@@ -25,10 +25,10 @@ from capsa.client.files.blocks import BlockInfo, blocks_of
 from capsa.client.scan.jobs import Progress, Stored, ignore_progress
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
-from capsa.core.catalog.lookup import KeyStatus
+from capsa.core.catalog.lookup import PathStatus
 from capsa.core.catalog.moves import is_shared
 from capsa.core.catalog.notes import as_another, with_packing
-from capsa.core.catalog.view import KeyView
+from capsa.core.catalog.view import PathView
 from capsa.core.control.claims import TAKEN_BACK_MAX, RestoreBlocks, TakenBack
 from capsa.core.files.pages import DEFAULT_SHAPE, Shape
 from capsa.core.ids import BlockId, ClaimId, format_block_id
@@ -42,7 +42,7 @@ _AT_ONCE: Final = 2
 """Requests under way at once: the node has their blocks in memory."""
 _AS: Final = at_terminal("Restore it under another path with --as.")
 
-_Condition: TypeAlias = Callable[[KeyView, VersionEntry], bool]
+_Condition: TypeAlias = Callable[[PathView, VersionEntry], bool]
 
 
 class RestoreRequest(Struct, frozen=True):
@@ -179,12 +179,12 @@ class BinRestorer:
                 await self._bring_back([RestoreRequest(version, version.key) for version in batch], ignore_progress)
 
     async def _restore(self, wanted: Sequence[RestoreRequest], progress: Progress) -> list[Stored]:
-        key_statuses = await (await self._catalog.contents()).survey(one.key for one in wanted)
+        path_statuses = await (await self._catalog.contents()).survey(one.key for one in wanted)
         outcomes: dict[str, Stored] = {}
         returning: list[RestoreRequest] = []
         for one in wanted:
-            current = key_statuses[one.key].current
-            if (refusal := _refusal(one, key_statuses[one.key])) is not None:
+            current = path_statuses[one.key].current
+            if (refusal := _refusal(one, path_statuses[one.key])) is not None:
                 outcomes[one.key] = Stored(one.key, error=refusal)
             elif current is not None:
                 [outcomes[one.key]] = await self._catalog.describe([current])
@@ -327,14 +327,14 @@ async def _reinstate(
     A twin that has moved to another pack passes on its id; if it was shared there, it stays.
     """
     before, keys = transaction.before, [one.key for one in restoring]
-    views, key_statuses = await before.look_up_all(keys), await before.survey(keys)
+    views, path_statuses = await before.look_up_all(keys), await before.survey(keys)
     before.lamport = max(before.lamport, *(one.version.lamport for one in restoring))  # a thief may have set it back
     stored: list[Stored] = []
     added: list[tuple[VersionEntry, PendingRestore]] = []
     for one in restoring:
         if only_if is not None and not only_if(views[one.key], one.version):
             continue
-        if (clash := key_statuses[one.key].clash(one.version.kind)) is not None:
+        if (clash := path_statuses[one.key].clash(one.version.kind)) is not None:
             error = RefusedError(f"{one.key} cannot be restored: {clash} is in the way.", "Move that, and try again.")
             stored.append(Stored(one.key, error=error))
             continue
@@ -362,12 +362,12 @@ def _is_twin(one: VersionEntry, other: VersionEntry) -> bool:
     return one.root == other.root
 
 
-def _refusal(one: RestoreRequest, key_status: KeyStatus) -> RefusedError | None:
+def _refusal(one: RestoreRequest, path_status: PathStatus) -> RefusedError | None:
     """Return why a version cannot be restored to this key, for the same reasons as a put; None if it can."""
-    if (clash := key_status.clash(one.version.kind)) is not None:
+    if (clash := path_status.clash(one.version.kind)) is not None:
         what = f"{one.key} cannot be restored: {clash} is stored, and a file cannot also be a folder."
         return RefusedError(what, _AS)
-    current, version = key_status.current, one.version
+    current, version = path_status.current, one.version
     if current is None or (current.kind, current.size, current.digest) == (version.kind, version.size, version.digest):
         return None
     return RefusedError(f"{one.key} cannot be restored: different content is now stored under this path.", _AS)

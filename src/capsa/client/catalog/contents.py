@@ -9,10 +9,10 @@ from typing import Final, TypeVar
 from capsa.client.link import ControlClient
 from capsa.core.batches import batched
 from capsa.core.catalog.live import LiveCursor
-from capsa.core.catalog.lookup import KeyStatus, survey
+from capsa.core.catalog.lookup import PathStatus, survey
 from capsa.core.catalog.pages import Inner, Page, PageRef, Steps, open_page
-from capsa.core.catalog.scan import KeyRange
-from capsa.core.catalog.view import KeyView, UnionCursor, look_up, look_up_all
+from capsa.core.catalog.scan import PathRange
+from capsa.core.catalog.view import PathView, UnionCursor, look_up, look_up_all
 from capsa.core.control.catalog import Gather, Gathered
 from capsa.core.encryption import SUITE_COMPRESSED
 from capsa.core.files.names import SEPARATOR, Spellings, usual
@@ -164,10 +164,10 @@ class CatalogView:
         This may be a file, or the files in a folder. With `prefix`, keys need only begin with it.
         """
         for text in spellings[: len(spellings) if len(spellings) > 1 else 0]:
-            ranges = [KeyRange.under(text)] if prefix else [KeyRange.only(text), KeyRange.under(text + SEPARATOR)]
+            ranges = [PathRange.under(text)] if prefix else [PathRange.only(text), PathRange.under(text + SEPARATOR)]
             for keys in ranges:
                 cursor = UnionCursor(self.roots.values(), keys)
-                while (view := await self.drive(cursor.next_key())) is not None:
+                while (view := await self.drive(cursor.next_path())) is not None:
                     if view.versions or view.removed:
                         return text
         return usual(spellings)
@@ -176,62 +176,62 @@ class CatalogView:
         """Whether anything is stored under a key and a slash."""
         return await anext(aiter(self.scan(key + SEPARATOR)), None) is not None
 
-    async def look_up(self, key: str) -> KeyView:
+    async def look_up(self, key: str) -> PathView:
         """Return all that is known of one key."""
         return await self.drive(look_up(self.roots.values(), key))
 
-    async def look_up_all(self, keys: Iterable[str]) -> dict[str, KeyView]:
+    async def look_up_all(self, keys: Iterable[str]) -> dict[str, PathView]:
         """Return all that is known of each key, in one walk."""
         return await self.drive(look_up_all(self.roots.values(), keys))
 
-    async def views_of(self, keys: Iterable[str]) -> AsyncIterator[list[KeyView]]:
+    async def views_of(self, keys: Iterable[str]) -> AsyncIterator[list[PathView]]:
         """Yield the same in order, up to `LIST_MAX` keys at a time."""
         for some in batched(sorted(keys), LIST_MAX):
             yield [*(await self.look_up_all(some)).values()]
 
-    def live(self, keys: KeyRange) -> LiveCursor:
+    def live(self, keys: PathRange) -> LiveCursor:
         """Return a cursor over the keys in a range that have a current version."""
         return LiveCursor(self.roots.values(), keys, self.spent)
 
-    async def views(self, keys: KeyRange, limit: int) -> list[KeyView]:
+    async def views(self, keys: PathRange, limit: int) -> list[PathView]:
         """Return up to `limit` of the keys in a range that have a current version, in order."""
-        return await self.drive(self.live(keys).next_keys(limit))
+        return await self.drive(self.live(keys).next_paths(limit))
 
-    async def kept(self, keys: KeyRange, limit: int, *, only_hidden: bool = False) -> list[KeyView]:
+    async def kept(self, keys: PathRange, limit: int, *, only_hidden: bool = False) -> list[PathView]:
         """Return the same with hidden keys: all that have a version."""
         cursor = UnionCursor(self.roots.values(), keys)
-        found: list[KeyView] = []
-        while len(found) < limit and (view := await self.drive(cursor.next_key())) is not None:
+        found: list[PathView] = []
+        while len(found) < limit and (view := await self.drive(cursor.next_path())) is not None:
             if view.hidden if only_hidden else view.versions:
                 found.append(view)
         return found
 
-    async def scan(self, prefix: str = "") -> AsyncIterator[KeyView]:
+    async def scan(self, prefix: str = "") -> AsyncIterator[PathView]:
         """Yield the keys that begin with `prefix` and have a current version, in order."""
-        cursor = self.live(KeyRange.under(prefix))
-        while (view := await self.drive(cursor.next_key())) is not None:
+        cursor = self.live(PathRange.under(prefix))
+        while (view := await self.drive(cursor.next_path())) is not None:
             yield view
 
-    async def scan_all(self, prefix: str = "", after: str = "") -> AsyncIterator[KeyView]:
+    async def scan_all(self, prefix: str = "", after: str = "") -> AsyncIterator[PathView]:
         """Yield all keys that begin with `prefix`, in order, including removed ones; those behind `after` if given."""
-        keys = KeyRange.under(prefix)
+        keys = PathRange.under(prefix)
         cursor = UnionCursor(self.roots.values(), keys.after(after) if after else keys)
-        while (view := await self.drive(cursor.next_key())) is not None:
+        while (view := await self.drive(cursor.next_path())) is not None:
             yield view
 
-    async def scan_folder(self, key: str) -> AsyncIterator[KeyView]:
+    async def scan_folder(self, key: str) -> AsyncIterator[PathView]:
         """Yield a key itself and all keys below it, as `scan_all` does; everything if it is empty."""
-        for keys in KeyRange.of_folder(key):
+        for keys in PathRange.of_folder(key):
             cursor = UnionCursor(self.roots.values(), keys)
-            while (view := await self.drive(cursor.next_key())) is not None:
+            while (view := await self.drive(cursor.next_path())) is not None:
                 yield view
 
-    async def scan_removed(self, prefix: str = "", after: str = "") -> AsyncIterator[KeyView]:
+    async def scan_removed(self, prefix: str = "", after: str = "") -> AsyncIterator[PathView]:
         """Yield those of `scan_all` that had a version that was removed."""
         async for view in self.scan_all(prefix, after):
             if view.removed:
                 yield view
 
-    async def survey(self, keys: Iterable[str]) -> dict[str, KeyStatus]:
+    async def survey(self, keys: Iterable[str]) -> dict[str, PathStatus]:
         """Return the status of each key, in one walk."""
         return await self.drive(survey(self.roots.values(), keys))

@@ -69,7 +69,7 @@ async def recover(link: ControlClient, owner: Owner, pages: LastingPages | None 
     return Recovered(
         answered=len(heard.answered),
         others=heard.others,
-        keys=await _count_keys(contents),
+        keys=await _count_paths(contents),
         fallen_back=tuple(fallen_back),
         unreadable=tuple(unreadable),
         behind=tuple(NodeId(line.device) for line in heard.behind),
@@ -82,13 +82,13 @@ async def recover(link: ControlClient, owner: Owner, pages: LastingPages | None 
 async def _can_read(link: ControlClient, owner: Owner, head: Head, pages: LastingPages) -> bool:
     """Whether all pages of a catalog are available."""
     try:
-        await _count_keys(CurrentContents(link, owner, [head.signed], pages))
+        await _count_paths(CurrentContents(link, owner, [head.signed], pages))
     except _LOST:
         return False
     return True
 
 
-async def _count_keys(contents: CurrentContents) -> int:
+async def _count_paths(contents: CurrentContents) -> int:
     count = 0
     async for _ in contents.scan():
         count += 1

@@ -11,7 +11,7 @@ from msgspec import Struct
 from capsa.advice import Advice, at_terminal
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.labels import labels_of
-from capsa.core.catalog.view import KeyView
+from capsa.core.catalog.view import PathView
 from capsa.core.encoding import encode
 from capsa.core.files.names import nothing_under
 from capsa.core.ids import format_id
@@ -38,7 +38,7 @@ def version_id(version: VersionEntry) -> str:
     return format_id(version.id)
 
 
-def number_versions(view: KeyView) -> list[Numbered]:
+def number_versions(view: PathView) -> list[Numbered]:
     """Return the versions of a key that are not removed, newest first, with their numbers.
 
     The oldest known version is 1. Removed ones count, so that a removal renumbers none. But if a version that another
@@ -47,21 +47,21 @@ def number_versions(view: KeyView) -> list[Numbered]:
     return _numbered(view, view.versions)
 
 
-def number_removed(view: KeyView) -> list[Numbered]:
+def number_removed(view: PathView) -> list[Numbered]:
     """Return the removed versions of a key, newest first, with the numbers that they had; not those that moved."""
     return _numbered(view, _binned(view))
 
 
-def _binned(view: KeyView) -> list[VersionEntry]:
+def _binned(view: PathView) -> list[VersionEntry]:
     return [version for version in view.removed if not view.has_moved(version)]
 
 
-def _numbered(view: KeyView, versions: Iterable[VersionEntry]) -> list[Numbered]:
+def _numbered(view: PathView, versions: Iterable[VersionEntry]) -> list[Numbered]:
     order = _numbers(view)
     return [Numbered(order[version], version) for version in versions]
 
 
-def pick(view: KeyView, wanted: str | None) -> VersionEntry:
+def pick(view: PathView, wanted: str | None) -> VersionEntry:
     """Return the version that `wanted` names: a number as in `number_versions`, an id or its beginning; None: current.
 
     Raises `NotFoundError` if it does not exist, or was removed, and `UsageError` if `wanted` is neither number nor id.
@@ -78,7 +78,7 @@ def pick(view: KeyView, wanted: str | None) -> VersionEntry:
     return _only(present, view, wanted)
 
 
-def pick_removed(view: KeyView, wanted: str | None) -> VersionEntry:
+def pick_removed(view: PathView, wanted: str | None) -> VersionEntry:
     """Return the removed version that `wanted` names, as in `pick`; None: the hidden one, else the newest.
 
     Raises `NotFoundError` if it does not exist, or was not removed, and `UsageError` if `wanted` is neither number nor
@@ -107,7 +107,7 @@ def pick_removed(view: KeyView, wanted: str | None) -> VersionEntry:
     return removed[-1] if _is_number(wanted) else _only(removed, view, wanted)
 
 
-def _named(view: KeyView, wanted: str, listing: Advice) -> list[VersionEntry]:
+def _named(view: PathView, wanted: str, listing: Advice) -> list[VersionEntry]:
     if not _is_number(wanted) and len(wanted) < ID_LENGTH_MIN:
         raise UsageError(
             f"{wanted!r} is not a version.",
@@ -116,13 +116,13 @@ def _named(view: KeyView, wanted: str, listing: Advice) -> list[VersionEntry]:
     return [entry for entry, place in _numbers(view).items() if _is_named(entry, place, wanted)]
 
 
-def _only(found: list[VersionEntry], view: KeyView, wanted: str) -> VersionEntry:
+def _only(found: list[VersionEntry], view: PathView, wanted: str) -> VersionEntry:
     if len({one.id for one in found}) > 1:  # two computers may have moved one version to other packs
         raise UsageError(f"{wanted!r} matches several versions of {view.key}.", "Give more characters of the id.")
     return found[0]
 
 
-def _numbers(view: KeyView) -> dict[VersionEntry, int]:
+def _numbers(view: PathView) -> dict[VersionEntry, int]:
     """Return the number of each version, the oldest first. One that came back to its old place has its old number."""
     numbers, places, equal = dict[VersionEntry, int](), dict[object, int](), Counter[object]()
     for one in _oldest_first(view):
@@ -133,7 +133,7 @@ def _numbers(view: KeyView) -> dict[VersionEntry, int]:
     return numbers
 
 
-def _oldest_first(view: KeyView) -> list[VersionEntry]:
+def _oldest_first(view: PathView) -> list[VersionEntry]:
     """Return the versions that count: not the steps in which a program of a drive saved one."""
     removed = (one for one in view.removed if not (labels_of(one).filing and view.has_moved(one)))
     return sorted((*view.versions, *removed), key=lambda entry: (entry.lamport, entry.dot, encode(entry)))
@@ -149,11 +149,11 @@ def _is_named(entry: VersionEntry, place: int, wanted: str) -> bool:
     return version_id(entry).startswith(wanted.lower())
 
 
-def _see_history(view: KeyView) -> Advice:
+def _see_history(view: PathView) -> Advice:
     return at_terminal("`capsa history {key}` lists the versions.", key=view.key)
 
 
-def _hidden(view: KeyView) -> NotFoundError:
+def _hidden(view: PathView) -> NotFoundError:
     hint = at_terminal(
         "`capsa bin restore {key}` restores it, and `capsa history {key}` lists its versions.", key=view.key
     )

@@ -13,7 +13,7 @@ from msgspec import Struct
 from capsa.client.catalog.current import CurrentContents
 from capsa.core.catalog.entries import Dot
 from capsa.core.catalog.pages import PageRef, Place, fetch
-from capsa.core.catalog.scan import KeyRange, count_entries
+from capsa.core.catalog.scan import PathRange, count_entries
 from capsa.core.files.names import is_under
 from capsa.core.snapshots.listing import pages_of
 
@@ -78,11 +78,11 @@ def is_later(dot: Dot, state: FolderState) -> bool:
 
 
 async def _count(contents: CurrentContents, root: PageRef | None, folder: str) -> int:
-    return sum([await contents.drive(count_entries(root, keys)) for keys in KeyRange.of_folder(folder)])
+    return sum([await contents.drive(count_entries(root, keys)) for keys in PathRange.of_folder(folder)])
 
 
 async def _leaves(contents: CurrentContents, root: PageRef | None, folder: str) -> list[Place]:
-    keys = KeyRange(folder, KeyRange.of_folder(folder)[-1].high)
+    keys = PathRange(folder, PathRange.of_folder(folder)[-1].high)
     return [*filter(keys.may_reach, (await contents.drive(pages_of(root)))[0])]
 
 

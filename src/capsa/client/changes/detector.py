@@ -19,11 +19,11 @@ from capsa.client.claim.journal import Journal, SeenFile
 from capsa.client.commit.changes import ClashError
 from capsa.client.commit.writer import Catalog
 from capsa.client.encode.roots import RootReader
-from capsa.client.scan.jobs import Job, PutOptions, check_put_key
+from capsa.client.scan.jobs import Job, PutOptions, check_put_path
 from capsa.client.scan.sources import READ_SIZE, STEP_SIZE, Fingerprint
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
-from capsa.core.catalog.lookup import KeyStatus
+from capsa.core.catalog.lookup import PathStatus
 from capsa.core.catalog.notes import attributes_of
 from capsa.core.files.pages import MODE_MAX, Kind, Root
 from capsa.core.ids import ClaimId
@@ -85,19 +85,19 @@ class ChangeDetector:
         good: list[Job] = []
         for job in jobs:
             try:
-                check_put_key(job.key)
+                check_put_path(job.key)
             except UsageError as error:
                 statuses[job.key] = FileStatus(job, error=error)
             else:
                 good.append(job)
         contents = await self._catalog.contents()
-        key_statuses = await contents.survey(job.key for job in good)
+        path_statuses = await contents.survey(job.key for job in good)
         held: list[_Pair] = []
         unread: list[VersionEntry] = []
         for job in good:
-            key_status = key_statuses[job.key]
-            current = next(iter(key_status.metadata), None) if job.folder_metadata else key_status.current
-            reason = await self._clash(job, key_status)
+            path_status = path_statuses[job.key]
+            current = next(iter(path_status.metadata), None) if job.folder_metadata else path_status.current
+            reason = await self._clash(job, path_status)
             if reason is None and once and job.size is None and job.repeatable:
                 reason = await self._failure(job)  # it may not exist
             if reason is not None:
@@ -149,18 +149,18 @@ class ChangeDetector:
             return error
         return None
 
-    async def _clash(self, job: Job, key_status: KeyStatus) -> CapsaError | None:
+    async def _clash(self, job: Job, path_status: PathStatus) -> CapsaError | None:
         """Return why another key prevents storing this one. For some keys, it depends on the kind of file."""
-        clash = key_status.clash(Kind.FOLDER)
+        clash = path_status.clash(Kind.FOLDER)
         if job.folder_metadata:
-            is_taken = key_status.current is not None and key_status.current.kind is not Kind.FOLDER
+            is_taken = path_status.current is not None and path_status.current.kind is not Kind.FOLDER
             clash = job.key if is_taken else clash
-        elif clash is None and key_status.below is not None:
+        elif clash is None and path_status.below is not None:
             try:
                 kind = await self._workers.run(Lane.SEAL, _kind_of, job) if job.repeatable else Kind.FILE
             except CapsaError as error:
                 return error
-            clash = key_status.clash(kind)
+            clash = path_status.clash(kind)
             if clash is not None and kind is Kind.LINK:
                 return LinkClashError(job.key, clash)
         elif clash is not None and job.repeatable and (failure := await self._failure(job)) is not None:

@@ -47,9 +47,9 @@ class Findings:
         """The id of a snapshot that shows the unchanged files as they are, if there is one."""
 
     @property
-    def changed_keys(self) -> set[str] | None:
+    def changed_paths(self) -> set[str] | None:
         """Return the only keys that may differ from that `snapshot`; None if any may."""
-        return self.scan.changed_keys if self.scan and self.scan.is_incremental else None
+        return self.scan.changed_paths if self.scan and self.scan.is_incremental else None
 
     def note(self, key: str, error: CapsaError | None = None, *, is_folder: bool = False, version: bytes = b"") -> None:
         """Note what became of a file, or of the metadata of a folder; one that vanished meanwhile was not found.
@@ -63,7 +63,7 @@ class Findings:
             self.failed.discard(key)
         else:
             self.failed.add(key)
-        if (changed := self.changed_keys) is not None:  # it may have appeared after the scan
+        if (changed := self.changed_paths) is not None:  # it may have appeared after the scan
             changed.add(key)
 
     def note_skipped(self, skipped: Skipped) -> None:
@@ -129,6 +129,6 @@ class Findings:
         assert self.scan is not None
         for key in (*self.failed, *self.changing):
             self.scan.doubt(key)
-        for key in self.scan.keys_to_compare():
+        for key in self.scan.paths_to_compare():
             if not self.has(key):
                 self.scan.doubt(key)

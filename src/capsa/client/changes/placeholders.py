@@ -10,8 +10,8 @@ from capsa.client.catalog.contents import CatalogView
 from capsa.client.scan.walk import Placeholder
 from capsa.core.catalog.disk_names import is_within
 from capsa.core.catalog.entries import VersionEntry
-from capsa.core.catalog.view import KeyView
-from capsa.core.files.long_keys import shorten
+from capsa.core.catalog.view import PathView
+from capsa.core.files.long_paths import shorten
 from capsa.core.files.names import SEPARATOR, last_part
 from capsa.core.files.pages import Kind
 
@@ -35,7 +35,7 @@ class Placeholders:
         self.not_backed_up: set[str] = set()
         """The keys of those whose present content is not stored, or may not be. `compare` finds them."""
         self._has_unacknowledged = False
-        self._folded_keys: set[str] = set()
+        self._folded_paths: set[str] = set()
         self._looks: set[tuple[int | None, int]] = set()
         self._folder_names: set[str] = set()
         self._folder_times: set[int] = set()
@@ -52,7 +52,7 @@ class Placeholders:
             for view in (one for one in views if self.found[one.key].is_folder and not _folders_in(one)):
                 self._folder_names.add(last_part(view.key))
                 self._folder_times.add(self.found[view.key].mtime_ns // _SECOND_NS)
-        self._folded_keys = {_fold(key) for key in self.not_backed_up}
+        self._folded_paths = {_fold(key) for key in self.not_backed_up}
         self._has_unacknowledged = not self.not_backed_up <= self.acknowledged
         files = (one for key, one in self.found.items() if key in self.not_backed_up and not one.is_folder)
         self._looks = {(one.size, one.mtime_ns // _SECOND_NS) for one in files}
@@ -62,7 +62,7 @@ class Placeholders:
         """Whether `compare` found a folder that is not listed, and under whose key no folder is stored."""
         return bool(self._folder_names)
 
-    def note_missing(self, view: KeyView) -> None:
+    def note_missing(self, view: PathView) -> None:
         """Note a key that may be missing. A folder may have become a new one that has its name or its time."""
         for folder in _folders_in(view):
             if last_part(view.key) in self._folder_names or not self._folder_times.isdisjoint(_around(folder.mtime_ns)):
@@ -71,7 +71,7 @@ class Placeholders:
     def has_other_spelling(self, key: str) -> bool:
         """Whether a placeholder that is not backed up has this key, or lies around it, in any case or Unicode form."""
         parts = _fold(key).split(SEPARATOR)
-        return any(SEPARATOR.join(parts[: end + 1]) in self._folded_keys for end in range(len(parts)))
+        return any(SEPARATOR.join(parts[: end + 1]) in self._folded_paths for end in range(len(parts)))
 
     def may_be_renamed(self, version: VersionEntry) -> bool:
         """Whether a placeholder that is not backed up may be the new name of a file, or of a folder around it.
@@ -97,7 +97,7 @@ def _around(time_ns: int) -> range:
     return range((time_ns - _PRECISION_NS + 1) // _SECOND_NS, (time_ns + _PRECISION_NS - 1) // _SECOND_NS + 1)
 
 
-def _folders_in(view: KeyView) -> list[VersionEntry]:
+def _folders_in(view: PathView) -> list[VersionEntry]:
     return [one for one in (*view.metadata[:1], view.current) if one and one.kind is Kind.FOLDER]
 
 

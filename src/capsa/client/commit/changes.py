@@ -16,9 +16,9 @@ from capsa.client.commit.holders import NoHolderError, is_alone, require_target
 from capsa.client.commit.recorder import Cargo, CatalogTransaction, HeadSpread, Recorder
 from capsa.core.catalog.entries import Dot, VersionEntry
 from capsa.core.catalog.histories import Edit, check_unretained, current_without, place_of_renewal
-from capsa.core.catalog.lookup import KeyStatus
+from capsa.core.catalog.lookup import PathStatus
 from capsa.core.catalog.notes import describe, note_on
-from capsa.core.catalog.view import KeyView
+from capsa.core.catalog.view import PathView
 from capsa.core.files.names import folders_of
 from capsa.core.files.pages import Kind
 from capsa.core.ids import NodeId
@@ -52,7 +52,7 @@ class Change(Struct, frozen=True):
     """
 
     key: str
-    decide: Callable[[KeyView], Edit]
+    decide: Callable[[PathView], Edit]
     arrival: Arrival | None = None
     has_condition: bool = False
     needs_holder: bool = False
@@ -118,7 +118,7 @@ class ChangeSet:
             changed, spread = await self._recorder.transact(record)
         except NoHolderError as refusal:  # the other changes, such as removals, get a head of their own
             promised = (change.key for change in self._changes if change.is_promised and change.key in self._tried)
-            self.refused |= {key: refusal.for_key(key) for key in promised}
+            self.refused |= {key: refusal.for_path(key) for key in promised}
             self._tried = {}
             changed, spread = await self._recorder.transact(record)
         if spread is None:
@@ -132,7 +132,7 @@ class ChangeSet:
             raise error
 
     async def _add_all(
-        self, transaction: CatalogTransaction, changes: Sequence[Change], statuses: Mapping[str, KeyStatus]
+        self, transaction: CatalogTransaction, changes: Sequence[Change], statuses: Mapping[str, PathStatus]
     ) -> dict[str, Changed]:
         no_holder = await self._find_no_holder(changes)
         changed, files, emptied, now = {}, set[str](), set[str](), self._recorder.clock.now()
@@ -164,15 +164,15 @@ class ChangeSet:
         return None
 
 
-async def _look_up(contents: CatalogView, changes: Sequence[Change]) -> dict[str, KeyStatus]:
+async def _look_up(contents: CatalogView, changes: Sequence[Change]) -> dict[str, PathStatus]:
     """Return the status of each key. What lies above and below is read only if a version may come to light."""
     views = await contents.look_up_all(change.key for change in changes if not change.arrival)
     statuses = await contents.survey(one.key for one in changes if one.arrival or views[one.key].markers)
-    return {key: KeyStatus(view) for key, view in views.items()} | statuses
+    return {key: PathStatus(view) for key, view in views.items()} | statuses
 
 
 def _decide(
-    transaction: CatalogTransaction, change: Change, status: KeyStatus, now: float, no_holder: NoHolderError | None
+    transaction: CatalogTransaction, change: Change, status: PathStatus, now: float, no_holder: NoHolderError | None
 ) -> Edit:
     """Return what a change does, or raise why it is refused."""
     before, view = transaction.before, status.view
@@ -180,7 +180,7 @@ def _decide(
         before.check_whole(CONDITION_UNKNOWN)
     edit = change.decide(view)
     if change.needs_target and no_holder:
-        raise no_holder.for_key(change.key)
+        raise no_holder.for_path(change.key)
     if change.needs_target and edit.has_already:  # no head would follow, and so no target would be updated
         raise NoHolderError(change.key)
     shown = change.arrival.entry if change.arrival else None if edit.marker else current_without(view, edit.ended)
@@ -198,7 +198,7 @@ def _decide(
     return edit
 
 
-def _add(transaction: CatalogTransaction, change: Change, edit: Edit, status: KeyStatus) -> Changed:
+def _add(transaction: CatalogTransaction, change: Change, edit: Edit, status: PathStatus) -> Changed:
     """Add the entries of a change to a head; raises before it adds any."""
     if edit.has_already:
         return Changed(edit, edit.has_already)
@@ -220,7 +220,7 @@ def _add(transaction: CatalogTransaction, change: Change, edit: Edit, status: Ke
     return Changed(edit, version)
 
 
-def _is_in(changed: Changed, view: KeyView) -> bool:
+def _is_in(changed: Changed, view: PathView) -> bool:
     """Whether a key shows that a change of it was published."""
     if changed.version is not None:
         return any(one.claim == changed.version.claim for one in (*view.versions, *view.removed, *view.metadata))

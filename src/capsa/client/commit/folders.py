@@ -9,7 +9,7 @@ from typing import Final
 from capsa.client.catalog.contents import CatalogView
 from capsa.client.commit.recorder import CatalogTransaction
 from capsa.core.catalog.entries import REMOVES_MAX
-from capsa.core.catalog.scan import KeyRange
+from capsa.core.catalog.scan import PathRange
 from capsa.core.files.names import SEPARATOR, folders_of
 
 _FOLDERS_MAX: Final = 8192
@@ -37,7 +37,7 @@ async def _keeps_files(contents: CatalogView, folder: str, removed: Collection[s
 
     Large folders are removed in order, some files with each head: so look right behind the removed ones first.
     """
-    inside = KeyRange.under(folder + SEPARATOR)
+    inside = PathRange.under(folder + SEPARATOR)
     end = len(in_order) if inside.high is None else bisect_left(in_order, inside.high)
     if end and in_order[end - 1] in inside and await contents.views(inside.after(in_order[end - 1]), 1):
         return True

@@ -32,7 +32,7 @@ class NoHolderError(UnreachableError):
             super().__init__(message, at_terminal("`capsa status` says which."))
         self._reason = reason
 
-    def for_key(self, key: str) -> NoHolderError:
+    def for_path(self, key: str) -> NoHolderError:
         """Return the same refusal for another file."""
         return NoHolderError(key, self._reason, self.advice)
 

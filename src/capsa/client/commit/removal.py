@@ -23,13 +23,13 @@ from capsa.client.commit.recorder import CatalogTransaction, Recorder
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.histories import Edit, check_unretained
-from capsa.core.catalog.scan import KeyRange
-from capsa.core.catalog.view import KeyView
+from capsa.core.catalog.scan import PathRange
+from capsa.core.catalog.view import PathView
 from capsa.core.files.names import nothing_under
 from capsa.core.files.restore_paths import Selection
 from capsa.errors import BusyError, CapsaError, IncompleteError, NotFoundError, SurpriseError
 
-KEYS_MAX: Final = 4096
+PATHS_MAX: Final = 4096
 """Keys that are removed together: one head, one set of catalog pages."""
 _NOT_NOW: Final = "Nothing can be removed now"
 
@@ -72,7 +72,7 @@ class Remover:
         A folder loses its metadata with its last file, unless it is one of the `spared_folders`.
         Raises errors that end the command, such as those of the node; what was yielded before is removed.
         """
-        for some in batched(dict.fromkeys(keys), KEYS_MAX):
+        for some in batched(dict.fromkeys(keys), PATHS_MAX):
             (await self._recorder.contents()).check_whole(_NOT_NOW)  # else a hidden key would seem to be missing
             left = {key: Removed(key) for key in some}
             while left:
@@ -88,7 +88,7 @@ class Remover:
         """Remove as many versions as one head takes; move the keys that are finished from `left` to the result."""
         unfinished = set[str]()
 
-        def decide(view: KeyView) -> Edit:
+        def decide(view: PathView) -> Edit:
             if expected is not None and not expected(None if view.current is None else version_id(view.current)):
                 raise SurpriseError(view.key)
             wanted = version[view.key] if isinstance(version, Mapping) else version
@@ -125,10 +125,10 @@ class Remover:
         if not only_hidden:
             await self._forget_empty_folders(selection)
 
-    async def _views_under(self, selection: Selection, *, only_hidden: bool) -> AsyncIterator[list[KeyView]]:
-        for keys in KeyRange.of_folder(selection.key):
+    async def _views_under(self, selection: Selection, *, only_hidden: bool) -> AsyncIterator[list[PathView]]:
+        for keys in PathRange.of_folder(selection.key):
             rest = keys
-            while views := await (await self._recorder.contents()).kept(rest, KEYS_MAX, only_hidden=only_hidden):
+            while views := await (await self._recorder.contents()).kept(rest, PATHS_MAX, only_hidden=only_hidden):
                 yield views
                 rest = rest.after(views[-1].key)
 
@@ -141,13 +141,13 @@ class Remover:
             await transaction.publish()
 
         views = (await self._recorder.contents()).scan_folder(selection.key)
-        async for some in abatched((view.key async for view in views if view.metadata), KEYS_MAX):
+        async for some in abatched((view.key async for view in views if view.metadata), PATHS_MAX):
             await self._recorder.transact(partial(forget, folders=some))
 
     async def preview(self, keys: Sequence[str], version: str | None = None) -> AsyncIterator[Removed]:
         """Yield what `remove` would do, without doing it."""
         contents, left = await self._recorder.contents(), list(dict.fromkeys(keys))
-        for some in batched(left, KEYS_MAX):
+        for some in batched(left, PATHS_MAX):
             views = await contents.look_up_all(some)
             for key in some:
                 yield await self._preview(contents, views[key], version)
@@ -159,7 +159,7 @@ class Remover:
             for view in views:
                 yield await self._preview(contents, view, None)
 
-    async def _preview(self, contents: CatalogView, view: KeyView, version: str | None) -> Removed:
+    async def _preview(self, contents: CatalogView, view: PathView, version: str | None) -> Removed:
         try:
             chosen = _choose(view, version, self._recorder.clock.now())
         except CapsaError as error:
@@ -167,7 +167,7 @@ class Remover:
         return Removed(view.key, len(chosen), sum(entry.size for entry in chosen))
 
 
-def _choose(view: KeyView, wanted: str | None, now: float) -> tuple[VersionEntry, ...]:
+def _choose(view: PathView, wanted: str | None, now: float) -> tuple[VersionEntry, ...]:
     """Return the versions of a key to remove, newest first; raises as `pick`, and `RefusedError` if one is retained."""
     if not view.versions:
         raise nothing_under(view.key)

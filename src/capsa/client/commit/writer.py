@@ -26,7 +26,7 @@ from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.histories import Edit
 from capsa.core.catalog.moves import is_shared, note_of
 from capsa.core.catalog.notes import note_on
-from capsa.core.catalog.view import KeyView
+from capsa.core.catalog.view import PathView
 from capsa.core.control.catalog import FindReleased, ReleasedFound
 from capsa.core.control.commands import PutsStale, StalePuts
 from capsa.core.control.status import Status, StatusReply
@@ -135,7 +135,7 @@ class Catalog:
         """Return the change that adds a version as a put does (`capsa.core.catalog.histories.put`)."""
         key, expected = arrival.entry.key, self._expected.get(arrival.entry.key)
 
-        def decide(view: KeyView) -> Edit:
+        def decide(view: PathView) -> Edit:
             if expected is not None and not expected(None if view.current is None else version_id(view.current)):
                 raise SurpriseError(key)
             return histories.put(

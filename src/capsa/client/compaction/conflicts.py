@@ -12,12 +12,12 @@ from functools import partial
 from capsa.client.bin.restorer import RESTORED_MAX, RestoreRequest
 from capsa.client.catalog.contents import CatalogView
 from capsa.client.commit.recorder import CatalogTransaction
-from capsa.client.commit.removal import KEYS_MAX
+from capsa.client.commit.removal import PATHS_MAX
 from capsa.client.puts.file_writer import FileWriter
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.moves import displaced_shares, is_shared
-from capsa.core.catalog.view import KeyView
+from capsa.core.catalog.view import PathView
 
 
 async def resolve_conflicts(files: FileWriter) -> list[str]:
@@ -37,14 +37,14 @@ async def resolve_conflicts(files: FileWriter) -> list[str]:
             has_displaced = True
             if _is_still_stored(view, version):
                 displaced.append(RestoreRequest(version, view.key))
-    for keys in batched(removed, KEYS_MAX):
+    for keys in batched(removed, PATHS_MAX):
         await files.recorder.transact(partial(_record_removals, keys))
     for requests in batched(displaced, RESTORED_MAX):
         await files.restorer.reinstate(requests, only_if=_is_still_stored)
     return await _find_invalid_caps(await files.catalog.contents()) if has_displaced else []
 
 
-def _is_still_stored(view: KeyView, version: VersionEntry) -> bool:
+def _is_still_stored(view: PathView, version: VersionEntry) -> bool:
     """Whether a shared version is displaced, and its successor has been neither removed nor renamed."""
     return any(old.dot == version.dot and new in view.versions for old, new in displaced_shares(view).items())
 

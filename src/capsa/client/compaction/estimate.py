@@ -16,7 +16,7 @@ from msgspec import Struct
 from capsa.client.compaction.survey import PackedNeed, Series, Survey
 from capsa.client.needs.walk import NeededData
 from capsa.core.catalog.pages import Place
-from capsa.core.catalog.scan import KeyRange
+from capsa.core.catalog.scan import PathRange
 from capsa.core.files.pack_usage import Footprint, SavedUse
 from capsa.core.snapshots.listing import pages_of
 
@@ -78,7 +78,7 @@ class IncrementalSurvey(Survey):
         for ref, leaf in needed.pages.leaves.items():
             users = [group for group, snapshots in groups if needed.pages.users[ref] & snapshots]
             (_, folder), _ = users[0]
-            leaves.append((leaf, KeyRange.of_folder(folder)[-1].high, ascii(users).encode()))
+            leaves.append((leaf, PathRange.of_folder(folder)[-1].high, ascii(users).encode()))
         marks = [[ascii(bounds).encode()] for bounds in zip(starts, [*starts[1:], None], strict=True)]
         for leaf, end_of_tree, usage in leaves:
             last = leaf.below[0] if leaf.below else end_of_tree
@@ -88,12 +88,12 @@ class IncrementalSurvey(Survey):
         return starts, [blake3(b"".join(sorted(some))).digest(_NAME_SIZE) for some in marks]
 
 
-def _join_spans(starts: Sequence[str], places: Container[int]) -> list[KeyRange]:
+def _join_spans(starts: Sequence[str], places: Container[int]) -> list[PathRange]:
     """Return the keys of the spans at some places, with neighbours as one range."""
-    ranges = list[KeyRange]()
+    ranges = list[PathRange]()
     for place, (start, end) in enumerate(zip(starts, [*starts[1:], None], strict=True)):
         if place in places:
-            ranges.append(KeyRange(ranges.pop().low if place - 1 in places else start, end))
+            ranges.append(PathRange(ranges.pop().low if place - 1 in places else start, end))
     return ranges
 
 

@@ -19,7 +19,7 @@ from capsa.client.needs.walk import NeededData
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.moves import Identity, can_be_renewed, identity_of
 from capsa.core.catalog.notes import shared_roots
-from capsa.core.catalog.scan import KeyRange
+from capsa.core.catalog.scan import PathRange
 from capsa.core.files.names import SEPARATOR
 from capsa.core.files.pack_usage import Footprint, PackUsage, PackUse, estimate_use
 from capsa.core.files.pages import PieceRef, Shape
@@ -175,7 +175,7 @@ class Survey:
             yield piece
 
     async def needs(
-        self, needed: NeededData | None = None, within: Sequence[KeyRange] | None = None
+        self, needed: NeededData | None = None, within: Sequence[PathRange] | None = None
     ) -> AsyncIterator[PackedNeed]:
         """Yield the packed versions of the catalog, then those of snapshots; the latter maybe repeatedly."""
         needed = needed or await NeededData.open(self._link, self._contents)
@@ -188,7 +188,7 @@ class Survey:
                 yield PackedNeed(version, series, movable, durable, copies.offloaded)
 
     async def _found(
-        self, needed: NeededData, within: Sequence[KeyRange] | None
+        self, needed: NeededData, within: Sequence[PathRange] | None
     ) -> AsyncIterator[tuple[VersionEntry, Series | None, bool]]:
         async for need in needed.in_catalog(within):
             if (view := need.view) and (version := need.version):

@@ -20,7 +20,7 @@ from capsa.client.catalog.contents import CatalogView
 from capsa.client.link import ControlClient
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
-from capsa.core.catalog.view import KeyView
+from capsa.core.catalog.view import PathView
 from capsa.core.conflicts import conflicting_versions
 from capsa.core.control.catalog import DeviceReport, TellDevice
 from capsa.core.control.commands import Copies, CopiesReply, CopiesWithout, CountWatched, Greet, Greeted
@@ -198,7 +198,7 @@ async def each_copies(
             yield copies
 
 
-def with_conflicts(found: list[VersionCopies], views: Iterable[KeyView]) -> list[VersionCopies]:
+def with_conflicts(found: list[VersionCopies], views: Iterable[PathView]) -> list[VersionCopies]:
     """Return the copies of versions with `is_in_conflict`, given the views of their keys."""
     claims = {
         one.claim for view in views if (hidden := conflicting_versions(view)) for one in (view.versions[0], *hidden)

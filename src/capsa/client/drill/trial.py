@@ -29,7 +29,7 @@ from capsa.client.needs.walk import NeededData
 from capsa.client.scan.jobs import Progress, ignore_progress
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.heads import Head, Relation, compare, newest
-from capsa.core.catalog.scan import KeyRange
+from capsa.core.catalog.scan import PathRange
 from capsa.core.control.catalog import DeviceReport, HearElsewhere, HearTarget, TellDevice
 from capsa.core.control.status import Holders, Unfinished, UnfinishedReply
 from capsa.core.control.targets import TargetLine
@@ -134,7 +134,7 @@ class Trial:
     async def _has_stored_anything(self) -> bool:
         """Whether this computer knows of files or snapshots. Imported files are only in snapshots."""
         here = await read_contents(self._home, self._owner)
-        if here.gaps or await here.views(KeyRange(), 1):
+        if here.gaps or await here.views(PathRange(), 1):
             return True
         return any([view.snapshots async for view in here.scan_all(FOLDER + SEPARATOR)])
 

@@ -29,7 +29,7 @@ from capsa.client.gets.target_tree import Existence, ExistingFile, Look, TargetT
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.files.chunks import open_packed_chunk, open_root
-from capsa.core.files.long_keys import is_deep
+from capsa.core.files.long_paths import is_deep
 from capsa.core.files.pages import Kind, PackedRoot, PieceRef, Root, Shape
 from capsa.core.files.restore_paths import RestorePath, check_link
 from capsa.core.ids import BlockId

@@ -14,11 +14,11 @@ from capsa.client.catalog.contents import CatalogView
 from capsa.client.files.disk_paths import decode_name
 from capsa.client.gets.attributes import AttributeRules
 from capsa.client.scan.jobs import Progress, ignore_progress
-from capsa.core.catalog.disk_names import DiskNames, exact_names, full_key
+from capsa.core.catalog.disk_names import DiskNames, exact_names, full_path
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.notes import read_attributes
-from capsa.core.catalog.view import KeyView
-from capsa.core.files.long_keys import anchor_of, is_deep, is_shortened, shortened_prefix
+from capsa.core.catalog.view import PathView
+from capsa.core.files.long_paths import anchor_of, is_deep, is_shortened, shortened_prefix
 from capsa.core.files.names import SEPARATOR, is_under
 from capsa.core.files.pages import MEDIA_TYPE_FOLDER_METADATA, Kind
 from capsa.core.files.restore_paths import RestorePath, Selection, check_part
@@ -95,7 +95,7 @@ class Order:
 
     def place(self, version: VersionEntry) -> RestorePath:
         """Return where one of the `versions` goes, by the names on the disk, which keys may spell differently."""
-        key = full_key(version)
+        key = full_path(version)
         folder, _, part = key.rpartition(SEPARATOR)
         if key == version.key and (neighbour := self._places.get(folder)):
             check_part(part, key)
@@ -124,13 +124,13 @@ async def selected(contents: CatalogView, selection: Selection) -> AsyncIterator
     """Yield the current versions of a selection, by key, the metadata of a folder before its files.
 
     A folder that was stored empty and has something in it now has metadata in its place. So has a deep folder
-    (`capsa.core.files.long_keys`), whose files may come before it. The selection's key may exceed the limit.
+    (`capsa.core.files.long_paths`), whose files may come before it. The selection's key may exceed the limit.
     """
-    async for version in _by_key(contents, selection):
+    async for version in _by_path(contents, selection):
         yield _with_files(version)
     if is_deep(selection.key) and not is_shortened(selection.key):
         async for view in contents.scan(shortened_prefix(anchor_of(selection.key))):
-            if is_under(full_key(view.versions[0]), selection.key):
+            if is_under(full_path(view.versions[0]), selection.key):
                 yield _with_files(view.versions[0])
 
 
@@ -139,7 +139,7 @@ def _with_files(version: VersionEntry) -> VersionEntry:
     return replace(version, media_type=MEDIA_TYPE_FOLDER_METADATA) if is_deep_folder else version
 
 
-async def _by_key(contents: CatalogView, selection: Selection) -> AsyncIterator[VersionEntry]:
+async def _by_path(contents: CatalogView, selection: Selection) -> AsyncIterator[VersionEntry]:
     folders: list[VersionEntry] = []
     empty: dict[str, VersionEntry] = {}
     is_snapshot = LISTING in contents.roots  # it has a folder even if no file in that could be read
@@ -174,7 +174,7 @@ async def _by_key(contents: CatalogView, selection: Selection) -> AsyncIterator[
         yield version
 
 
-def _may_be_filled(view: KeyView) -> bool:
+def _may_be_filled(view: PathView) -> bool:
     """Whether a folder was stored empty, and had something in it at some time."""
     return bool(view.metadata) and view.current is not None and view.current.kind is Kind.FOLDER
 

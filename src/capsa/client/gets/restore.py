@@ -27,7 +27,7 @@ from capsa.client.gets.order import Order, Restored, hard_link_identity, pack_by
 from capsa.client.gets.reader import FileReader
 from capsa.client.gets.target_tree import ExistingFile
 from capsa.core.batches import batched
-from capsa.core.catalog.disk_names import full_key
+from capsa.core.catalog.disk_names import full_path
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.notes import attributes_of, read_attributes
 from capsa.core.files.attributes import Attributes
@@ -175,7 +175,7 @@ class Restorer:
         """
         ready, waiting, reserved = [], [], set[object]()
         for file in files:
-            names: list[object] = [full_key(file.version).casefold()]
+            names: list[object] = [full_path(file.version).casefold()]
             if identity := _identity_of(file):
                 file.first = self._linked.get(identity)
                 names += [] if file.first else [identity]
@@ -318,7 +318,7 @@ class Restorer:
             folders = self._pending(some)
             closed += filter(_is_closed, folders)
             await self._finish_together([one for one in folders if not _is_closed(one)])
-        await self._finish_together(sorted(closed, key=lambda one: full_key(one.version), reverse=True))
+        await self._finish_together(sorted(closed, key=lambda one: full_path(one.version), reverse=True))
 
     async def _finish_together(self, folders: Sequence[PendingFile]) -> None:
         blocks = await self._fetch_roots([one for one in folders if one.outfit.attributes is None])

@@ -16,7 +16,7 @@ from capsa.client.link import ControlClient
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.pages import Child, Inner, PageRef, Place, Steps, fetch, fetch_root, places_in
-from capsa.core.catalog.scan import KeyRange, KeyRanges
+from capsa.core.catalog.scan import PathRange, PathRanges
 from capsa.core.control.catalog import Gather, Gathered
 from capsa.core.snapshots.listing import versions_on
 from capsa.errors import (
@@ -72,13 +72,13 @@ class ListingPages:
         return pages
 
     async def versions(
-        self, within: Iterable[KeyRange] | None = None, *, skipping: Container[PageRef] = ()
+        self, within: Iterable[PathRange] | None = None, *, skipping: Container[PageRef] = ()
     ) -> AsyncGenerator[tuple[VersionEntry, int]]:
         """Yield the versions `within` some ranges, by default all, each with the listings that use its leaf.
 
         A version comes once for each distinct leaf that has it, but for the leaves that the caller is `skipping`.
         """
-        wanted = None if within is None else KeyRanges(within)
+        wanted = None if within is None else PathRanges(within)
         leaves = {
             ref: versions_on(leaf)
             for ref, leaf in self.leaves.items()
@@ -87,7 +87,7 @@ class ListingPages:
         async for ref, versions in self._read_each(leaves):
             users = self.users[ref]
             for version in versions:
-                if wanted is None or wanted.within(KeyRange.only(version.key)):
+                if wanted is None or wanted.within(PathRange.only(version.key)):
                     yield version, users
 
     async def _read_each(self, steps: Mapping[PageRef, Steps[T]]) -> AsyncIterator[tuple[PageRef, T]]:
@@ -128,5 +128,5 @@ async def fetch_all_pages(link: ControlClient, root: PageRef | None) -> bool:
     return not pages.unreadable
 
 
-def _span_of(leaf: Place) -> KeyRange:
-    return KeyRange(leaf.child.key, None if leaf.below is None else leaf.below[0] + "\0")
+def _span_of(leaf: Place) -> PathRange:
+    return PathRange(leaf.child.key, None if leaf.below is None else leaf.below[0] + "\0")

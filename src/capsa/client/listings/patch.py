@@ -17,8 +17,8 @@ from capsa.client.commit.recorder import Recorder
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.pages import Child, PageRef, Place
-from capsa.core.catalog.scan import KeyRange, KeyRanges
-from capsa.core.catalog.view import KeyView, UnionCursor
+from capsa.core.catalog.scan import PathRange, PathRanges
+from capsa.core.catalog.view import PathView, UnionCursor
 from capsa.core.control.claims import BATCH_SIZE, BatchClaims, ClaimsOfBatch
 from capsa.core.ids import CLAIM_ID_SIZE, ClaimId, NodeId
 from capsa.core.messages import LIST_MAX
@@ -33,7 +33,7 @@ _PAGES_TOGETHER: Final = 64
 _NAME_SIZE: Final = 8
 """Bytes of a leaf's id that are noted: two of a million leaves have the same once in thirty million catalogs."""
 
-Shown: TypeAlias = Callable[[KeyView], Sequence[VersionEntry]]
+Shown: TypeAlias = Callable[[PathView], Sequence[VersionEntry]]
 """Returns the entries of a key that a listing has, in the order of their dots."""
 Versions: TypeAlias = AsyncIterator[list[VersionEntry]]
 
@@ -50,10 +50,10 @@ class Notes(Protocol):
         ...
 
 
-async def find_changed(contents: CatalogView, seen: bytes) -> tuple[KeyRanges, bytes]:
+async def find_changed(contents: CatalogView, seen: bytes) -> tuple[PathRanges, bytes]:
     """Return where a catalog may differ from the one whose leaves were `seen`, and what to note of this one."""
     before = {seen[place : place + _NAME_SIZE] for place in range(0, len(seen), _NAME_SIZE)}
-    ranges: list[KeyRange] = []
+    ranges: list[PathRange] = []
     names: list[bytes] = []
     for root in contents.roots.values():
         leaves, _ = await contents.drive(pages_of(root))
@@ -62,34 +62,34 @@ async def find_changed(contents: CatalogView, seen: bytes) -> tuple[KeyRanges, b
             names.append(name)
             if name not in before:
                 high = None if leaf.below is None else leaf.below[0] + "\0"  # the key there may lie in both
-                ranges.append(KeyRange(leaf.child.key if place else "", high))
-    return KeyRanges(ranges), b"".join(names)
+                ranges.append(PathRange(leaf.child.key if place else "", high))
+    return PathRanges(ranges), b"".join(names)
 
 
-async def find_different(one: CatalogView, other: CatalogView) -> KeyRanges:
+async def find_different(one: CatalogView, other: CatalogView) -> PathRanges:
     """Return where two listings may differ. Unlike a catalog, each may have lost whole leaves of the other."""
     added, leaves = await find_changed(other, (await find_changed(one, b""))[1])
     removed, _ = await find_changed(one, leaves)
-    return KeyRanges([*added.ranges(), *removed.ranges()])
+    return PathRanges([*added.ranges(), *removed.ranges()])
 
 
-def current_of(view: KeyView) -> Sequence[VersionEntry]:
+def current_of(view: PathView) -> Sequence[VersionEntry]:
     """Return the current version of a key and the metadata of its folder, as far as it has these."""
     current = () if view.current is None else view.versions[:1]
     return sorted((*current, view.metadata[0]), key=lambda one: one.dot) if view.metadata else current
 
 
-async def current_in(contents: CatalogView, folder: str, span: KeyRange, shown: Shown = current_of) -> Versions:
+async def current_in(contents: CatalogView, folder: str, span: PathRange, shown: Shown = current_of) -> Versions:
     """Yield the versions that are `shown` of a folder's keys in a span, in order.
 
     Each list but the last has more entries than a leaf holds.
     """
     found: list[VersionEntry] = []
-    for keys in KeyRange.of_folder(folder):
+    for keys in PathRange.of_folder(folder):
         if (both := keys.common(span)) is None:
             continue
         cursor = UnionCursor(contents.roots.values(), both)
-        while views := await contents.drive(cursor.next_keys(_VERSIONS_TOGETHER)):
+        while views := await contents.drive(cursor.next_paths(_VERSIONS_TOGETHER)):
             found += [entry for view in views for entry in shown(view)]
             if len(found) >= _VERSIONS_TOGETHER:
                 yield found
@@ -98,7 +98,7 @@ async def current_in(contents: CatalogView, folder: str, span: KeyRange, shown: 
 
 
 async def _patched(
-    before: Sequence[VersionEntry], changed: Iterable[KeyRange], current: Callable[[KeyRange], Versions]
+    before: Sequence[VersionEntry], changed: Iterable[PathRange], current: Callable[[PathRange], Versions]
 ) -> Versions:
     """Yield the versions of a leaf in lists as `current_in` does, with the `current` ones in the `changed` ranges."""
     old, found = deque(before), list[VersionEntry]()
@@ -132,7 +132,7 @@ class ListingPatch:
         self._writer = writer
 
     async def apply(
-        self, leaves: Sequence[Place], changed: KeyRanges | None, current: Callable[[KeyRange], Versions]
+        self, leaves: Sequence[Place], changed: PathRanges | None, current: Callable[[PathRange], Versions]
     ) -> PageRef | None:
         """Write the old `leaves` with the `current` versions in the `changed` ranges, by default in all.
 
@@ -155,7 +155,7 @@ class ListingPatch:
     def _is_at_cut(self) -> bool:
         return self._writer.at_cut
 
-    async def _to_replace(self, leaf: Place | None, span: KeyRange, changed: KeyRanges) -> list[KeyRange]:
+    async def _to_replace(self, leaf: Place | None, span: PathRange, changed: PathRanges) -> list[PathRange]:
         """Return the ranges of a leaf's keys that are not taken from it."""
         return changed.inside(span)
 

@@ -19,8 +19,8 @@ from capsa.client.listings.pages import ListingPages
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import Dot, VersionEntry, order_of
 from capsa.core.catalog.pages import Page
-from capsa.core.catalog.scan import KeyRange
-from capsa.core.catalog.view import KeyView, UnionCursor
+from capsa.core.catalog.scan import PathRange
+from capsa.core.catalog.view import PathView, UnionCursor
 from capsa.core.control.catalog import Gather, Gathered
 from capsa.core.control.commands import Greet, Greeted
 from capsa.core.encryption import unseal
@@ -124,7 +124,7 @@ class UnreadableSnapshot(StoredSnapshot, frozen=True):
     """Whether all nodes answered, and none has the file."""
 
     @classmethod
-    def of(cls, view: KeyView, *, lost: bool) -> UnreadableSnapshot:
+    def of(cls, view: PathView, *, lost: bool) -> UnreadableSnapshot:
         entry, *others = view.snapshots
         batch = entry.claim[:BATCH_SIZE]
         with suppress(ValueError):  # the key ends with the beginning of the id
@@ -234,7 +234,7 @@ async def read_snapshots(
 
 async def read_forgotten(link: ControlClient, contents: CatalogView, snapshot_id: str) -> StoredSnapshot | None:
     """Return a snapshot that was forgotten, if the bins still have its file."""
-    cursor = UnionCursor(contents.roots.values(), KeyRange.under(FOLDER + SEPARATOR))
+    cursor = UnionCursor(contents.roots.values(), PathRange.under(FOLDER + SEPARATOR))
     files: list[VersionEntry] = []
     while found := await contents.drive(cursor.next_entries()):
         files += [entry for entry in found[1] if isinstance(entry, VersionEntry)]

@@ -14,7 +14,7 @@ from capsa.client.copies.forecast import prove_remains
 from capsa.client.files.blocks import unless_unreadable
 from capsa.client.link import ControlClient
 from capsa.client.needs.walk import NeededData
-from capsa.core.catalog.disk_names import full_key
+from capsa.core.catalog.disk_names import full_path
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.control.status import Holders
 from capsa.core.messages import LIST_MAX
@@ -40,7 +40,7 @@ class Missing(Struct):
 
 async def find_missing(link: ControlClient, contents: CurrentContents) -> Missing:
     """Look for all blocks of the catalog's versions and of all snapshots. No file's content is read."""
-    missing, damaged, last_key = Missing(), 0, None
+    missing, damaged, last_path = Missing(), 0, None
     is_readable: dict[int, bool] = {}  # by the hash of a cap: most versions are in the catalog and in snapshots
     with unless_unreadable():
         needed = await NeededData.open(link, contents)
@@ -51,9 +51,9 @@ async def find_missing(link: ControlClient, contents: CurrentContents) -> Missin
             for version, need in batch:
                 if not is_readable[hash(version.cap)]:
                     damaged |= need.snapshots
-                    if need.view is not None and version.key != last_key:
-                        last_key, missing.files = version.key, missing.files + 1
-                        missing.paths += [full_key(version)] * (missing.files <= _NAMED_MAX)
+                    if need.view is not None and version.key != last_path:
+                        last_path, missing.files = version.key, missing.files + 1
+                        missing.paths += [full_path(version)] * (missing.files <= _NAMED_MAX)
         missing.snapshots = [one.id for one in needed.select(damaged | needed.pages.unreadable)]
         missing.is_catalog_whole = not (contents.gaps or contents.lost_catalogs)
     return missing

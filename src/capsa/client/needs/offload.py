@@ -18,8 +18,8 @@ from capsa.client.listings.pages import ListingPages
 from capsa.client.listings.snapshots import read_snapshots
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
-from capsa.core.catalog.scan import KeyRange
-from capsa.core.catalog.view import KeyView
+from capsa.core.catalog.scan import PathRange
+from capsa.core.catalog.view import PathView
 from capsa.core.control.claims import BATCH_SIZE, ClaimsOfBatch, SnapshotClaims
 from capsa.core.control.status import Status, StatusReply
 from capsa.core.copies.offload import (
@@ -111,7 +111,7 @@ class FileOffloader:
     def offload(self, keys: Sequence[str]) -> AsyncIterator[Offloaded]:
         """Offload all versions of each key; yield the outcomes. A key that fails does not stop the rest."""
 
-        async def named() -> AsyncIterator[KeyView]:
+        async def named() -> AsyncIterator[PathView]:
             for some in batched(dict.fromkeys(keys), _TOGETHER):
                 for view in (await self._contents.look_up_all(some)).values():
                     yield view
@@ -122,12 +122,12 @@ class FileOffloader:
         """Offload all files in a selection, as `offload` does; nothing is yielded if there are none."""
         return self._offload_all(view async for view in self._contents.scan_folder(selection.key) if view.versions)
 
-    async def claims_of(self, views: Iterable[KeyView]) -> list[ClaimId]:
+    async def claims_of(self, views: Iterable[PathView]) -> list[ClaimId]:
         """Return the claims that keep the versions of these keys at home."""
         files = [one for view in views if view.versions and isinstance(one := await self._select(view), _File)]
         return [claim for file in await self._with_snapshots(files) for claim in sorted(file.all_claims)]
 
-    async def _offload_all(self, views: AsyncIterator[KeyView]) -> AsyncIterator[Offloaded]:
+    async def _offload_all(self, views: AsyncIterator[PathView]) -> AsyncIterator[Offloaded]:
         batch: list[_File | Offloaded] = []
         size = 0
         async for view in views:
@@ -140,7 +140,7 @@ class FileOffloader:
         for outcome in await self._finish(batch):
             yield outcome
 
-    async def _select(self, view: KeyView) -> _File | Offloaded:
+    async def _select(self, view: PathView) -> _File | Offloaded:
         """Return what is to be done for a key, or the outcome if nothing is."""
         if not view.versions:
             return Offloaded(view.key, error=await self._nothing(view.key))
@@ -185,7 +185,7 @@ class FileOffloader:
         pages = await ListingPages.read(self._link, [one.record.listing for one in snapshots if one.device in revoked])
         with suppress(UnknownKindError):  # a node that is too old to make snapshots has none
             for some in batched(versions, _TOGETHER):
-                shown = pages.versions(KeyRange.only(key) for _, key in some)
+                shown = pages.versions(PathRange.only(key) for _, key in some)
                 batches = tuple(sorted({version.claim[:BATCH_SIZE] async for version, _ in shown})[:LIST_MAX])
                 asked = SnapshotClaims(
                     tuple(one.claim for one, _ in some), tuple(one.root for one, _ in some), b"", batches

@@ -24,7 +24,7 @@ from capsa.client.link import ControlClient
 from capsa.client.needs.walk import Need, NeededData
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
-from capsa.core.catalog.scan import KeyRange
+from capsa.core.catalog.scan import PathRange
 from capsa.core.claims import is_page_claim
 from capsa.core.files.caps import Cap
 from capsa.core.ids import ClaimId, NodeId
@@ -75,7 +75,7 @@ class ReleaseGate:
         # The claims that keep the same blocks; and, under None, those by which snapshots keep the file in any blocks.
         covering_claims: defaultdict[tuple[ClaimId, Cap | None], set[ClaimId]] = defaultdict(set)
         devices = set[NodeId]()
-        async for version, need in needed.versions([KeyRange.only(key) for key in sorted({one.key for one in going})]):
+        async for version, need in needed.versions([PathRange.only(key) for key in sorted({one.key for one in going})]):
             if need.snapshots or need.claim not in leaving:
                 for old in claims.get((version.key, file_of(version)), ()):
                     if need.snapshots:

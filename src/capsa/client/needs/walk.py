@@ -24,8 +24,8 @@ from capsa.client.listings.publications import read_publications
 from capsa.client.listings.snapshots import FOLDER, StoredSnapshot, UnreadableSnapshot, fetch_small, read_snapshots
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.pages import PageRef
-from capsa.core.catalog.scan import KeyRange
-from capsa.core.catalog.view import KeyView, UnionCursor
+from capsa.core.catalog.scan import PathRange
+from capsa.core.catalog.view import PathView, UnionCursor
 from capsa.core.copies.holder_status import indexes_of
 from capsa.core.files.names import SEPARATOR
 from capsa.core.ids import BlockId, ClaimId, NodeId
@@ -40,7 +40,7 @@ class Need(Struct, frozen=True, gc=False):
     entry: VersionEntry | PageRef
     device: NodeId
     """The computer that made the claim."""
-    view: KeyView | None = None
+    view: PathView | None = None
     """The history of its key, if it is a version in the catalog."""
     snapshots: int = 0
     """The snapshots that need it, as bits by their places in `NeededData.snapshots`."""
@@ -127,7 +127,7 @@ class NeededData:
         async for need in self._of_publications():
             yield need
 
-    async def versions(self, within: Sequence[KeyRange] | None = None) -> AsyncIterator[tuple[VersionEntry, Need]]:
+    async def versions(self, within: Sequence[PathRange] | None = None) -> AsyncIterator[tuple[VersionEntry, Need]]:
         """Yield the needed versions `within` some ascending ranges of keys, by default all: the catalog's first."""
         for needs in (self.in_catalog(within), self.in_snapshots(within)):
             async for need in needs:
@@ -143,11 +143,11 @@ class NeededData:
                     seen.add(mark)
                 yield version, need
 
-    async def in_catalog(self, within: Sequence[KeyRange] | None = None) -> AsyncIterator[Need]:
+    async def in_catalog(self, within: Sequence[PathRange] | None = None) -> AsyncIterator[Need]:
         """Yield the versions in the catalog, and the files with the computers' schedules unless these are lost."""
-        for keys in [KeyRange()] if within is None else within:
+        for keys in [PathRange()] if within is None else within:
             cursor = UnionCursor(self.contents.roots.values(), keys)
-            while views := await self.contents.drive(cursor.next_keys(LIST_MAX)):
+            while views := await self.contents.drive(cursor.next_paths(LIST_MAX)):
                 for view in views:
                     for version in view.readable:
                         yield Need(version, version.dot.device, view)
@@ -156,7 +156,7 @@ class NeededData:
                         for entry in (one for one in view.snapshots if one.root in found):
                             yield Need(entry, entry.dot.device)
 
-    async def in_snapshots(self, within: Iterable[KeyRange] | None = None) -> AsyncIterator[Need]:
+    async def in_snapshots(self, within: Iterable[PathRange] | None = None) -> AsyncIterator[Need]:
         """Yield the versions that snapshots show, each once for every distinct leaf that has it."""
         async for version, users in self.pages.versions(within):
             yield self._used_by(version, users)

@@ -35,7 +35,7 @@ from capsa.client.listings.publications import read_publications
 from capsa.client.thumbnails.index import find_thumbnails, if_readable, open_indexes
 from capsa.core.catalog.moves import Route
 from capsa.core.catalog.pages import PageRef, Place
-from capsa.core.catalog.scan import KeyRange, KeyRanges
+from capsa.core.catalog.scan import PathRange, PathRanges
 from capsa.core.encoding import decode, encode
 from capsa.core.ids import ClaimId
 from capsa.core.publications import (
@@ -59,19 +59,19 @@ Change: TypeAlias = Callable[[Published], Awaitable[Sequence[Folder]]]
 """Returns the folders that are to be published in place of what is."""
 
 
-async def _find_changed(catalog: CatalogView, indexes: CatalogView, seen: bytes) -> tuple[KeyRanges, bytes]:
+async def _find_changed(catalog: CatalogView, indexes: CatalogView, seen: bytes) -> tuple[PathRanges, bytes]:
     """Return where files or their thumbnails may have changed, as `find_changed` does."""
     files, leaves = await find_changed(catalog, seen)
     with if_readable():
         thumbnails, more = await find_changed(indexes, seen)
-        return KeyRanges([*files.ranges(), *thumbnails.ranges()]), leaves + more
+        return PathRanges([*files.ranges(), *thumbnails.ranges()]), leaves + more
     return files, leaves
 
 
 class _WholeLeaves(ListingPatch):
     """Replaces leaves without reading them, so that one that has rotted cannot fail a publication."""
 
-    async def _to_replace(self, leaf: Place | None, span: KeyRange, changed: KeyRanges) -> list[KeyRange]:
+    async def _to_replace(self, leaf: Place | None, span: PathRange, changed: PathRanges) -> list[PathRange]:
         return [span] if changed.within(span) or not self._is_at_cut else []
 
 
@@ -176,7 +176,7 @@ class Publisher:
         new_claim, forms = partial(new_claim_in, self._recorder, self._batch), await self._recorder.forms()
         writer = ListingWriter(self._owner.keys.convergence, new_claim, known, compact=forms.for_members)
 
-        async def current(keys: KeyRange) -> Versions:
+        async def current(keys: PathRange) -> Versions:
             nonlocal now_seen
             async for entries in current_in(contents, key, keys):
                 if (thumbnails := await find_thumbnails(indexes, entries)) is None:
@@ -188,7 +188,7 @@ class Publisher:
             for span, leaf in spans_of(leaves)
             if not leaf or leaf.child.page.id not in known or changed.within(span)
         )
-        root = await _WholeLeaves(self._recorder, contents, writer).apply(leaves, KeyRanges(stale), current)
+        root = await _WholeLeaves(self._recorder, contents, writer).apply(leaves, PathRanges(stale), current)
         self._notes.write(
             note_name(self._recorder, f"published {key}"), b"" if root is None else encode(root) + now_seen
         )

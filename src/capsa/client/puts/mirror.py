@@ -27,9 +27,9 @@ from capsa.client.scan.mounts import NO_BORDERS, FolderPlace, Mounts, ScanLimits
 from capsa.client.scan.walk import by_part, open_folder
 from capsa.core.batches import batched
 from capsa.core.catalog.branches import writer_of
-from capsa.core.catalog.disk_names import full_key
+from capsa.core.catalog.disk_names import full_path
 from capsa.core.catalog.entries import VersionEntry
-from capsa.core.catalog.view import KeyView
+from capsa.core.catalog.view import PathView
 from capsa.core.files.filenames import plain
 from capsa.core.files.names import SEPARATOR, folders_of
 from capsa.core.ids import NodeId
@@ -172,14 +172,14 @@ class Staying(StrEnum):
     """It was here, but a computer that this one does not replace stored a version of it."""
 
 
-class KeyShare(Struct, frozen=True):
+class PathShare(Struct, frozen=True):
     """Some keys of a folder: how many have their files `there`, and those whose files are gone.
 
     What is `retained` is gone, too, but stays stored, as do the keys in `staying`.
     """
 
     there: int
-    gone: Sequence[KeyView]
+    gone: Sequence[PathView]
     retained: Sequence[Removed]
     staying: Mapping[str, Staying]
 
@@ -211,29 +211,29 @@ class FolderMirror:
         self._predecessors = predecessors
         self._own = {files.device, *predecessors}
 
-    async def shares(self) -> AsyncIterator[KeyShare]:
+    async def shares(self) -> AsyncIterator[PathShare]:
         """Yield the folder's keys, in order; `IncompleteError` rather than a guess."""
         self.folder.begin()
         contents = await self._files.catalog.contents()
         batches = abatched(contents.scan(prefix := self.folder.prefix), LIST_MAX)
         if (scan := self._findings.scan) and scan.is_incremental:
-            batches = contents.views_of(key for key in scan.changed_keys if key.startswith(prefix))
-            yield KeyShare(scan.unchanged_files, (), (), {})
+            batches = contents.views_of(key for key in scan.changed_paths if key.startswith(prefix))
+            yield PathShare(scan.unchanged_files, (), (), {})
         async for views in batches:
             share = await self._compare([view for view in views if view.current])
             if share.gone:
                 contents.check_whole("--mirror removed nothing")
             yield share
 
-    def remove(self, views: Sequence[KeyView]) -> AsyncIterator[Removed]:
+    def remove(self, views: Sequence[PathView]) -> AsyncIterator[Removed]:
         """Remove keys with all their versions, except those that hold another version now."""
         expected = {version_id(view.versions[0]) for view in views}
         return self._files.remover.remove(
             [view.key for view in views], expected=lambda held: held in expected, spared_folders=self._occupied
         )
 
-    async def _compare(self, views: Sequence[KeyView]) -> KeyShare:
-        paths = {view.key: full_key(view.versions[0]) for view in views}
+    async def _compare(self, views: Sequence[PathView]) -> PathShare:
+        paths = {view.key: full_path(view.versions[0]) for view in views}
         by_path = await self._files.workers.run(Lane.SEAL, self.folder.look_up_all, sorted(paths.values()))
         states = {key: by_path[path] for key, path in paths.items()}
         missing = [
@@ -267,15 +267,15 @@ class FolderMirror:
                 retained.append(Removed(view.key, error=RefusedError(text)))
             else:
                 gone.append(view)
-        return KeyShare(sum(states[key] is LocalState.THERE for key in own), gone, retained, staying)
+        return PathShare(sum(states[key] is LocalState.THERE for key in own), gone, retained, staying)
 
-    def _placed(self, view: KeyView) -> Sequence[VersionEntry]:
+    def _placed(self, view: PathView) -> Sequence[VersionEntry]:
         """Return the versions that count if they were here: a restore passes over those of an interrupted backup."""
         return view.versions if self._is_inherited(view) else view.versions[:1]
 
-    def _is_inherited(self, view: KeyView) -> bool:
+    def _is_inherited(self, view: PathView) -> bool:
         return writer_of(view.versions[0], view.removals) in self._predecessors
 
-    def _may_be_renamed(self, view: KeyView) -> bool:
+    def _may_be_renamed(self, view: PathView) -> bool:
         version = view.versions[0]
         return (version.size, version.mtime_ns) in self._unstored or self._placeholders.may_be_renamed(version)

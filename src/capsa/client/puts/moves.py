@@ -28,11 +28,11 @@ from capsa.client.copies.targets import ask_borrowing_claims, end_borrowing
 from capsa.client.encode.roots import ROOTS_SIZE, RootReader, seal_like
 from capsa.client.files.blocks import BlockInfo, blocks_of
 from capsa.client.files.media import media_type_after
-from capsa.client.scan.jobs import Stored, check_put_key
+from capsa.client.scan.jobs import Stored, check_put_path
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.labels import with_name_form, without_rules
-from capsa.core.catalog.lookup import KeyStatus
+from capsa.core.catalog.lookup import PathStatus
 from capsa.core.catalog.moves import (
     Route,
     Step,
@@ -44,8 +44,8 @@ from capsa.core.catalog.moves import (
     removals_of,
 )
 from capsa.core.catalog.notes import as_another, with_packing
-from capsa.core.catalog.scan import KeyRange
-from capsa.core.catalog.view import KeyView, UnionCursor
+from capsa.core.catalog.scan import PathRange
+from capsa.core.catalog.view import PathView, UnionCursor
 from capsa.core.control.claims import TAKEN_BACK_MAX, RestoreBlocks, TakenBack
 from capsa.core.control.commands import Offer, Wanted
 from capsa.core.copies.grades import Grade
@@ -130,17 +130,17 @@ class Mover:
         if route.move:
             contents.check_whole(_NOT_NOW)
         current = route.version or (await contents.look_up(route.source)).current
-        is_folder = bool(await contents.views(KeyRange.under(route.source + SEPARATOR), 1))
+        is_folder = bool(await contents.views(PathRange.under(route.source + SEPARATOR), 1))
         if current is None and not is_folder:
             raise nothing_under(route.source)
         await self._check_merge(contents, route, is_folder or (current is not None and current.kind is Kind.FOLDER))
         for keys in _ranges(route):
             cursor = UnionCursor(contents.roots.values(), keys)
-            while views := await contents.drive(cursor.next_keys(VERSIONS_MAX)):
+            while views := await contents.drive(cursor.next_paths(VERSIONS_MAX)):
                 await self._plan(contents, route, views)
 
     async def _check_merge(self, contents: CatalogView, route: Route, is_folder: bool) -> None:
-        below = KeyRange.under(route.target + SEPARATOR)
+        below = PathRange.under(route.target + SEPARATOR)
         may_exist = route.source == route.target or route.replaces or (is_folder and route.merge)
         if may_exist or not await contents.views(below, 1):
             return
@@ -210,7 +210,7 @@ class Mover:
     async def _carry_next(
         self,
         route: Route,
-        keys: Sequence[KeyRange],
+        keys: Sequence[PathRange],
         expected: Expected | None,
         make_way: MakeWay | None,
         *,
@@ -235,13 +235,13 @@ class Mover:
                 self._begin(one, as_another(one if route.move else without_rules(one), key, claim, 0))
                 for (key, one), claim in zip(versions, claims, strict=True)
             ]
-            by_key = {view.key: view for view in views}
+            by_path = {view.key: view for view in views}
             for one in carried:
                 if one.new.key == route.target:
                     one.new = with_name_form(one.new, route.name_form)
                 if route.move and one.old.kind is Kind.FILE:  # only files can be shared
-                    one.formers = [one.old.root, *former_roots(by_key[one.old.key], one.old)]
-                    one.shared = is_shared(by_key[one.old.key], one.old)
+                    one.formers = [one.old.root, *former_roots(by_path[one.old.key], one.old)]
+                    one.shared = is_shared(by_path[one.old.key], one.old)
             try:
                 await self._write_roots(route, carried)
                 await self._claim(route, carried)
@@ -255,7 +255,7 @@ class Mover:
         raise AssertionError("The last try returns or raises.")
 
     async def _plan(
-        self, contents: CatalogView, route: Route, views: Iterable[KeyView], expected: Expected | None = None
+        self, contents: CatalogView, route: Route, views: Iterable[PathView], expected: Expected | None = None
     ) -> list[Step]:
         present = [view for view in views if _has_something(route, view)]
         targets = [route.target_of(view.key) for view in present]
@@ -263,7 +263,7 @@ class Mover:
         if expected is not None and route.target in statuses and not expected(_held(statuses[route.target])):
             raise SurpriseError(route.target)
         if route.replaces:
-            statuses = {key: KeyStatus(KeyView.of(key, ())) for key in targets}
+            statuses = {key: PathStatus(PathView.of(key, ())) for key in targets}
         steps = [plan_step(route, view, statuses[key], now) for view, key in zip(present, targets, strict=True)]
         same = [
             (copied_version(route, view), step.there) for view, step in zip(present, steps, strict=True) if step.there
@@ -273,7 +273,7 @@ class Mover:
             if key in plain:
                 steps[index] = plan_step(route, view, statuses[key], now, less_private=True)
             if steps[index].carried:
-                _check_key(route, steps[index])
+                _check_path(route, steps[index])
         return steps
 
     async def _find_less_private(self, pairs: Sequence[tuple[VersionEntry, VersionEntry]]) -> set[str]:
@@ -497,25 +497,25 @@ class Mover:
         return outcomes
 
 
-def _ranges(route: Route) -> list[KeyRange]:
+def _ranges(route: Route) -> list[PathRange]:
     """Return the keys of a route's source; a version is one of a single file."""
-    return KeyRange.of_folder(route.source)[: 1 if route.version else None]
+    return PathRange.of_folder(route.source)[: 1 if route.version else None]
 
 
-async def _first_views(contents: CatalogView, ranges: Sequence[KeyRange], limit: int, route: Route) -> list[KeyView]:
+async def _first_views(contents: CatalogView, ranges: Sequence[PathRange], limit: int, route: Route) -> list[PathView]:
     """Return the first keys of some ranges that have something to carry, up to about `limit` versions."""
-    views: list[KeyView] = []
+    views: list[PathView] = []
     count = 0
     for keys in ranges:
         cursor = UnionCursor(contents.roots.values(), keys)
-        while count < limit and (view := await contents.drive(cursor.next_key())) is not None:
+        while count < limit and (view := await contents.drive(cursor.next_path())) is not None:
             if _has_something(route, view):
                 views.append(view)
                 count += len(view.versions) + len(view.metadata) if route.move else 1
     return views
 
 
-def _has_something(route: Route, view: KeyView) -> bool:
+def _has_something(route: Route, view: PathView) -> bool:
     """Whether a key has something to carry. A hidden one stays where it is, unless a version of it is asked for."""
     return bool(view.current or view.metadata or (route.version and view.versions))
 
@@ -539,13 +539,13 @@ def _root_size(one: _Carried) -> int:
     return one.old.size if one.old.blocks == 1 else min(80 * one.old.blocks, INLINE_SIZE_MAX)
 
 
-def _held(status: KeyStatus) -> str | None:
+def _held(status: PathStatus) -> str | None:
     return None if status.current is None else version_id(status.current)
 
 
-def _check_key(route: Route, step: Step) -> None:
+def _check_path(route: Route, step: Step) -> None:
     try:
-        check_put_key(step.target)
+        check_put_path(step.target)
     except UsageError as error:
         raise UsageError(f"{step.source} cannot be {route.done}: {error.message}", "Choose another name.") from None
 

@@ -18,7 +18,7 @@ from capsa.core.control.commands import Route
 from capsa.core.copies.redundancy import Redundancy
 from capsa.core.files.caps import Cap
 from capsa.core.files.filenames import unspell
-from capsa.core.files.names import check_new_key, last_part
+from capsa.core.files.names import check_new_path, last_part
 from capsa.core.files.pages import NAME_SIZE_MAX, check_name, name_on_page
 from capsa.core.ids import format_id
 from capsa.core.members.named_nodes import AwayLine
@@ -196,9 +196,9 @@ class Preview(Struct, frozen=True):
     metadata_changed: bool = False
 
 
-def check_put_key(key: str) -> None:
+def check_put_path(key: str) -> None:
     """Raise `UsageError` unless a file can be stored under this key: its last part becomes the file's name."""
-    check_new_key(key)
+    check_new_path(key)
     name = last_part(key)
     try:
         if len(unspell(name)) > NAME_SIZE_MAX:

@@ -17,7 +17,7 @@ from msgspec import msgpack
 
 from capsa.client.scan.sources import Fingerprint
 from capsa.client.scan.walk import ITSELF, Found, Select, Skipped
-from capsa.core.files.long_keys import is_deep, is_shortened, shorten
+from capsa.core.files.long_paths import is_deep, is_shortened, shorten
 from capsa.core.files.names import SEPARATOR
 from capsa.platform.status import Status
 
@@ -25,7 +25,7 @@ CHANGES_MAX: Final = 30_000
 """How many changed or doubtful keys are held in memory. Beyond that, a backup compares every file."""
 _SUBFOLDER: Final = 0
 """In place of the stamp of a subfolder, which has a row of its own."""
-_LONG_KEY: Final = 240
+_LONG_PATH: Final = 240
 """A key with fewer characters has fewer bytes than a deep one, whatever the characters are."""
 
 Rows: TypeAlias = dict[str, bytes]
@@ -49,13 +49,13 @@ class Scan:
         self._stamps_in = lru_cache(64)(lambda folder: _decode(self.rows.get(folder)))
         self.rows: Rows = {}
         self.is_incremental = cached is not None
-        """Whether all that is not among the `changed_keys` is as the last backup left it."""
+        """Whether all that is not among the `changed_paths` is as the last backup left it."""
         self.changes: list[Found] | None = []
         """The new, changed and doubtful files and folders, and all that is skipped or cannot be read.
 
         None if they are too many, or if all files are doubted after all. The backup then walks the folder again.
         """
-        self.changed_keys = set(doubtful)
+        self.changed_paths = set(doubtful)
         """The keys of the files and folders among the `changes`, and of those that are gone."""
         self.doubtful = set[str]()
         """The keys that the next scan must not take for unchanged."""
@@ -72,12 +72,12 @@ class Scan:
                 self.changes.append(found)
                 self._note_changed(() if isinstance(found, Skipped) else [found.key])
         for folder, row in self._cached.items() if self.is_incremental else ():  # the walk did not enter these
-            self._note_changed(_key_of(folder, part) for part in _decode(row))
+            self._note_changed(_path_of(folder, part) for part in _decode(row))
         self._cached = {}
 
     def compare_all(self) -> None:
         """Take no file for unchanged."""
-        self.is_incremental, self.changes, self.changed_keys = False, None, set()
+        self.is_incremental, self.changes, self.changed_paths = False, None, set()
         self.unchanged_files = self.unchanged_size = 0
 
     def doubt(self, key: str) -> None:
@@ -96,15 +96,15 @@ class Scan:
 
     def is_unchanged(self, key: str) -> bool:
         """Whether a file or folder is as the catalog had it when the scan began."""
-        return self.is_incremental and key not in self.changed_keys and self.has(key)
+        return self.is_incremental and key not in self.changed_paths and self.has(key)
 
-    def keys_to_compare(self) -> Iterator[str]:
+    def paths_to_compare(self) -> Iterator[str]:
         """Yield the keys of all that was found, except what is unchanged."""
         if self.is_incremental:
-            yield from filter(self.has, self.changed_keys)
+            yield from filter(self.has, self.changed_paths)
             return
         for folder, row in self.rows.items():
-            yield from (_key_of(folder, part) for part, stamp in _decode(row).items() if stamp != _SUBFOLDER)
+            yield from (_path_of(folder, part) for part, stamp in _decode(row).items() if stamp != _SUBFOLDER)
 
     def _select(self, folder: str, status: Status, entries: Mapping[str, Status]) -> Container[str]:
         """Make the row of a folder, and return the parts of those of its files that must be compared."""
@@ -116,8 +116,8 @@ class Scan:
             selected.update(part for part in statuses if stamps[part] != before.get(part))
             if stamps.keys() != before.keys():  # it may have become empty, or ceased to be
                 selected.add(ITSELF)
-                self._note_changed(_key_of(folder, part) for part in before.keys() - stamps.keys())
-        if len(folder) + max(map(len, statuses)) >= _LONG_KEY:  # rows do not have shortened keys
+                self._note_changed(_path_of(folder, part) for part in before.keys() - stamps.keys())
+        if len(folder) + max(map(len, statuses)) >= _LONG_PATH:  # rows do not have shortened keys
             selected.update(part for part in statuses if is_deep(f"{folder}{SEPARATOR}{part}"))
         if is_shortened(folder):  # its name only looks like a shortened key, but it is stored as a deep folder is
             selected.add(ITSELF)
@@ -128,14 +128,14 @@ class Scan:
 
     def _note_changed(self, keys: Iterable[str]) -> None:
         if self.is_incremental:
-            self.changed_keys.update(keys)
-        if max(len(self.changed_keys), len(self.changes or ())) > CHANGES_MAX:
+            self.changed_paths.update(keys)
+        if max(len(self.changed_paths), len(self.changes or ())) > CHANGES_MAX:
             self.compare_all()
 
     def _note_time(self, folder: str, part: str, fingerprint: Fingerprint) -> None:
         self.newest_ns = max(self.newest_ns, fingerprint.mtime_ns, fingerprint.ctime_ns)
         if fingerprint.is_racy(self._began_ns):
-            self.doubt(_key_of(folder, part))
+            self.doubt(_path_of(folder, part))
 
     def _count(self, files: Mapping[str, Status], selected: set[str]) -> None:
         """Add up the files of a folder; an empty folder counts as a file."""
@@ -156,5 +156,5 @@ def _decode(row: bytes | None) -> _Stamps:
     return _DECODER.decode(row) if row else {}
 
 
-def _key_of(folder: str, part: str) -> str:
+def _path_of(folder: str, part: str) -> str:
     return shorten(folder if part == ITSELF else f"{folder}{SEPARATOR}{part}")

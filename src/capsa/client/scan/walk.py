@@ -22,13 +22,13 @@ from capsa.advice import advise
 from capsa.client.files.disk_paths import encode_name, encode_path, is_unfinished, name_of, part_of, status_of
 from capsa.client.scan.attributes import AttributeReader
 from capsa.client.scan.exclusions import IGNORE_FILE, IGNORE_SIZE_MAX, NO_RULES, Rules
-from capsa.client.scan.jobs import Job, Stored, check_put_key
+from capsa.client.scan.jobs import Job, Stored, check_put_path
 from capsa.client.scan.mounts import CACHE_TAG, NO_BORDERS, FolderId, FolderPlace, Mounts, ScanLimits
 from capsa.client.scan.sources import FileSource, FolderSource, LinkSource, Source, SpecialSource
 from capsa.core.files.attributes import SPECIAL_KINDS, with_name
 from capsa.core.files.filenames import plain, spell_exactly
-from capsa.core.files.long_keys import anchor_of, is_deep, shorten
-from capsa.core.files.names import KEY_SIZE_MAX, SEPARATOR, last_part
+from capsa.core.files.long_paths import anchor_of, is_deep, shorten
+from capsa.core.files.names import PATH_SIZE_MAX, SEPARATOR, last_part
 from capsa.core.files.pages import NAME_SIZE_MAX
 from capsa.core.files.restore_paths import PART_SUFFIX
 from capsa.core.targets import layout
@@ -109,7 +109,7 @@ class _Folder(Struct):
     def path_of(self, name: str) -> str:
         return f"{self.path}{name}" if self.path.endswith(os.sep) else f"{self.path}{os.sep}{name}"
 
-    def key_of(self, name: str) -> str:
+    def stored_path_of(self, name: str) -> str:
         return f"{self.key}{SEPARATOR}{name}" if self.key else name
 
 
@@ -204,7 +204,7 @@ class _Walk:
                 self._open.pop()
                 continue
             part = entry.order.removesuffix(SEPARATOR)
-            key = here.key_of(part)
+            key = here.stored_path_of(part)
             if (error := _fault(key, entry.name, self._start)) is not None:
                 yield Stored(key, error=error)
             elif stat.S_ISDIR(entry.status.st_mode):
@@ -277,7 +277,7 @@ class _Walk:
             return status, self._statuses(here, entries, reported)
 
     def _is_excluded(self, here: _Folder, name: str, entry: Entry) -> bool:
-        within = plain(here.key_of(part_of(name))[self._start :])
+        within = plain(here.stored_path_of(part_of(name))[self._start :])
         is_needed = self._borders.specials and name == IGNORE_FILE  # by a restore, to spare what it excludes
         return here.rules.exclude(within, is_folder=entry.is_dir(follow_symlinks=False)) and not is_needed
 
@@ -296,14 +296,14 @@ class _Walk:
             except OSError as error:
                 hint = "Rename it, or exclude it." if error.errno == errno.ENAMETOOLONG else ""
                 failure = from_os_error(error, f"{shown(here.path_of(name))} cannot be read", hint)
-                reported.append(Stored(here.key_of(part_of(name)), error=failure))
+                reported.append(Stored(here.stored_path_of(part_of(name)), error=failure))
                 continue
             if (what := reason_to_skip(name, status, self._borders, here.path_of)) is not None:
-                reported.append(Skipped(here.key_of(part_of(name)), what))
+                reported.append(Skipped(here.stored_path_of(part_of(name)), what))
                 if self._borders.stores_as_empty(status):
                     statuses[name] = status
             elif HAS_PLACEHOLDERS and (entry.name != name or self._borders.spares(status)):
-                key, size = here.key_of(part_of(name)), status.st_size if entry.name == name else None
+                key, size = here.stored_path_of(part_of(name)), status.st_size if entry.name == name else None
                 reported.append(Placeholder(key, PLACEHOLDER, status.st_mtime_ns, size, stat.S_ISDIR(status.st_mode)))
             else:
                 statuses[name] = status
@@ -408,7 +408,7 @@ def job_at(path: str, key: str, reader: AttributeReader) -> Job:
 def named_exactly(job: Job) -> Job:
     """Return a job with a key that a catalog takes, and with its exact name if that key does not have it."""
     key = job.key
-    if job.path.isascii() and key.isascii() and len(key) <= KEY_SIZE_MAX:  # as nearly all are
+    if job.path.isascii() and key.isascii() and len(key) <= PATH_SIZE_MAX:  # as nearly all are
         return job
     names = Path(job.path).parts or ("",)
     if (short := shorten(key)) != key:
@@ -440,10 +440,10 @@ def _open_local(job: Job, borders: ScanLimits) -> Source:
 
 def _fault(key: str, name: str, start: int) -> UsageError | None:
     """Return why something cannot be stored under this key; None if it can. Most keys are plain, and checked fast."""
-    if key.isascii() and key.isprintable() and len(key) <= KEY_SIZE_MAX and len(name) <= NAME_SIZE_MAX:
+    if key.isascii() and key.isprintable() and len(key) <= PATH_SIZE_MAX and len(name) <= NAME_SIZE_MAX:
         return None
     try:
-        check_put_key(shorten(key) if len(anchor_of(key)) >= start else key)  # an anchor must lie in the tree
+        check_put_path(shorten(key) if len(anchor_of(key)) >= start else key)  # an anchor must lie in the tree
     except UsageError as error:
         return UsageError(error.message, "Rename it, or exclude it.")
     return None

@@ -17,12 +17,12 @@ from typing import Final, TypeAlias
 from capsa.client.catalog.contents import CatalogView
 from capsa.core.catalog.entries import RemovalEntry, StoredEntry
 from capsa.core.catalog.notes import is_note
-from capsa.core.catalog.scan import KeyRange
-from capsa.core.catalog.view import KeyView, UnionCursor
+from capsa.core.catalog.scan import PathRange
+from capsa.core.catalog.view import PathView, UnionCursor
 from capsa.core.encryption import BLOCK_SIZE_MAX
 from capsa.core.keys import OwnerKeys
 from capsa.core.search.leaves import UnreadLeaves
-from capsa.core.search.lines import PART_KEYS, Lines, Part
+from capsa.core.search.lines import PART_PATHS, Lines, Part
 from capsa.core.search.sealed_index import PartRef, Table, open_part, open_table, seal_part, seal_table
 from capsa.errors import FormatError, IntegrityError
 from capsa.platform.durable_files import remove_file, replace_file
@@ -33,7 +33,7 @@ from capsa.stores.ownership import make_folder, open_or_create
 
 FOLDER: Final = "names"
 _TABLE: Final = "table"
-_ALL: Final = KeyRange()
+_ALL: Final = PathRange()
 Names: TypeAlias = tuple[Part, list[str]]
 """A part, and the media types that its rows refer to."""
 Change: TypeAlias = tuple[str, list[StoredEntry]]
@@ -54,17 +54,17 @@ class _Types:
         return self._places[name]
 
 
-async def read_names(contents: CatalogView, keys: KeyRange) -> AsyncIterator[Names]:
+async def read_names(contents: CatalogView, keys: PathRange) -> AsyncIterator[Names]:
     """Yield the lines of a range of keys from a catalog or a listing itself, without an index."""
     types, lines = _Types(()), Lines()
     cursor = UnionCursor(contents.roots.values(), keys)
-    while (view := await contents.drive(cursor.next_key())) is not None:
+    while (view := await contents.drive(cursor.next_path())) is not None:
         markers = (marker.as_entry() for marker in view.markers)
         lines.merge(view.key, (*view.versions, *view.removed, *view.removals, *markers), types.place_of)
-        if len(lines.keys) == PART_KEYS:
-            yield lines.cut(PART_KEYS), types.names
+        if len(lines.keys) == PART_PATHS:
+            yield lines.cut(PART_PATHS), types.names
     while lines.keys:
-        yield lines.cut(PART_KEYS), types.names
+        yield lines.cut(PART_PATHS), types.names
 
 
 class NameIndex:
@@ -76,7 +76,7 @@ class NameIndex:
         self._workers = workers
         self._contents = contents
 
-    async def parts(self, keys: KeyRange = _ALL) -> AsyncIterator[Names]:
+    async def parts(self, keys: PathRange = _ALL) -> AsyncIterator[Names]:
         """Yield the lines of all keys, or at least those of a range, in their order."""
         table = await self._up_to_date()
         if table is None:
@@ -91,7 +91,7 @@ class NameIndex:
                 part = await self._workers.run(Lane.READ, self._load, ref)
                 if part is None:
                     await self._workers.run(Lane.READ, self._throw_away, table)
-                    async for again in read_names(self._contents, KeyRange(ref.first, ref.last + "\0")):
+                    async for again in read_names(self._contents, PathRange(ref.first, ref.last + "\0")):
                         yield again
                 else:
                     yield part, names
@@ -131,18 +131,18 @@ class NameIndex:
             lines = Lines(None if ref is None else await self._workers.run(Lane.READ, self._open, ref))
             while change and (end is None or change[0] < end):
                 change = await self._with_implied_removals(change, is_whole=not table.leaves)
-                if lines.merge(*change, types.place_of) >= 2 * PART_KEYS:  # what lies before will not change any more
-                    yield lines.cut(PART_KEYS)
+                if lines.merge(*change, types.place_of) >= 2 * PART_PATHS:  # what lies before will not change any more
+                    yield lines.cut(PART_PATHS)
                 change = await self._contents.drive(unread.next_entries())
             while lines.keys:
-                yield lines.cut(len(lines.keys) if len(lines.keys) < 2 * PART_KEYS else PART_KEYS)
+                yield lines.cut(len(lines.keys) if len(lines.keys) < 2 * PART_PATHS else PART_PATHS)
 
     async def _with_implied_removals(self, change: Change, *, is_whole: bool) -> Change:
         """Add the removals of successors, which follow only from all entries of a key: a change that `is_whole`."""
         key, entries = change
         if not any(isinstance(one, RemovalEntry) and not is_note(one) for one in entries):
             return change
-        view = KeyView.of(key, entries) if is_whole else await self._contents.look_up(key)
+        view = PathView.of(key, entries) if is_whole else await self._contents.look_up(key)
         return (key, [*entries, *view.removals]) if view.implicitly_removed else change
 
     # --- the disk; all of this runs in a thread

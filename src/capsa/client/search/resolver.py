@@ -16,7 +16,7 @@ from capsa.client.link import ControlClient
 from capsa.client.listings.snapshots import StoredSnapshot, open_snapshot, read_snapshots
 from capsa.core.catalog.entries import Dot, VersionEntry
 from capsa.core.catalog.pages import Page
-from capsa.core.catalog.view import KeyView
+from capsa.core.catalog.view import PathView
 from capsa.core.files.names import SEPARATOR
 from capsa.core.ids import BlockId, NodeId
 from capsa.core.search.selection import Hit
@@ -130,7 +130,7 @@ class Resolver:
             if snapshot.record.listing is None or snapshot.record.listing.id == last:
                 continue
             last = snapshot.record.listing.id
-            views: dict[str, KeyView] = {}
+            views: dict[str, PathView] = {}
             with unless_unreadable():
                 views = await open_snapshot(self._link, snapshot, pages).look_up_all(
                     {one.key for one in wanted.values()}
@@ -149,12 +149,12 @@ class Resolver:
         return FoundLine(hit, Fate.BIN, version, until=int(since + root.bin_seconds) if root.here else None)
 
 
-def _version_of(hit: Hit, view: KeyView | None) -> VersionEntry | None:
+def _version_of(hit: Hit, view: PathView | None) -> VersionEntry | None:
     versions = () if view is None else (*view.versions, *view.removed)
     return versions[hit.rank] if hit.rank < len(versions) else None
 
 
-def _rank_of(version: VersionEntry, view: KeyView) -> int | None:
+def _rank_of(version: VersionEntry, view: PathView) -> int | None:
     """Return the place of a snapshot's version among the versions of its key in the catalog; None if it has none."""
     repacked = {one.id for one in view.removed if one.dot == version.dot}  # compaction gives a version another dot
     return next((rank for rank, one in enumerate(view.versions) if one.dot == version.dot or one.id in repacked), None)

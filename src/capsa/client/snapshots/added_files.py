@@ -14,12 +14,12 @@ from capsa.client.batches import abatched
 from capsa.client.catalog.contents import CatalogView
 from capsa.client.catalog.current import CurrentContents
 from capsa.client.catalog.versions import version_id
-from capsa.client.commit.removal import KEYS_MAX, Removed
+from capsa.client.commit.removal import PATHS_MAX, Removed
 from capsa.client.puts.file_writer import FileWriter
 from capsa.core.access import is_reserved
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.labels import labels_of
-from capsa.core.catalog.view import KeyView
+from capsa.core.catalog.view import PathView
 from capsa.core.files.pages import Kind
 from capsa.core.files.restore_paths import Selection
 from capsa.errors import RefusedError
@@ -33,10 +33,10 @@ _MOVED: Final = "it may have been moved here, and was not restored under its ear
 _HIDDEN: Final = "it also has versions that were hidden at that time"
 
 
-async def find_added(today: CatalogView, past: CatalogView, folder: str) -> AsyncIterator[KeyView]:
+async def find_added(today: CatalogView, past: CatalogView, folder: str) -> AsyncIterator[PathView]:
     """Yield the files below a folder, or below all folders, that a `past` catalog did not list."""
     files = (view async for view in today.scan(Selection(folder).prefix) if not is_reserved(view.key))
-    async for views in abatched(files, KEYS_MAX):
+    async for views in abatched(files, PATHS_MAX):
         earlier = await past.look_up_all(view.key for view in views)
         for view in views:
             then, now = earlier[view.key], view.versions[0]
@@ -70,7 +70,7 @@ async def remove_added(
 
 
 async def _find_reasons_to_keep(
-    today: CurrentContents, past: CatalogView, before: float, added: Sequence[KeyView]
+    today: CurrentContents, past: CatalogView, before: float, added: Sequence[PathView]
 ) -> dict[str, str]:
     """Return, by path, why the removal of a file could take away content that was stored at that time."""
     known = past.roots.keys() - {head.device for head in today.branches}  # `past` has only one branch of a fork

@@ -15,7 +15,7 @@ from capsa.client.catalog.contents import CatalogView
 from capsa.client.commit.recorder import CatalogTransaction, Recorder
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.notes import make_note
-from capsa.core.catalog.view import KeyView
+from capsa.core.catalog.view import PathView
 from capsa.core.ids import NodeId
 
 _LAMPORT_MAX: Final = 2**63 - 1
@@ -42,7 +42,7 @@ async def write_checkpoint(recorder: Recorder, folder: str) -> None:
     await recorder.transact(add)
 
 
-def current_at(view: KeyView, device: NodeId, checkpoint: int) -> list[VersionEntry]:
+def current_at(view: PathView, device: NodeId, checkpoint: int) -> list[VersionEntry]:
     """Return the version of a key and the metadata of its folder that were current at a device's checkpoint."""
     later = (one for one in view.removals if one.lamport > checkpoint and one.dot.device == device)
     removed_since, found = {dot for removal in later for dot in removal.removes}, list[VersionEntry]()

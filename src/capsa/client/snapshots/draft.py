@@ -23,7 +23,7 @@ from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.moves import Identity, identity_of
 from capsa.core.catalog.notes import attributes_of, describe
 from capsa.core.catalog.pages import Child, PageRef, Place
-from capsa.core.catalog.scan import KeyRange, KeyRanges
+from capsa.core.catalog.scan import PathRange, PathRanges
 from capsa.core.claims import counted_claims
 from capsa.core.ids import ClaimId
 from capsa.core.snapshots.listing import UNCLAIMED, LeafEnds, ListingWriter, versions_on
@@ -42,7 +42,7 @@ _WAITING_MAX: Final = 8192
 class Revision(Struct, frozen=True):
     """How a snapshot that is written again differs from what it was."""
 
-    without: KeyRanges | None = None
+    without: PathRanges | None = None
     """The keys that are left out."""
     moved: Mapping[Identity, VersionEntry] | None = None
     """The versions in other packs that take the places of old entries. With these, the snapshot keeps its id."""
@@ -50,7 +50,7 @@ class Revision(Struct, frozen=True):
     def apply(self, entries: Iterable[VersionEntry]) -> list[VersionEntry]:
         """Return what a snapshot shows in place of some entries."""
         without = self.without
-        return [self._followed(one) for one in entries if not (without and without.within(KeyRange.only(one.key)))]
+        return [self._followed(one) for one in entries if not (without and without.within(PathRange.only(one.key)))]
 
     def _followed(self, entry: VersionEntry) -> VersionEntry:
         """Return a version where it is stored now, with the attributes that the snapshot has for it."""
@@ -102,10 +102,10 @@ class SnapshotDraft(ListingPatch):
         self.is_claimed = True
         """Whether every version so far could be claimed."""
 
-    async def write(self, leaves: Sequence[Place], changed: KeyRanges | None, shown: Shown) -> SnapshotRecord:
+    async def write(self, leaves: Sequence[Place], changed: PathRanges | None, shown: Shown) -> SnapshotRecord:
         """Patch the leaves of the base with what is `shown` of the contents; return the whole snapshot's record."""
 
-        async def current(keys: KeyRange) -> Versions:
+        async def current(keys: PathRange) -> Versions:
             async for found in current_in(self._contents, self._record.prefix, keys, shown):
                 entries = found if self._revision is UNREVISED else self._revision.apply(found)
                 yield [describe(entry, b"") for entry in entries] if self._record.name == SHARED else entries
@@ -120,7 +120,7 @@ class SnapshotDraft(ListingPatch):
     def _is_at_cut(self) -> bool:
         return self._ends.reached
 
-    async def _to_replace(self, leaf: Place | None, span: KeyRange, changed: KeyRanges) -> list[KeyRange]:
+    async def _to_replace(self, leaf: Place | None, span: PathRange, changed: PathRanges) -> list[PathRange]:
         """Replace all of a leaf that has a version which could not be claimed."""
         before = await self._contents.drive(versions_on(leaf)) if leaf and self._has_unclaimed else ()
         return [span] if leaf is None or any(entry.claim == UNCLAIMED for entry in before) else changed.inside(span)

@@ -23,8 +23,8 @@ from capsa.core.batches import batched
 from capsa.core.catalog.entries import Dot, VersionEntry
 from capsa.core.catalog.labels import NO_LABELS, labels_of
 from capsa.core.catalog.moves import is_shared
-from capsa.core.catalog.scan import KeyRange
-from capsa.core.catalog.view import KeyView
+from capsa.core.catalog.scan import PathRange
+from capsa.core.catalog.view import PathView
 from capsa.core.ids import CLAIM_ID_SIZE, ClaimId
 from capsa.core.snapshots.selector import shows
 
@@ -39,7 +39,7 @@ async def find_shown_only_by(going: Sequence[StoredSnapshot], staying: NeededDat
     pages = await ListingPages.read(staying.link, [one.record.listing for one in going])
     shown = (version async for version, _ in pages.versions(skipping=staying.pages.users))
     found = {(one.key, one.dot): one async for one in shown if not one.is_folder_metadata}
-    async for version, _ in staying.pages.versions([KeyRange.only(key) for key, _ in found]):
+    async for version, _ in staying.pages.versions([PathRange.only(key) for key, _ in found]):
         found.pop((version.key, version.dot), None)
     for other in staying.unreadable:
         found = {
@@ -48,7 +48,7 @@ async def find_shown_only_by(going: Sequence[StoredSnapshot], staying: NeededDat
     return [found[name] for name in sorted(found)]
 
 
-def superseded(view: KeyView, dots: Collection[Dot], now: float) -> list[VersionEntry]:
+def superseded(view: PathView, dots: Collection[Dot], now: float) -> list[VersionEntry]:
     """Return those versions of a key that may go: not the current one, nor one that is retained, shared or S3's."""
     moved = {one.id for one in view.removed if one.dot in dots}  # to other packs, and the snapshot did not follow
     uses = Counter(one.dot for one in view.versions)  # after a fork, the removal of a dot may end two versions
@@ -99,7 +99,7 @@ class EarlierVersions:
         return postponed
 
 
-def _with_newer(view: KeyView, version: VersionEntry) -> list[ClaimId]:
+def _with_newer(view: PathView, version: VersionEntry) -> list[ClaimId]:
     """Return the claim of an earlier version, then those of all newer ones."""
     return [one.claim for one in view.versions[view.versions.index(version) :: -1]]
 

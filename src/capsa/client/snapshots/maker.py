@@ -33,7 +33,7 @@ from capsa.client.snapshots.recorder import SnapshotFiles
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.moves import Identity
-from capsa.core.catalog.scan import KeyRange, KeyRanges
+from capsa.core.catalog.scan import PathRange, PathRanges
 from capsa.core.files.pages import DEFAULT_SHAPE, Shape
 from capsa.core.ids import NodeId
 from capsa.core.snapshots.listing import pages_of
@@ -59,7 +59,7 @@ class Difference(Struct, frozen=True):
     """The only `keys` in which a new snapshot may differ from the `snapshot` with this id."""
 
     snapshot: str
-    keys: KeyRanges
+    keys: PathRanges
 
 
 class _Rewrite(Struct):
@@ -170,7 +170,7 @@ class SnapshotService:
             self._notes.write(note_name(self._recorder, prefix), record.batch + now_seen)
         return made
 
-    async def take_out(self, keys: Sequence[KeyRange], snapshots: Sequence[StoredSnapshot]) -> None:
+    async def take_out(self, keys: Sequence[PathRange], snapshots: Sequence[StoredSnapshot]) -> None:
         """Write these snapshots anew without some keys, and the others that their devices made of the same folders.
 
         Those of another device, which must be gone for good, become this one's, under their `maker`'s name.
@@ -185,7 +185,7 @@ class SnapshotService:
         showing = {one.id for one in snapshots}
         some = [one for one in found if (one.device, one.prefix) in series]
         some = [one for one in some if one.name != SHARED or one.id in showing]  # rewriting ends a shared cap
-        spared = await self._claim_anew(some, found, Revision(without=KeyRanges(keys)), showing)
+        spared = await self._claim_anew(some, found, Revision(without=PathRanges(keys)), showing)
         await self._forgetter.tidy()
         left = await read_snapshots(self._recorder.link, await self._recorder.contents())
         if unchanged := [one for one in left if one.id in showing]:
@@ -220,7 +220,7 @@ class SnapshotService:
         record: SnapshotRecord,
         contents: CatalogView,
         before: StoredSnapshot | None,
-        changed: KeyRanges | None,
+        changed: PathRanges | None,
         revision: Revision = UNREVISED,
         shown: Shown = current_of,
     ) -> SnapshotRecord:

@@ -71,7 +71,7 @@ class SnapshotFiles:
 
         Keys that belong `together` are all written, or none. Also return whether no other node may know of it yet.
         """
-        keyed = {before.entry.key if before else _key_of(record): record for record, before in records}
+        keyed = {before.entry.key if before else _path_of(record): record for record, before in records}
         seen = {before.entry.key: before.dots for _, before in records if before}
         files = {key: (one.created, one.encode()) for key, one in keyed.items()}
         writes_whole = any(record.state is SnapshotState.WHOLE for record, _ in records)
@@ -168,7 +168,7 @@ async def _publish(
     return spread is not None and spread.withheld
 
 
-def _key_of(record: SnapshotRecord) -> str:
+def _path_of(record: SnapshotRecord) -> str:
     moment = rfc3339(record.created).replace(":", "")
     return f"{FOLDER}/{format_id(record.device)[:8]}/{moment}-{record.batch.hex()[:8]}"
 

@@ -38,7 +38,7 @@ from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.moves import Identity, identity_of
 from capsa.core.catalog.notes import read_attributes, with_packing
-from capsa.core.catalog.view import KeyView
+from capsa.core.catalog.view import PathView
 from capsa.core.control.catalog import HearAll, HeardAll
 from capsa.core.control.claims import RestoreBlocks, TakenBack
 from capsa.core.copies.grades import Grade
@@ -190,7 +190,7 @@ class Renewal:
         return found
 
 
-def _is_listed(view: KeyView, version: VersionEntry) -> bool:
+def _is_listed(view: PathView, version: VersionEntry) -> bool:
     return any(one.claim == version.claim for one in view.readable)
 
 

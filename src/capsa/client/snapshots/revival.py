@@ -12,7 +12,7 @@ from capsa.client.scan.jobs import Progress, Stored
 from capsa.client.snapshots.maker import SnapshotService
 from capsa.client.snapshots.rewind import find_released
 from capsa.core.catalog.pages import PageRef
-from capsa.core.catalog.scan import KeyRange
+from capsa.core.catalog.scan import PathRange
 from capsa.core.snapshots.differences import Differences
 from capsa.core.snapshots.listing import pages_of, versions_on
 from capsa.core.text.times import show_moment
@@ -47,7 +47,7 @@ class Revival:
                 yield Stored("a snapshot of that time", error=reason)
         today = await read_snapshots(self._link, await self._files.catalog.contents())
         last, right, outdone = dict[str, StoredSnapshot](), list[StoredSnapshot](), list[StoredSnapshot]()
-        for old in (one for one in wanted if any(one.prefix in keys for keys in KeyRange.of_folder(folder))):
+        for old in (one for one in wanted if any(one.prefix in keys for keys in PathRange.of_folder(folder))):
             twins = [one for one in today if _label(one) == _label(old) and one not in right]
             try:
                 if twin := await self._find_intact(twins, old):
@@ -70,7 +70,9 @@ class Revival:
     async def _find_intact(self, twins: Sequence[StoredSnapshot], old: StoredSnapshot) -> StoredSnapshot | None:
         """Return the one of today's snapshots that shows the same as an earlier one, and still has its claims."""
         for twin in twins:
-            differences = Differences([old.record.listing], [twin.record.listing], KeyRange(), look=lambda one: one.cap)
+            differences = Differences(
+                [old.record.listing], [twin.record.listing], PathRange(), look=lambda one: one.cap
+            )
             with suppress(IntegrityError, NotFoundError):
                 if not await open_snapshot(self._link, old).drive(differences.next_one()) and await self._is_kept(twin):
                     return twin

@@ -18,7 +18,7 @@ from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.heads import Head, open_root
 from capsa.core.catalog.old_heads import by_device
-from capsa.core.catalog.view import KeyView
+from capsa.core.catalog.view import PathView
 from capsa.core.control.catalog import FindOldHeads, FindReleased, ReleasedFound
 from capsa.core.ids import ClaimId, NodeId
 from capsa.core.messages import LIST_MAX, OldHeads
@@ -116,13 +116,13 @@ async def rewind(files: FileWriter, past: CatalogView, folder: str, progress: Pr
                     yield stored
 
 
-async def _look_up(files: FileWriter, views: Sequence[KeyView]) -> dict[str, KeyView]:
+async def _look_up(files: FileWriter, views: Sequence[PathView]) -> dict[str, PathView]:
     return await (await files.catalog.contents()).look_up_all(view.key for view in views)
 
 
-def _current(view: KeyView) -> Sequence[VersionEntry]:
+def _current(view: PathView) -> Sequence[VersionEntry]:
     return () if view.current is None else (view.current,)
 
 
-def _metadata(view: KeyView) -> Sequence[VersionEntry]:
+def _metadata(view: PathView) -> Sequence[VersionEntry]:
     return view.metadata[:1]

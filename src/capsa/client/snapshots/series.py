@@ -9,8 +9,8 @@ from capsa.client.listings.patch import Shown, current_in, current_of
 from capsa.client.listings.snapshots import StoredSnapshot
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.notes import attributes_of
-from capsa.core.catalog.scan import KeyRange
-from capsa.core.catalog.view import KeyView
+from capsa.core.catalog.scan import PathRange
+from capsa.core.catalog.view import PathView
 from capsa.core.snapshots.differences import content_of
 from capsa.core.snapshots.lineage import run_order
 from capsa.core.snapshots.runs import Tally
@@ -50,7 +50,7 @@ async def count_changes(
             tally.add(old.key, "gone")
         old = await anext(olds, None)
 
-    def counted(view: KeyView) -> Sequence[VersionEntry]:
+    def counted(view: PathView) -> Sequence[VersionEntry]:
         entries = shown(view)
         tally.unshown += len(current_of(view)) - len(entries)
         return entries
@@ -87,7 +87,7 @@ async def _in_order(
     contents: CatalogView, folder: str, keys: Set[str] | None, shown: Shown = current_of
 ) -> AsyncIterator[VersionEntry]:
     if keys is None:
-        found = current_in(contents, folder, KeyRange(), shown)
+        found = current_in(contents, folder, PathRange(), shown)
     else:
         found = ([entry for view in views for entry in shown(view)] async for views in contents.views_of(keys))
     async for some in found:

@@ -40,14 +40,14 @@ async def read_settings_records(
 
     One that cannot be read now is a gap of the `contents`, or raises `UnreachableError`, as for snapshots.
     """
-    return await _read(link, contents, SettingsRecord, {_key_of(device): device for device in devices})
+    return await _read(link, contents, SettingsRecord, {_path_of(device): device for device in devices})
 
 
 async def read_targets_records(
     link: ControlClient, contents: CatalogView, devices: frozenset[NodeId]
 ) -> dict[NodeId, TargetsRecord]:
     """Do as `read_settings_records`, for the lists of targets."""
-    return await _read(link, contents, TargetsRecord, {_key_of(device, TargetsRecord): device for device in devices})
+    return await _read(link, contents, TargetsRecord, {_path_of(device, TargetsRecord): device for device in devices})
 
 
 async def _read(
@@ -67,21 +67,21 @@ async def _read(
 
 async def find_recorded(contents: CatalogView, devices: Collection[NodeId], kind: type = SettingsRecord) -> set[NodeId]:
     """Return those of some devices that stored a record, whether it can be read or not."""
-    views = await contents.look_up_all(_key_of(device, kind) for device in devices)
-    return {device for device in devices if views[_key_of(device, kind)].snapshots}
+    views = await contents.look_up_all(_path_of(device, kind) for device in devices)
+    return {device for device in devices if views[_path_of(device, kind)].snapshots}
 
 
 async def is_record_released(
     link: ControlClient, contents: CatalogView, device: NodeId, kind: type = SettingsRecord
 ) -> bool:
     """Whether only the bins have a device's record, as after an old disk image."""
-    claims = [entry.claim for entry in (await contents.look_up(_key_of(device, kind))).snapshots[:1]]
+    claims = [entry.claim for entry in (await contents.look_up(_path_of(device, kind))).snapshots[:1]]
     return any(one.released for one in (await ask_replication(link, claims)).values())
 
 
 async def write_settings_record(files: FileWriter, record: SettingsRecord | TargetsRecord) -> None:
     """Write a record in place of the earlier ones of its device; `RefusedError` if it is too long."""
-    key, content = _key_of(record.device, type(record)), record.encode()
+    key, content = _path_of(record.device, type(record)), record.encode()
     if len(content) > INLINE_SIZE_MAX:
         raise RefusedError("capsa.toml is too long to be stored.", "Move patterns of 'exclude' to .capsaignore files.")
     earlier = frozenset(entry.dot for entry in (await (await files.catalog.contents()).look_up(key)).snapshots)
@@ -91,5 +91,5 @@ async def write_settings_record(files: FileWriter, record: SettingsRecord | Targ
     )
 
 
-def _key_of(device: NodeId, kind: type = SettingsRecord) -> str:
+def _path_of(device: NodeId, kind: type = SettingsRecord) -> str:
     return _PREFIX + format_id(device) + (_TARGETS_SUFFIX if kind is TargetsRecord else "")

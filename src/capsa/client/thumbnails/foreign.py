@@ -13,10 +13,10 @@ from msgspec import Struct
 from capsa.client.catalog.contents import CatalogView
 from capsa.client.commit.recorder import CatalogTransaction, Recorder
 from capsa.core.catalog.entries import RemovalEntry
-from capsa.core.catalog.scan import KeyRange
+from capsa.core.catalog.scan import PathRange
 from capsa.core.catalog.view import UnionCursor
 from capsa.core.files.caps import Cap
-from capsa.core.thumbnails.references import foreign_key, foreign_thumbnail, write_foreign
+from capsa.core.thumbnails.references import foreign_note_path, foreign_thumbnail, write_foreign
 
 
 class Foreign(Struct, frozen=True):
@@ -28,7 +28,7 @@ class Foreign(Struct, frozen=True):
 
 async def find_foreign(catalog: CatalogView, digest: bytes) -> Foreign | None:
     """Return the mark on the content with this digest; None if it has none."""
-    cursor = UnionCursor(catalog.roots.values(), KeyRange.under(foreign_key(digest)))
+    cursor = UnionCursor(catalog.roots.values(), PathRange.under(foreign_note_path(digest)))
     if (found := await catalog.drive(cursor.next_entries())) is None:
         return None
     notes = sorted((one for one in found[1] if isinstance(one, RemovalEntry)), key=lambda one: -one.lamport)

@@ -12,7 +12,7 @@ from capsa.client.catalog.contents import CatalogView
 from capsa.client.link import ControlClient
 from capsa.core.catalog.entries import RemovalEntry, VersionEntry
 from capsa.core.catalog.pages import PageRef
-from capsa.core.catalog.scan import KeyRange
+from capsa.core.catalog.scan import PathRange
 from capsa.core.catalog.view import UnionCursor
 from capsa.core.files.caps import Cap
 from capsa.core.files.names import SEPARATOR
@@ -29,13 +29,13 @@ def if_readable() -> suppress:
 
 async def open_indexes(link: ControlClient, catalog: CatalogView) -> CatalogView:
     """Return the union of the indexes that a catalog points to."""
-    cursor, roots = UnionCursor(catalog.roots.values(), KeyRange.under(POINTERS)), dict[NodeId, PageRef]()
+    cursor, roots = UnionCursor(catalog.roots.values(), PathRange.under(POINTERS)), dict[NodeId, PageRef]()
     while (found := await catalog.drive(cursor.next_entries())) is not None:
         key, (entry, *_) = found
         if isinstance(entry, RemovalEntry) and (pointer := read_pointer(entry)):
             if pointer.root is not None:
                 roots[pointer.device] = pointer.root
-            cursor.skip_to(KeyRange.under(key.rpartition(SEPARATOR)[0] + SEPARATOR).high or "")
+            cursor.skip_to(PathRange.under(key.rpartition(SEPARATOR)[0] + SEPARATOR).high or "")
     return CatalogView(link, roots)
 
 

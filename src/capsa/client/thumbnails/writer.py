@@ -29,7 +29,7 @@ from capsa.client.listings.patch import (
 from capsa.client.thumbnails.index import fetch_thumbnail, if_readable, open_indexes
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.pages import NewPage, PageRef
-from capsa.core.catalog.scan import KeyRange, KeyRanges
+from capsa.core.catalog.scan import PathRange, PathRanges
 from capsa.core.files.caps import Cap
 from capsa.core.ids import ClaimId, NodeId
 from capsa.core.snapshots.listing import ListingWriter, pages_of
@@ -85,10 +85,10 @@ class IndexWriter:
         missing: list[VersionEntry] = []
         for keys in changed.ranges():
             indexed, cursor = dict[str, bytes](), index.live(keys)
-            while view := await index.drive(cursor.next_key()):
+            while view := await index.drive(cursor.next_path()):
                 indexed[view.key] = view.versions[0].digest
             cursor = catalog.live(keys)
-            while view := await catalog.drive(cursor.next_key()):
+            while view := await catalog.drive(cursor.next_path()):
                 if indexed.get(view.key) == (version := view.versions[0]).digest:
                     del indexed[view.key]
                 elif is_photo(version) and version.dot.device not in self._others:
@@ -139,13 +139,13 @@ class IndexWriter:
         if not changes:
             return
 
-        async def current(keys: KeyRange) -> Versions:
+        async def current(keys: PathRange) -> Versions:
             yield [entry] if (entry := changes[keys.low]) else []
 
         recorder, index = self._recorder, self._index(self._device)
         leaves, known = await index.drive(pages_of(self._roots.get(self._device)))
         writer = ListingWriter(recorder.owner.keys.convergence, self._new_claim, known, compact=True)
-        changed = KeyRanges(map(KeyRange.only, changes))
+        changed = PathRanges(map(PathRange.only, changes))
         await self._point(self._device, await ListingPatch(recorder, index, writer).apply(leaves, changed, current))
 
     async def _point(self, device: NodeId, root: PageRef | None) -> None:

@@ -24,7 +24,7 @@ from capsa.core.catalog.entries import (
 )
 from capsa.core.catalog.notes import describe
 from capsa.core.catalog.pages import Inner, Page, PageRef, Place, Steps, fetch_at, fetch_root, places_in
-from capsa.core.catalog.scan import Cursor, KeyRange
+from capsa.core.catalog.scan import Cursor, PathRange
 from capsa.core.ids import NodeId
 from capsa.errors import IntegrityError
 
@@ -71,7 +71,7 @@ def missing_from(tree: PageRef | None, entries: Sequence[StoredEntry]) -> Steps[
     if not entries:
         return []
     wanted = {order_of(entry): entry for entry in entries}
-    cursor = Cursor(tree, KeyRange(min(wanted)[0], max(wanted)[0] + "\0"))
+    cursor = Cursor(tree, PathRange(min(wanted)[0], max(wanted)[0] + "\0"))
     while wanted and (found := (yield from cursor.next_leaf())):
         for entry in found:
             if wanted.get(order_of(entry)) == entry:
@@ -88,7 +88,7 @@ def reconcile(into: PageRef | None, source: PageRef | None, share: Iterable[Stor
     if not entries:
         return []
     clashing: set[str] = set()
-    cursor = Cursor(into, KeyRange(min(entries)[0], max(entries)[0] + "\0"))
+    cursor = Cursor(into, PathRange(min(entries)[0], max(entries)[0] + "\0"))
     while found := (yield from cursor.next_leaf()):
         clashing |= {entry.key for entry in found if entries.get(order_of(entry), entry) != entry}
     result = [entry for entry in entries.values() if entry.key not in clashing]
@@ -100,7 +100,7 @@ def reconcile(into: PageRef | None, source: PageRef | None, share: Iterable[Stor
 
 def _entries_of(root: PageRef | None, key: str) -> Steps[list[StoredEntry]]:
     entries: list[StoredEntry] = []
-    cursor = Cursor(root, KeyRange.only(key))
+    cursor = Cursor(root, PathRange.only(key))
     while found := (yield from cursor.next_leaf()):
         entries += found
     return entries

@@ -8,7 +8,7 @@ from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.notes import attributes_of
 from capsa.core.files.attributes import name_in
 from capsa.core.files.filenames import spell, unspell
-from capsa.core.files.long_keys import is_shortened
+from capsa.core.files.long_paths import is_shortened
 from capsa.core.files.names import SEPARATOR, folders_of, last_part
 from capsa.core.files.pages import Kind
 
@@ -21,7 +21,7 @@ def exact_names(version: VersionEntry) -> list[bytes]:
     return [unspell(part)]
 
 
-def full_key(version: VersionEntry) -> str:
+def full_path(version: VersionEntry) -> str:
     """Return the key that a version would have if keys had no limit."""
     if not is_shortened(version.key):
         return version.key
@@ -30,7 +30,7 @@ def full_key(version: VersionEntry) -> str:
 
 def is_within(version: VersionEntry, keys: Container[str]) -> bool:
     """Whether a version, or a folder that it lies in, has one of these keys."""
-    key = full_key(version)
+    key = full_path(version)
     return any(one in keys for one in (version.key, key, *folders_of(key)))
 
 
@@ -46,6 +46,6 @@ class DiskNames:
             self._folders[version.key] = exact_names(version)[0]
 
     def of(self, version: VersionEntry) -> list[bytes]:
-        """Return a name for each part of a version's `full_key`."""
+        """Return a name for each part of a version's `full_path`."""
         folders = (self._folders.get(key) or unspell(last_part(key)) for key in folders_of(version.key))
         return [*folders, *exact_names(version)]

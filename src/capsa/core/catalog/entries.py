@@ -16,7 +16,7 @@ from msgspec import Meta
 from capsa.core.encoding import decode, encode
 from capsa.core.encryption import BLOCK_SIZE_MAX
 from capsa.core.files.caps import Cap
-from capsa.core.files.names import KEY_SIZE_MAX, is_sound
+from capsa.core.files.names import PATH_SIZE_MAX, is_sound
 from capsa.core.files.pages import (
     MEDIA_TYPE_FOLDER_METADATA,
     MEDIA_TYPE_SNAPSHOT,
@@ -210,7 +210,7 @@ def read_entry(written: bytes) -> StoredEntry:
     canonical.
     """
     named = _read(_Named, written)
-    if len(named.key.encode()) > KEY_SIZE_MAX:
+    if len(named.key.encode()) > PATH_SIZE_MAX:
         raise FormatError("A catalog entry's path is too long.")
     unknown = NewerEntry(named.key, named.dot, written)
     if named.tag not in _TAGS or not is_sound(named.key):

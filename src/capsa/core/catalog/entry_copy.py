@@ -9,7 +9,7 @@ from msgspec import Struct
 
 from capsa.core.catalog.entries import NewerEntry, Order, StoredEntry, order_of
 from capsa.core.catalog.pages import Inner, PageRef, Place, Steps, fetch, fetch_at, fetch_root, places_in
-from capsa.core.files.names import check_key
+from capsa.core.files.names import check_path
 from capsa.errors import UsageError
 
 LEAVES_AT_ONCE: Final = 128
@@ -41,7 +41,7 @@ def next_share(into: PageRef | None, source: PageRef | None, taken: int, leaves_
 def can_be_taken(entry: StoredEntry) -> bool:
     """Whether the first version of capsa reads an entry: in a page that is written anew, it would spoil the others."""
     try:
-        return not isinstance(entry, NewerEntry) and check_key(entry.key) == entry.key
+        return not isinstance(entry, NewerEntry) and check_path(entry.key) == entry.key
     except UsageError:  # it is too long in its normal form
         return False
 

@@ -12,7 +12,7 @@ from capsa.advice import at_terminal
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.labels import Versioning, labels_of
 from capsa.core.catalog.markers import Marker
-from capsa.core.catalog.view import KeyView
+from capsa.core.catalog.view import PathView
 from capsa.core.files.pages import Kind
 from capsa.core.ids import ClaimId
 from capsa.core.text.times import show_deadline
@@ -62,7 +62,7 @@ class Edit(Struct, frozen=True):
     has_already: VersionEntry | None = None
 
 
-def history_of(view: KeyView) -> list[Layer]:
+def history_of(view: PathView) -> list[Layer]:
     """Return the versions and markers of a key, the newest first."""
     layers: list[Layer] = [*view.versions, *view.markers]
     return sorted(layers, key=lambda one: (one.lamport, one.dot), reverse=True) if view.markers else layers
@@ -80,7 +80,7 @@ def check_unretained(key: str, layers: tuple[Layer, ...], now: float) -> None:
 
 
 def put(
-    view: KeyView,
+    view: PathView,
     new: VersionEntry,
     *,
     further: bool,
@@ -130,14 +130,14 @@ def exists_already(key: str) -> RefusedError:
     )
 
 
-def overwrite(view: KeyView, keeping: Keeping, now: float, *, folder: bool = False) -> Edit:
+def overwrite(view: PathView, keeping: Keeping, now: float, *, folder: bool = False) -> Edit:
     """Return what a new file or `folder` takes the place of: nothing retained, and nothing that a command stored."""
     if keeping is Keeping.ALL:
         return Edit()
     return Edit(tuple(one for one in _removable(view, now, folder=folder) if is_replaceable(one)))
 
 
-def delete(view: KeyView, keeping: Keeping, marker: Marker, now: float) -> Edit:
+def delete(view: PathView, keeping: Keeping, marker: Marker, now: float) -> Edit:
     """Return what deleting a key does. Whatever stays is hidden by the `marker`."""
     if keeping is not Keeping.NOTHING:
         return Edit(overwrite(view, keeping, now, folder=marker.on_folder).ended, marker)
@@ -147,14 +147,14 @@ def delete(view: KeyView, keeping: Keeping, marker: Marker, now: float) -> Edit:
     return Edit(ended, marker if current_without(view, ended) else None)
 
 
-def current_without(view: KeyView, ended: Collection[Layer]) -> VersionEntry | None:
+def current_without(view: PathView, ended: Collection[Layer]) -> VersionEntry | None:
     """Return the version that a reader of a key gets once these layers are removed."""
     gone = {one.dot for one in ended}
     top = next((one for one in history_of(view) if one.dot not in gone), None)
     return None if isinstance(top, Marker) else top
 
 
-def place_of_renewal(view: KeyView, version: VersionEntry, lamport: int) -> int:
+def place_of_renewal(view: PathView, version: VersionEntry, lamport: int) -> int:
     """Return the Lamport time at which a version with a new dot keeps its place, in a head of this time.
 
     The versions that one move carried have one time, and only their dots tell their order: `RefusedError`.
@@ -166,7 +166,7 @@ def place_of_renewal(view: KeyView, version: VersionEntry, lamport: int) -> int:
     return lamport
 
 
-def _removable(view: KeyView, now: float, *, folder: bool) -> list[Layer]:
+def _removable(view: PathView, now: float, *, folder: bool) -> list[Layer]:
     """Return the layers of a key as a file, or as a folder, that are not retained."""
     layers = (one for one in history_of(view) if _retained_until(one) <= now)
     return [one for one in layers if (one.on_folder if isinstance(one, Marker) else one.kind is Kind.FOLDER) == folder]

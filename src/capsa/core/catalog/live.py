@@ -12,8 +12,8 @@ from functools import partial
 from typing import Final
 
 from capsa.core.catalog.pages import Inner, PageRef, Place, Steps, fetch_at
-from capsa.core.catalog.scan import Cursor, KeyRange
-from capsa.core.catalog.view import KeyView, UnionCursor
+from capsa.core.catalog.scan import Cursor, PathRange
+from capsa.core.catalog.view import PathView, UnionCursor
 from capsa.core.files.names import SEPARATOR
 from capsa.core.ids import BlockId
 
@@ -24,7 +24,7 @@ _PASSED_FEW: Final = 8
 class LiveCursor:
     """A place among the keys of a range that have a current version."""
 
-    def __init__(self, roots: Iterable[PageRef | None], keys: KeyRange, spent: set[BlockId] | None = None) -> None:
+    def __init__(self, roots: Iterable[PageRef | None], keys: PathRange, spent: set[BlockId] | None = None) -> None:
         """Skip the pages in `spent`, and add those that are found to be."""
         self._roots = tuple(roots)
         self._keys = keys
@@ -36,23 +36,23 @@ class LiveCursor:
         """Leave out the keys before this one."""
         self._cursor.skip_to(key)
 
-    def next_key(self) -> Steps[KeyView | None]:
+    def next_path(self) -> Steps[PathView | None]:
         """Return the view of the next key that has a current version; None at the end. Raises as `Cursor.next_leaf`."""
         first, passed = "", 0
-        while (view := (yield from self._cursor.next_key())) is not None and view.current is None:
+        while (view := (yield from self._cursor.next_path())) is not None and view.current is None:
             first, passed = first or view.key, passed + 1
             if self._spent is not None and not passed % _PASSED_FEW:
                 yield from self._skip_spent(view.key, self._spent)
         if self._spent is not None and passed >= _PASSED_FEW:
-            dead = KeyRange(first, self._keys.high if view is None else view.key)
+            dead = PathRange(first, self._keys.high if view is None else view.key)
             for root in filter(None, self._roots):
                 yield from _note_spent(root, dead, self._spent)
         return view
 
-    def next_keys(self, count: int) -> Steps[list[KeyView]]:
+    def next_paths(self, count: int) -> Steps[list[PathView]]:
         """Return the views of so many of the next keys, fewer at the end."""
-        views: list[KeyView] = []
-        while len(views) < count and (view := (yield from self.next_key())) is not None:
+        views: list[PathView] = []
+        while len(views) < count and (view := (yield from self.next_path())) is not None:
             views.append(view)
         return views
 
@@ -65,7 +65,7 @@ class LiveCursor:
             self._cursor.skip_to(found[0])
 
 
-def _note_spent(root: PageRef, dead: KeyRange, spent: set[BlockId]) -> Steps[None]:
+def _note_spent(root: PageRef, dead: PathRange, spent: set[BlockId]) -> Steps[None]:
     """Add the pages that lie within a range without current versions: also those below others, which are replaced."""
     ahead: list[Place | PageRef] = [root]
     while ahead:
@@ -85,14 +85,14 @@ class Siblings:
 
     def __init__(self, roots: Iterable[PageRef | None], prefix: str) -> None:
         self._prefix = prefix
-        self._cursor = LiveCursor(roots, KeyRange.under(prefix))
+        self._cursor = LiveCursor(roots, PathRange.under(prefix))
 
     def next_name(self) -> Steps[str | None]:
         """Return the next key or, ending in a slash, folder; None at the end. Raises as `Cursor.next_leaf`."""
-        if (view := (yield from self._cursor.next_key())) is None:
+        if (view := (yield from self._cursor.next_path())) is None:
             return None
         name, slash, _ = view.key[len(self._prefix) :].partition(SEPARATOR)
         found = self._prefix + name + slash
         if slash:
-            self._cursor.skip_to(KeyRange.under(found).high or "")
+            self._cursor.skip_to(PathRange.under(found).high or "")
         return found

@@ -8,20 +8,20 @@ from msgspec import Struct
 
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.pages import PageRef, Steps
-from capsa.core.catalog.scan import KeyRange
-from capsa.core.catalog.view import KeyView, UnionCursor
+from capsa.core.catalog.scan import PathRange
+from capsa.core.catalog.view import PathView, UnionCursor
 from capsa.core.files.names import SEPARATOR, folders_of
 from capsa.core.files.pages import Kind
 
 
-class KeyStatus(Struct, frozen=True):
+class PathStatus(Struct, frozen=True):
     """What a put must know of a key.
 
     `above` is a version, other than a folder, at one of the folders that it lies in; `below` a key that lies under it
     (not looked for if it is a file or link, which excludes that).
     """
 
-    view: KeyView
+    view: PathView
     above: str | None = None
     below: str | None = None
 
@@ -38,35 +38,35 @@ class KeyStatus(Struct, frozen=True):
         return self.above if self.above is not None or kind is Kind.FOLDER else self.below
 
 
-def survey(roots: Iterable[PageRef | None], keys: Iterable[str]) -> Steps[dict[str, KeyStatus]]:
+def survey(roots: Iterable[PageRef | None], keys: Iterable[str]) -> Steps[dict[str, PathStatus]]:
     """Return the status of each key in the union of several trees. Raises as `Cursor.next_leaf`."""
     asked = set(keys)
     folders = {folder for key in asked for folder in folders_of(key)}
     ahead = _Ahead(roots, asked | folders)
     currents: dict[str, VersionEntry] = {}
-    views: dict[str, KeyView] = {}
+    views: dict[str, PathView] = {}
     below: dict[str, str] = {}
     # No key ends with a separator, so a place that does stands for the keys below it. All come in order.
     for place in sorted(asked | folders | {key + SEPARATOR for key in asked}):
         if ahead.is_beyond(place):
             continue
         if not place.endswith(SEPARATOR):
-            if (view := (yield from ahead.first_in(KeyRange.only(place)))) is not None:
+            if (view := (yield from ahead.first_in(PathRange.only(place)))) is not None:
                 views[place] = view
                 if view.current is not None:
                     currents[place] = view.current
-        elif _may_hold_keys(currents.get(place[:-1])):
-            view = yield from ahead.first_in(KeyRange.under(place))
+        elif _may_hold_paths(currents.get(place[:-1])):
+            view = yield from ahead.first_in(PathRange.under(place))
             if view is not None:
                 below[place[:-1]] = view.key
-    barring = {folder for folder in folders if not _may_hold_keys(currents.get(folder))}
+    barring = {folder for folder in folders if not _may_hold_paths(currents.get(folder))}
     return {
-        key: KeyStatus(views.get(key) or KeyView(key, (), (), 0), _first_of(key, barring), below.get(key))
+        key: PathStatus(views.get(key) or PathView(key, (), (), 0), _first_of(key, barring), below.get(key))
         for key in asked
     }
 
 
-def _may_hold_keys(current: VersionEntry | None) -> bool:
+def _may_hold_paths(current: VersionEntry | None) -> bool:
     return current is None or current.kind is Kind.FOLDER
 
 
@@ -79,10 +79,10 @@ class _Ahead:
 
     def __init__(self, roots: Iterable[PageRef | None], wanted: Container[str]) -> None:
         self._wanted = wanted
-        self._cursor = UnionCursor(roots, KeyRange())
-        self._view: KeyView | None = None
+        self._cursor = UnionCursor(roots, PathRange())
+        self._view: PathView | None = None
         self._has_ended = False
-        self._passed: dict[str, KeyView] = {}
+        self._passed: dict[str, PathView] = {}
         """The `wanted` keys that the cursor has passed, since they have no current version."""
 
     def is_beyond(self, place: str) -> bool:
@@ -91,7 +91,7 @@ class _Ahead:
             return False
         return self._has_ended if self._view is None else self._view.key[: len(place)] > place
 
-    def first_in(self, keys: KeyRange) -> Steps[KeyView | None]:
+    def first_in(self, keys: PathRange) -> Steps[PathView | None]:
         """Return the first key of a range that has a current version, or its lowest if that has any entries.
 
         The range must not begin lower than in earlier calls. Nothing is read beyond it, however many keys were removed.
@@ -100,12 +100,12 @@ class _Ahead:
             return self._passed.pop(keys.low)
         if self._view is None or self._view.key < keys.low:
             self._cursor.skip_to(keys.low)
-            self._view = yield from self._cursor.next_key()
+            self._view = yield from self._cursor.next_path()
         while (view := self._view) is not None and view.key in keys:
             if view.current is not None or view.key == keys.low:
                 return view
             if view.key in self._wanted:
                 self._passed[view.key] = view
-            self._view = yield from self._cursor.next_key()
+            self._view = yield from self._cursor.next_path()
         self._has_ended = self._view is None
         return None

@@ -11,9 +11,9 @@ from capsa.advice import at_terminal
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import MOVED, REMOVES_MAX, Dot, VersionEntry
 from capsa.core.catalog.lineage import Lineage
-from capsa.core.catalog.lookup import KeyStatus
+from capsa.core.catalog.lookup import PathStatus
 from capsa.core.catalog.notes import shared_roots
-from capsa.core.catalog.view import KeyView
+from capsa.core.catalog.view import PathView
 from capsa.core.files.names import SEPARATOR, last_part
 from capsa.core.files.pages import Kind
 from capsa.core.ids import BlockId, NodeId
@@ -82,12 +82,12 @@ class Step(Struct, frozen=True):
     there: VersionEntry | None = None
 
 
-def copied_version(route: Route, view: KeyView) -> VersionEntry:
+def copied_version(route: Route, view: PathView) -> VersionEntry:
     """Return the version that a copy takes of a key that has one."""
     return route.version or view.versions[0]
 
 
-def plan_step(route: Route, view: KeyView, target: KeyStatus, now: float, *, less_private: bool = False) -> Step:
+def plan_step(route: Route, view: PathView, target: PathStatus, now: float, *, less_private: bool = False) -> Step:
     """Return what to do with a key at Unix time `now`, given the status of the key that it goes to.
 
     If the version there is `less_private` than the source, it does not do for a copy, even with the same bytes.
@@ -114,7 +114,7 @@ def plan_step(route: Route, view: KeyView, target: KeyStatus, now: float, *, les
 
 
 def _check(
-    route: Route, versions: Sequence[VersionEntry], key: str, target: KeyStatus, now: float
+    route: Route, versions: Sequence[VersionEntry], key: str, target: PathStatus, now: float
 ) -> VersionEntry | None:
     """Raise as `plan_step`; return the target's version if it is as good as a copy."""
     newest, current = versions[0], target.current
@@ -160,19 +160,19 @@ def note_of(root: BlockId, formers: Iterable[BlockId]) -> tuple[Dot, ...]:
     return tuple(sorted(Dot(NodeId(former), 0, _tag(root)) for former in formers))
 
 
-def former_roots(view: KeyView, version: VersionEntry) -> list[BlockId]:
+def former_roots(view: PathView, version: VersionEntry) -> list[BlockId]:
     """Return the root pages that notes at a key list for one of its versions."""
     mark = 0, _tag(version.root)
     dots = (dot for removal in view.removals for dot in removal.removes if dot != MOVED)
     return sorted({BlockId(dot.device) for dot in dots if (dot.sequence, dot.index) == mark})
 
 
-def is_shared(view: KeyView, version: VersionEntry) -> bool:
+def is_shared(view: PathView, version: VersionEntry) -> bool:
     """Whether the cap of a version was handed out."""
     return version.root in shared_roots(view.removals)
 
 
-def displaced_shares(view: KeyView) -> dict[VersionEntry, VersionEntry]:
+def displaced_shares(view: PathView) -> dict[VersionEntry, VersionEntry]:
     """Return the entries whose caps were shared while another computer gave them a successor in other packs.
 
     Each maps to its last successor, which is stored or was moved to another key. A removal rightly ends the cap.
@@ -189,7 +189,7 @@ def displaced_shares(view: KeyView) -> dict[VersionEntry, VersionEntry]:
     return {old: new for old in candidates.values() for new in kept if new.dot in lineage.successors([old.dot])}
 
 
-def can_be_renewed(view: KeyView, version: VersionEntry) -> bool:
+def can_be_renewed(view: PathView, version: VersionEntry) -> bool:
     """Whether a version can get another cap and dot: not if it is shared, or the dot tells its place in the history."""
     beside = view.metadata if version.is_folder_metadata else view.versions
     return sum(one.lamport == version.lamport for one in beside) == 1 and not is_shared(view, version)

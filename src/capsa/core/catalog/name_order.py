@@ -15,9 +15,9 @@ from typing import Final, Protocol, TypeAlias
 from msgspec import Struct
 
 from capsa.core.catalog.pages import Steps
-from capsa.core.catalog.scan import KeyRange
-from capsa.core.catalog.view import KeyView
-from capsa.core.files.exact_names import name_of_key, stored_form
+from capsa.core.catalog.scan import PathRange
+from capsa.core.catalog.view import PathView
+from capsa.core.files.exact_names import name_of_path, stored_form
 from capsa.core.files.filenames import SPELT_FIRST
 from capsa.core.files.names import SEPARATOR
 
@@ -25,35 +25,35 @@ _BEYOND_ASCII: Final = re.compile(r"[^\x00-\x7f][^/]*")
 """The rest of a part, from its first character that is not ASCII."""
 
 
-class KeyCursor(Protocol):
+class PathCursor(Protocol):
     """Reads the keys of a range in their order."""
 
-    def next_key(self) -> Steps[KeyView | None]: ...
+    def next_path(self) -> Steps[PathView | None]: ...
 
     def skip_to(self, key: str) -> None: ...
 
 
-Endings: TypeAlias = Callable[[KeyView], Iterable[str]]
+Endings: TypeAlias = Callable[[PathView], Iterable[str]]
 """Says under which names a key is listed: by nothing as a file, by a slash as a folder."""
 
 
 class _Stream(Struct):
     """A cursor whose keys below `high` are in the order of their names."""
 
-    cursor: KeyCursor
+    cursor: PathCursor
     high: str | None
 
 
 class NameCursor:
     """A place among the names that begin with a prefix."""
 
-    def __init__(self, open_cursor: Callable[[KeyRange], KeyCursor], endings: Endings, prefix: str, low: str) -> None:
+    def __init__(self, open_cursor: Callable[[PathRange], PathCursor], endings: Endings, prefix: str, low: str) -> None:
         """Begin at the name `low`."""
         self._open_cursor = open_cursor
         self._endings = endings
         self._prefix = prefix
         folder, slash, rest = prefix.rpartition(SEPARATOR)
-        self._high = KeyRange.under(stored_form(folder) + slash + _BEYOND_ASCII.sub("", rest)).high
+        self._high = PathRange.under(stored_form(folder) + slash + _BEYOND_ASCII.sub("", rest)).high
         self._numbers = count()
         self._begin(max(low, prefix))
 
@@ -66,7 +66,7 @@ class NameCursor:
         for stream in (*self._unread, *(stream for *_, stream in self._heap if stream)):
             stream.cursor.skip_to(low)
 
-    def next_name(self) -> Steps[tuple[str, KeyView] | None]:
+    def next_name(self) -> Steps[tuple[str, PathView] | None]:
         """Return the next name, and its key; None at the end. Raises as `Cursor.next_leaf`."""
         while True:
             while self._unread:
@@ -81,12 +81,12 @@ class NameCursor:
 
     def _begin(self, low: str) -> None:
         self._low = low
-        self._heap: list[tuple[str, int, KeyView | None, _Stream | None]] = []
+        self._heap: list[tuple[str, int, PathView | None, _Stream | None]] = []
         self._forks: set[str] = set()
-        ranges = [*self._ranges_from(low), *(KeyRange.only(stored_form(name)) for name in _folders_behind(low))]
+        ranges = [*self._ranges_from(low), *(PathRange.only(stored_form(name)) for name in _folders_behind(low))]
         self._unread = [_Stream(self._open_cursor(keys), keys.high) for keys in ranges]
 
-    def _ranges_from(self, low: str) -> Iterator[KeyRange]:
+    def _ranges_from(self, low: str) -> Iterator[PathRange]:
         """Yield the ranges of keys whose names are not lower than this."""
         done, high = "", self._high
         *folders, last = low.split(SEPARATOR)
@@ -95,20 +95,20 @@ class NameCursor:
                 self._forks.add(fork := done + _BEYOND_ASCII.sub("", part) + SPELT_FIRST)
                 spelt = _spelt(part)
                 if slash and stored_form(part) == spelt:
-                    yield KeyRange(done + part + slash, fork if high is None else min(fork, high))
+                    yield PathRange(done + part + slash, fork if high is None else min(fork, high))
                     done += spelt + slash
                     continue
-                yield KeyRange(done + spelt + slash, high)
+                yield PathRange(done + spelt + slash, high)
                 high = fork if high is None else min(fork, high)
             done += part + slash
-        yield KeyRange(done, high)
+        yield PathRange(done, high)
 
     def _read(self, stream: _Stream) -> Steps[None]:
         """Put the next key of a stream into the heap; the stream goes on when its place there is reached."""
-        while (view := (yield from stream.cursor.next_key())) is not None:
+        while (view := (yield from stream.cursor.next_path())) is not None:
             if stream.high is not None and view.key >= stream.high:
                 return
-            if (name := name_of_key(view.key)) is None:
+            if (name := name_of_path(view.key)) is None:
                 continue
             if not view.key.isascii():
                 self._fork(stream, view.key)
@@ -124,7 +124,7 @@ class NameCursor:
             fork = key[: found.start()] + SPELT_FIRST
             if key < fork and fork not in self._forks and (stream.high is None or fork < stream.high):
                 self._forks.add(fork)
-                self._unread.append(_Stream(self._open_cursor(KeyRange(fork, stream.high)), stream.high))
+                self._unread.append(_Stream(self._open_cursor(PathRange(fork, stream.high)), stream.high))
                 stream.high = fork
 
 

@@ -220,8 +220,8 @@ def seal_page(page: Page, secret: bytes, claim: ClaimId, compressor: Compressor 
     else:
         block, key = seal(secret, Label.SEAL_CATALOG_PAGE, frame(encoded))
     new = NewPage(block_id(block), block, claim)
-    first_key, first_dot = page.first
-    return Child(first_key, first_dot, PageRef(new.id, key, claim), page.entries), new
+    first_path, first_dot = page.first
+    return Child(first_path, first_dot, PageRef(new.id, key, claim), page.entries), new
 
 
 def open_page(ref: PageRef, block: Buffer) -> Page:

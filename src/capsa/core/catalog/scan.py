@@ -14,40 +14,40 @@ from capsa.core.catalog.pages import Inner, Leaf, PageRef, Place, Steps, fetch_a
 from capsa.core.files.names import SEPARATOR
 
 _CHARACTER_LAST = chr(0x10FFFF)
-_KEY = attrgetter("key")
+_PATH = attrgetter("key")
 
 
-class KeyRange(Struct, frozen=True):
+class PathRange(Struct, frozen=True):
     """The keys from `low` up to, but not including, `high` (None: to the end)."""
 
     low: str = ""
     high: str | None = None
 
     @classmethod
-    def only(cls, key: str) -> KeyRange:
+    def only(cls, key: str) -> PathRange:
         """Return the range of one key. No key comes between it and the same with a NUL: none has control characters."""
         return cls(key, key + "\0")
 
     @classmethod
-    def under(cls, prefix: str) -> KeyRange:
+    def under(cls, prefix: str) -> PathRange:
         """Return the range of keys that begin with a text: `photos/` is a folder, `photos` also finds `photos2/a`."""
         stem = prefix.rstrip(_CHARACTER_LAST)
         return cls(prefix, stem[:-1] + chr(ord(stem[-1]) + 1) if stem else None)
 
     @classmethod
-    def of_folder(cls, key: str) -> list[KeyRange]:
+    def of_folder(cls, key: str) -> list[PathRange]:
         """Return the ranges of a key and of all below it, as other keys lie between; everything for an empty key."""
         return [cls.only(key), cls.under(key + SEPARATOR)] if key else [cls()]
 
-    def after(self, key: str) -> KeyRange:
+    def after(self, key: str) -> PathRange:
         """Return the part of this range behind `key`, to continue an earlier reading."""
-        return KeyRange(max(self.low, key + "\0"), self.high)
+        return PathRange(max(self.low, key + "\0"), self.high)
 
-    def common(self, other: KeyRange) -> KeyRange | None:
+    def common(self, other: PathRange) -> PathRange | None:
         """Return the keys that are in both ranges; None if there can be none."""
         highs = [high for high in (self.high, other.high) if high is not None]
         low, high = max(self.low, other.low), min(highs, default=None)
-        return None if high is not None and low >= high else KeyRange(low, high)
+        return None if high is not None and low >= high else PathRange(low, high)
 
     def may_reach(self, place: Place) -> bool:
         """Whether the page at a place may have keys of this range."""
@@ -56,15 +56,15 @@ class KeyRange(Struct, frozen=True):
 
     def places_in(self, parent: Inner, below: Order | None) -> list[Place]:
         """Return those children of an inner page, which itself stays `below`, that may have keys of this range."""
-        start = max(0, bisect_left(parent.items, self.low, key=_KEY) - 1)
-        end = len(parent.items) if self.high is None else bisect_left(parent.items, self.high, key=_KEY)
+        start = max(0, bisect_left(parent.items, self.low, key=_PATH) - 1)
+        end = len(parent.items) if self.high is None else bisect_left(parent.items, self.high, key=_PATH)
         places = places_in(parent, below, start, end)
         return places if places and self.may_reach(places[0]) else places[1:]
 
     def entries_in(self, leaf: Leaf) -> tuple[StoredEntry, ...]:
         """Return the entries of a leaf that lie in this range."""
-        end = None if self.high is None else bisect_left(leaf.items, self.high, key=_KEY)
-        return leaf.items[bisect_left(leaf.items, self.low, key=_KEY) : end]
+        end = None if self.high is None else bisect_left(leaf.items, self.high, key=_PATH)
+        return leaf.items[bisect_left(leaf.items, self.low, key=_PATH) : end]
 
     def __contains__(self, key: str) -> bool:
         return self.low <= key and (self.high is None or key < self.high)
@@ -73,7 +73,7 @@ class KeyRange(Struct, frozen=True):
 class Cursor:
     """A place in the tree at `root` (None when empty), moving through a range of keys in order."""
 
-    def __init__(self, root: PageRef | None, keys: KeyRange, without: Container[bytes] = ()) -> None:
+    def __init__(self, root: PageRef | None, keys: PathRange, without: Container[bytes] = ()) -> None:
         """Leave out the pages whose ids are in `without`, with all below them."""
         self._keys = keys
         self._without = without
@@ -97,12 +97,12 @@ class Cursor:
 
     def skip_to(self, key: str) -> None:
         """Leave out what lies before `key`, as far as no leaf has it already."""
-        self._keys = KeyRange(max(self._keys.low, key), self._keys.high)
+        self._keys = PathRange(max(self._keys.low, key), self._keys.high)
         while self._ahead and isinstance(place := self._ahead[-1], Place) and not self._keys.may_reach(place):
             self._ahead.pop()
 
 
-def count_entries(root: PageRef | None, keys: KeyRange) -> Steps[int]:
+def count_entries(root: PageRef | None, keys: PathRange) -> Steps[int]:
     """Return how many entries of a tree lie in a range; reads only the pages at its ends."""
     count, ahead = 0, list[Place | PageRef]([] if root is None else [root])
     while ahead:
@@ -118,36 +118,36 @@ def count_entries(root: PageRef | None, keys: KeyRange) -> Steps[int]:
     return count
 
 
-class KeyRanges:
+class PathRanges:
     """Several ranges of keys, which may overlap."""
 
-    def __init__(self, ranges: Iterable[KeyRange]) -> None:
+    def __init__(self, ranges: Iterable[PathRange]) -> None:
         in_order = sorted(ranges, key=lambda one: one.low)
         self._lows = [keys.low for keys in in_order]
         self._highs = list(accumulate((keys.high for keys in in_order), _later))
         """How far each range reaches, or any before it."""
 
-    def within(self, keys: KeyRange) -> bool:
+    def within(self, keys: PathRange) -> bool:
         """Whether any lie in this range."""
         place = len(self._lows) if keys.high is None else bisect_left(self._lows, keys.high)
         return place > 0 and ((high := self._highs[place - 1]) is None or high > keys.low)
 
-    def inside(self, span: KeyRange) -> list[KeyRange]:
+    def inside(self, span: PathRange) -> list[PathRange]:
         """Return their parts that lie in a range, in order, and joined where they overlap."""
         first = max(0, bisect_right(self._lows, span.low) - 1)
         end = len(self._lows) if span.high is None else bisect_left(self._lows, span.high)
         joined = _joined(self._lows[first:end], self._highs[first:end])
         return [both for keys in joined if (both := keys.common(span))]
 
-    def ranges(self) -> list[KeyRange]:
+    def ranges(self) -> list[PathRange]:
         """Return them in order, joined where they overlap."""
         return _joined(self._lows, self._highs)
 
 
-def _joined(lows: Iterable[str], highs: Iterable[str | None]) -> list[KeyRange]:
-    joined: list[KeyRange] = []
+def _joined(lows: Iterable[str], highs: Iterable[str | None]) -> list[PathRange]:
+    joined: list[PathRange] = []
     for low, high in zip(lows, highs, strict=True):
-        joined.append(KeyRange(joined.pop().low if joined and low in joined[-1] else low, high))
+        joined.append(PathRange(joined.pop().low if joined and low in joined[-1] else low, high))
     return joined
 
 

@@ -17,11 +17,11 @@ from capsa.core.catalog.lineage import Lineage
 from capsa.core.catalog.markers import Marker, marker_in
 from capsa.core.catalog.notes import is_note, shared_roots, unless_shared, with_note, with_notes
 from capsa.core.catalog.pages import Inner, PageRef, Place, Steps, fetch_at
-from capsa.core.catalog.scan import Cursor, KeyRange
+from capsa.core.catalog.scan import Cursor, PathRange
 from capsa.core.encoding import encode
 
 
-class KeyView(Struct, frozen=True):
+class PathView(Struct, frozen=True):
     """One key's history. All lists begin with the newest; `lamport` is the highest that any entry has.
 
     Entries of a later capsa count as far as this one understands them. `metadata` and `removed_metadata` are those of
@@ -46,7 +46,7 @@ class KeyView(Struct, frozen=True):
     """The notes as they are stored, unless the key has only one version and its attributes."""
 
     @classmethod
-    def of(cls, key: str, entries: Iterable[StoredEntry]) -> KeyView:
+    def of(cls, key: str, entries: Iterable[StoredEntry]) -> PathView:
         """Return the view of a key, given its entries in all catalogs, in any order and with any repeats."""
         entries = tuple(entries)
         if (only := _only_version(entries)) is not None:  # as nearly all keys have it
@@ -141,8 +141,8 @@ class UnionCursor:
     def __init__(
         self,
         roots: Iterable[PageRef | None],
-        keys: KeyRange,
-        cursor: Callable[[PageRef | None, KeyRange], Cursor] = Cursor,
+        keys: PathRange,
+        cursor: Callable[[PageRef | None, PathRange], Cursor] = Cursor,
     ) -> None:
         self._sources = [_Source(cursor(root, keys)) for root in roots]
 
@@ -151,13 +151,13 @@ class UnionCursor:
         for source in self._sources:
             source.skip_to(key)
 
-    def next_key(self) -> Steps[KeyView | None]:
+    def next_path(self) -> Steps[PathView | None]:
         """Return the view of the next key of any tree; None at the end. Raises as `Cursor.next_leaf`."""
         found = yield from self.next_entries()
-        return found and KeyView.of(*found)
+        return found and PathView.of(*found)
 
     def next_entries(self) -> Steps[tuple[str, list[StoredEntry]] | None]:
-        """Return the next key with its entries in all trees, as `next_key` finds them."""
+        """Return the next key with its entries in all trees, as `next_path` finds them."""
         for source in self._sources:
             if not source.ahead:
                 yield from source.fill()
@@ -173,10 +173,10 @@ class UnionCursor:
                     yield from source.fill()
         return key, entries
 
-    def next_keys(self, count: int) -> Steps[list[KeyView]]:
+    def next_paths(self, count: int) -> Steps[list[PathView]]:
         """Return the views of so many of the next keys, fewer at the end. Raises as `Cursor.next_leaf`."""
-        views: list[KeyView] = []
-        while len(views) < count and (view := (yield from self.next_key())) is not None:
+        views: list[PathView] = []
+        while len(views) < count and (view := (yield from self.next_path())) is not None:
             views.append(view)
         return views
 
@@ -198,9 +198,9 @@ class _Source:
         self.ahead += yield from self._cursor.next_leaf()
 
 
-def look_up(roots: Iterable[PageRef | None], key: str) -> Steps[KeyView]:
+def look_up(roots: Iterable[PageRef | None], key: str) -> Steps[PathView]:
     """Return the view of one key over several trees, maybe without versions. Raises as `Cursor.next_leaf`."""
-    keys, entries = KeyRange.only(key), list[StoredEntry]()
+    keys, entries = PathRange.only(key), list[StoredEntry]()
     ahead: list[Place | PageRef] = [root for root in roots if root is not None]
     while ahead:
         page, below = yield from fetch_at(ahead.pop())
@@ -208,19 +208,19 @@ def look_up(roots: Iterable[PageRef | None], key: str) -> Steps[KeyView]:
             ahead += reversed(keys.places_in(page, below))
         else:
             entries += keys.entries_in(page)
-    return KeyView.of(key, entries) if entries else KeyView(key, (), (), 0)
+    return PathView.of(key, entries) if entries else PathView(key, (), (), 0)
 
 
-def look_up_all(roots: Iterable[PageRef | None], keys: Iterable[str]) -> Steps[dict[str, KeyView]]:
+def look_up_all(roots: Iterable[PageRef | None], keys: Iterable[str]) -> Steps[dict[str, PathView]]:
     """Return the views of many keys, in one walk over several trees. Raises as `Cursor.next_leaf`."""
-    cursor = UnionCursor(roots, KeyRange())
-    found: KeyView | None = None
+    cursor = UnionCursor(roots, PathRange())
+    found: PathView | None = None
     ended = False
-    views: dict[str, KeyView] = {}
+    views: dict[str, PathView] = {}
     for key in sorted(set(keys)):
         if not ended and (found is None or found.key < key):
             cursor.skip_to(key)
-            found = yield from cursor.next_key()
+            found = yield from cursor.next_path()
             ended = found is None
-        views[key] = found if found is not None and found.key == key else KeyView.of(key, ())
+        views[key] = found if found is not None and found.key == key else PathView.of(key, ())
     return views

@@ -126,7 +126,7 @@ class NamedAttributes(Attributes, frozen=True, array_like=True, gc=False, kw_onl
     """The attributes of an entry whose key does not have its exact name."""
 
     name: Annotated[bytes, Meta(max_length=4096)]
-    """The name on the disk; for a shortened key, the path within its anchor (`capsa.core.files.long_keys`)."""
+    """The name on the disk; for a shortened key, the path within its anchor (`capsa.core.files.long_paths`)."""
 
 
 def with_name(encoded: bytes, name: bytes) -> bytes:

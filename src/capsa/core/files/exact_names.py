@@ -9,7 +9,7 @@ from __future__ import annotations
 import unicodedata
 
 from capsa.core.files.filenames import has_spelling, spell_exactly, unspell
-from capsa.core.files.names import CONTROLS, SEPARATOR, check_key
+from capsa.core.files.names import CONTROLS, SEPARATOR, check_path
 from capsa.core.files.pages import NAME_SIZE_MAX
 from capsa.errors import UsageError
 
@@ -24,7 +24,7 @@ def stored_form(name: str) -> str:
     )
 
 
-def key_of_name(name: str) -> str:
+def path_of_name(name: str) -> str:
     """Return the key of an object or a folder; `UsageError` if no key stands for exactly this name."""
     bare = name.removesuffix(SEPARATOR)
     if has_spelling(bare):
@@ -33,10 +33,10 @@ def key_of_name(name: str) -> str:
         raise UsageError("This name has a control character in it.")
     if len(bare) * 4 > NAME_SIZE_MAX and any(len(part.encode()) > NAME_SIZE_MAX for part in bare.split(SEPARATOR)):
         raise UsageError(f"A part of this name is longer than {NAME_SIZE_MAX} bytes.")
-    return check_key(stored_form(bare))
+    return check_path(stored_form(bare))
 
 
-def name_of_key(key: str) -> str | None:
+def name_of_path(key: str) -> str | None:
     """Return the name that a key stands for, without a folder's slash; None if no name does, as for a broken one."""
     if key.isascii():
         return key

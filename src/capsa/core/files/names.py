@@ -16,7 +16,7 @@ from capsa.advice import at_terminal
 from capsa.core.files.filenames import has_spelling, is_spelling, read_shown, spell_exactly, spell_typed, unspell
 from capsa.errors import NotFoundError, UsageError
 
-KEY_SIZE_MAX: Final = 1024
+PATH_SIZE_MAX: Final = 1024
 """Bytes of a key in UTF-8."""
 SEPARATOR: Final = "/"
 
@@ -27,24 +27,24 @@ CONTROLS: Final = re.compile("[\x00-\x1f\x7f-\x9f]")
 
 _FROM_HERE: Final = re.compile(r"\A(?:\.?/|\.\Z)")
 """The beginning of a path whose rest is a key."""
-_CHARACTERS_MAX: Final = 4 * KEY_SIZE_MAX
+_CHARACTERS_MAX: Final = 4 * PATH_SIZE_MAX
 """Longer texts are refused at once: a normal form is at most four times shorter than its source."""
 
 _TWINS_MAX: Final = 15
 """Keys that are looked up to find a name to the byte: enough for four names with two forms each."""
 
 
-def check_key(text: str) -> str:
+def check_path(text: str) -> str:
     """Return the key in Unicode's normal form C, or raise `UsageError`.
 
     A key is UTF-8, its parts are separated by `/`, none is empty, `.` or `..`, none has a control character (category
-    Cc), and the whole has at most `KEY_SIZE_MAX` bytes.
+    Cc), and the whole has at most `PATH_SIZE_MAX` bytes.
     """
     if len(text) > _CHARACTERS_MAX:
         raise _too_long()
     plain = text.isascii() and text.isprintable()  # as nearly all are: no need to look at each character
     key = text if plain else _normal(text)
-    if len(key) > KEY_SIZE_MAX:
+    if len(key) > PATH_SIZE_MAX:
         raise _too_long()
     if _leads_elsewhere(key):
         raise UsageError(
@@ -54,9 +54,9 @@ def check_key(text: str) -> str:
     return key
 
 
-def check_new_key(text: str) -> str:
-    """Return `check_key` of a key that is to be written; `UsageError`, too, where reserved characters spell no name."""
-    key = check_key(text)
+def check_new_path(text: str) -> str:
+    """Return `check_path` of a path to be written; `UsageError`, too, where reserved characters spell no name."""
+    key = check_path(text)
     if has_spelling(key) and not all(is_spelling(part) for part in key.split(SEPARATOR) if has_spelling(part)):
         raise UsageError(
             f"The path {key!a} has characters from U+10FE00 to U+10FEFF, reserved for names that are not text.",
@@ -65,19 +65,19 @@ def check_new_key(text: str) -> str:
     return key
 
 
-def typed_new_key(path: str, *, folder: bool) -> str:
-    """Return `check_new_key` of what a user typed, maybe as a path; a `folder` may have a slash behind it."""
-    key = as_key(path)
+def typed_new_path(path: str, *, folder: bool) -> str:
+    """Return `check_new_path` of what a user typed, maybe as a path; a `folder` may have a slash behind it."""
+    key = as_stored_path(path)
     if key.endswith(SEPARATOR) and not folder:
         raise UsageError(f"{path} names a folder, but a file is to be stored.", f"Write {path}NAME.")
-    return check_new_key((key.removesuffix(SEPARATOR) if folder else key) or path)
+    return check_new_path((key.removesuffix(SEPARATOR) if folder else key) or path)
 
 
 def is_sound(key: str) -> bool:
-    """Whether a stored key can be shown and looked up: `check_key` without a judgement on its normal form."""
+    """Whether a stored key can be shown and looked up: `check_path` without a judgement on its normal form."""
     if key.isascii() and key.isprintable():
-        return len(key) <= KEY_SIZE_MAX and not _leads_elsewhere(key)
-    return len(key.encode()) <= KEY_SIZE_MAX and not CONTROLS.search(key) and not _leads_elsewhere(key)
+        return len(key) <= PATH_SIZE_MAX and not _leads_elsewhere(key)
+    return len(key.encode()) <= PATH_SIZE_MAX and not CONTROLS.search(key) and not _leads_elsewhere(key)
 
 
 def _leads_elsewhere(key: str) -> bool:
@@ -92,17 +92,17 @@ def _normal(text: str) -> str:
         size_bytes = len(key.encode())
     except UnicodeEncodeError:
         raise UsageError("This path is not valid Unicode.", "Rename it to a name that is UTF-8.") from None
-    if size_bytes > KEY_SIZE_MAX:
+    if size_bytes > PATH_SIZE_MAX:
         raise _too_long()
     if CONTROLS.search(key):
         raise UsageError("This path has a control character in it.", "Leave out line breaks, tabs and the like.")
     return key
 
 
-def as_key(path: str) -> str:
+def as_stored_path(path: str) -> str:
     """Return the key that a path stands for: `./photos/x` and `/photos/x` are `photos/x`, `.` and `/` are empty.
 
-    The rest is left for `check_key` to refuse: in `photos//x`, a script's variable may have been empty.
+    The rest is left for `check_path` to refuse: in `photos//x`, a script's variable may have been empty.
     """
     return _FROM_HERE.sub("", path, count=1)
 
@@ -110,7 +110,7 @@ def as_key(path: str) -> str:
 def check_prefix(text: str) -> str:
     """Return the beginning of keys in normal form: empty, a key, or a key and a `/`; else `UsageError`."""
     stem = text.removesuffix(SEPARATOR)
-    return check_key(stem) + text[len(stem) :] if text else ""
+    return check_path(stem) + text[len(stem) :] if text else ""
 
 
 def spellings(text: str) -> Spellings:
@@ -120,15 +120,15 @@ def spellings(text: str) -> Spellings:
     to the byte. The normal one, which is what is written otherwise, is next. What an older Python stored may have
     another. Last comes what the text says if it is a key as it was shown, with bytes as in `\\xff`.
     """
-    key = as_key(text)
+    key = as_stored_path(text)
     if key.endswith(SEPARATOR):
         raise UsageError(f"{text} names a folder, not a file.", "Leave out the slash at the end.")
-    return _forms(key or text, check_key)
+    return _forms(key or text, check_path)
 
 
 def prefix_spellings(text: str) -> Spellings:
     """Return the same for the beginning of keys; `UsageError` as `check_prefix`."""
-    return _forms(as_key(text), check_prefix)
+    return _forms(as_stored_path(text), check_prefix)
 
 
 def usual(forms: Spellings) -> str:
@@ -183,7 +183,7 @@ def overlap(one: str, other: str) -> bool:
 
 
 def _too_long() -> UsageError:
-    return UsageError(f"This path is longer than {KEY_SIZE_MAX} bytes.", "Use shorter folder or file names.")
+    return UsageError(f"This path is longer than {PATH_SIZE_MAX} bytes.", "Use shorter folder or file names.")
 
 
 class NotStoredError(NotFoundError):

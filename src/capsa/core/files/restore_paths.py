@@ -12,7 +12,7 @@ from typing import Final
 from msgspec import Struct
 
 from capsa.advice import at_terminal
-from capsa.core.files.names import SEPARATOR, Spellings, as_key, spellings, usual
+from capsa.core.files.names import SEPARATOR, Spellings, as_stored_path, spellings, usual
 from capsa.errors import RefusedError, UsageError
 
 UNFINISHED: Final = 0o1700
@@ -54,12 +54,12 @@ class Selection(Struct, frozen=True):
     @staticmethod
     def spellings(text: str) -> Spellings:
         """Return the keys that `text` may stand for, as `names.spellings` does for a single file."""
-        return spellings(text.removesuffix(SEPARATOR)) if as_key(text) else ("",)
+        return spellings(text.removesuffix(SEPARATOR)) if as_stored_path(text) else ("",)
 
     @staticmethod
     def check_named(text: str) -> None:
         """Raise `UsageError` for what a script's empty variable leaves of a name: only `.` asks for everything."""
-        if text != _HERE and not as_key(text).strip(SEPARATOR):
+        if text != _HERE and not as_stored_path(text).strip(SEPARATOR):
             raise UsageError("A path is empty.", at_terminal("Write . after -r for everything."))
 
     @property

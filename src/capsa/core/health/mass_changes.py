@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from capsa.advice import advise
 from capsa.core.catalog.entries import Count, VersionEntry
 from capsa.core.catalog.labels import NO_LABELS, labels_of
-from capsa.core.catalog.view import KeyView
+from capsa.core.catalog.view import PathView
 from capsa.core.files.names import SEPARATOR
 from capsa.core.health.diagnosis.findings import Finding, Level
 
@@ -84,7 +84,7 @@ class ChangeTally:
         self._watch = watch
         self._keys = self._old = self._old_hit = self._new = self._new_hit = 0
 
-    def add(self, view: KeyView) -> None:
+    def add(self, view: PathView) -> None:
         """Count one key. One that was first stored since is compared with its first version; one that moved is not."""
         self._keys += bool(view.versions or view.removed)
         # Nearly all paths take this shortcut.

@@ -6,7 +6,7 @@ from collections.abc import Callable, Collection, Iterable
 
 from capsa.core.catalog.entries import StoredEntry
 from capsa.core.catalog.pages import Inner, PageRef, Place, Steps, fetch_at, places_in
-from capsa.core.catalog.scan import Cursor, KeyRange
+from capsa.core.catalog.scan import Cursor, PathRange
 from capsa.core.catalog.view import UnionCursor
 
 
@@ -29,14 +29,14 @@ class UnreadLeaves(UnionCursor):
         """The ids of the inner pages that were read."""
         self.known = known
         self.wanted = wanted
-        super().__init__(roots, KeyRange(), lambda root, _: _UnreadCursor(root, self))
+        super().__init__(roots, PathRange(), lambda root, _: _UnreadCursor(root, self))
 
 
 class _UnreadCursor(Cursor):
     """A cursor over the unread leaves of one tree."""
 
     def __init__(self, root: PageRef | None, union: UnreadLeaves) -> None:
-        super().__init__(root, KeyRange())
+        super().__init__(root, PathRange())
         self._union = union
 
     def next_leaf(self) -> Steps[tuple[StoredEntry, ...]]:

@@ -28,7 +28,7 @@ MARKER: Final = 4
 """It is a delete marker, and counts as `UNKNOWN`."""
 HIDDEN: Final = 8
 """It is not removed, but a marker hides its key."""
-PART_KEYS: Final = 4096
+PART_PATHS: Final = 4096
 """Keys in a new part; it is cut in two when it has twice as many."""
 PART_SIZE: Final = 1024 * 1024
 """Characters of the keys and bytes of the rows in a part, unless a single key has more."""
@@ -167,7 +167,7 @@ def _short(dot: Dot) -> tuple[bytes, int, int]:
 
 
 def _is_file(entry: VersionEntry) -> bool:
-    """Whether a version is one of its key, as `KeyView` has them."""
+    """Whether a version is one of its key, as `PathView` has them."""
     return not (entry.is_folder_metadata or entry.is_snapshot)
 
 
@@ -188,7 +188,7 @@ def _pack(entry: VersionEntry, type_of: Callable[[str], int]) -> bytes:
 
 
 def _age(row: Row) -> tuple[object, ...]:
-    """Return what orders versions as `KeyView` does; the rest only matters after a fork, where dots repeat."""
+    """Return what orders versions as `PathView` does; the rest only matters after a fork, where dots repeat."""
     return row[7:], row
 
 

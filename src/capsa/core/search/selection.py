@@ -9,7 +9,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from capsa.core.catalog.scan import KeyRange
+from capsa.core.catalog.scan import PathRange
 from capsa.core.files.names import SEPARATOR
 from capsa.core.files.pages import Kind
 from capsa.core.search.lines import HIDDEN, REMOVED, UNKNOWN, Part
@@ -39,7 +39,7 @@ class Query(Struct, frozen=True):
 
     pattern: Pattern | None = None
     scope: Scope = Scope.NEWEST
-    keys: KeyRange = KeyRange()
+    keys: PathRange = PathRange()
     type: str = ""
     newer: float | None = None
     older: float | None = None

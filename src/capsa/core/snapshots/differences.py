@@ -8,8 +8,8 @@ from msgspec import Struct
 
 from capsa.core.catalog.entries import Order, StoredEntry, VersionEntry
 from capsa.core.catalog.pages import Inner, Page, PageRef, Place, Steps, fetch, fetch_root, places_in
-from capsa.core.catalog.scan import KeyRange
-from capsa.core.catalog.view import KeyView
+from capsa.core.catalog.scan import PathRange
+from capsa.core.catalog.view import PathView
 
 
 class Difference(Struct, frozen=True):
@@ -35,7 +35,7 @@ class Differences:
         self,
         before: Sequence[PageRef | None],
         after: Sequence[PageRef | None],
-        keys: KeyRange,
+        keys: PathRange,
         *,
         look: Callable[[VersionEntry], object] = content_of,
     ) -> None:
@@ -66,7 +66,7 @@ class Differences:
 class _Tree:
     """What is still to be read of one tree: entries, and places of pages, the next one last."""
 
-    def __init__(self, root: PageRef | None, keys: KeyRange) -> None:
+    def __init__(self, root: PageRef | None, keys: PathRange) -> None:
         self._keys = keys
         self._root = root
         self.ahead: list[Place | StoredEntry] = []
@@ -96,13 +96,13 @@ def _take_current(trees: Sequence[_Tree], key: str) -> Steps[VersionEntry | None
     """Take the entries of a key from those trees in which it comes next; return its current version."""
     entries: list[StoredEntry] = []
     for tree in trees:
-        while tree.ahead and _key_of(item := tree.ahead[-1]) == key:
+        while tree.ahead and _path_of(item := tree.ahead[-1]) == key:
             if isinstance(item, Place):
                 yield from tree.open_next()
             else:
                 entries.append(item)
                 tree.ahead.pop()
-    return KeyView.of(key, entries).current if entries else None
+    return PathView.of(key, entries).current if entries else None
 
 
 def _skip_shared(trees: Sequence[_Tree]) -> bool:
@@ -114,11 +114,11 @@ def _skip_shared(trees: Sequence[_Tree]) -> bool:
     return shared
 
 
-def _key_of(item: Place | StoredEntry) -> str:
+def _path_of(item: Place | StoredEntry) -> str:
     return item.child.key if isinstance(item, Place) else item.key
 
 
 def _turn(tree: _Tree) -> tuple[str, int]:
     """Sort trees by which goes on first: the one that is behind, and of pages that begin alike the higher one."""
     item = tree.ahead[-1]
-    return _key_of(item), -1 - item.height if isinstance(item, Place) else 0
+    return _path_of(item), -1 - item.height if isinstance(item, Place) else 0

@@ -28,23 +28,23 @@ from capsa.core.catalog.pages import (
     places_in,
     seal_page,
 )
-from capsa.core.catalog.scan import KeyRange
+from capsa.core.catalog.scan import PathRange
 from capsa.core.compression import Compressor
 from capsa.core.encoding import encode
 from capsa.core.files.attributes import ATTRIBUTES_SIZE_MAX
-from capsa.core.files.names import KEY_SIZE_MAX
+from capsa.core.files.names import PATH_SIZE_MAX
 from capsa.core.files.pages import Kind
 from capsa.core.ids import CLAIM_ID_SIZE, ClaimId, NodeId
 
 _CUTS: Final = 128
 """One item in so many ends a page. Where a larger page ends, a compact one does, too."""
 _COMPACT_INNER_CUTS: Final = 32
-_COMPACT_KEYS_MIN: Final = 22
+_COMPACT_PATHS_MIN: Final = 22
 _COMPACT_LEAF_CUTS: Final = 8
 """A compact leaf ends soon after it has so many keys. Of leaves of any size, a change would mostly hit a large one."""
-_CHILD_SIZE_MAX: Final = KEY_SIZE_MAX + 256
-_ENTRY_SIZE_MAX: Final = KEY_SIZE_MAX + 1024
-_NOTE_SIZE_MAX: Final = KEY_SIZE_MAX + ATTRIBUTES_SIZE_MAX * 4 // 3
+_CHILD_SIZE_MAX: Final = PATH_SIZE_MAX + 256
+_ENTRY_SIZE_MAX: Final = PATH_SIZE_MAX + 1024
+_NOTE_SIZE_MAX: Final = PATH_SIZE_MAX + ATTRIBUTES_SIZE_MAX * 4 // 3
 
 
 LISTING: Final = NodeId(bytes(32))
@@ -67,7 +67,7 @@ class LeafEnds:
         """Go on by one version."""
         if key != self._last:
             self._last, self._count = key, 1 if self.reached else self._count + 1
-            is_long = self._compact and self._count >= _COMPACT_KEYS_MIN
+            is_long = self._compact and self._count >= _COMPACT_PATHS_MIN
             self.reached = zlib.crc32(key.encode()) % (_COMPACT_LEAF_CUTS if is_long else _CUTS) == 0
 
 
@@ -198,12 +198,12 @@ def pages_of(root: PageRef | None) -> Steps[tuple[list[Place], dict[bytes, PageR
     return leaves, pages
 
 
-def spans_of(leaves: Sequence[Place]) -> list[tuple[KeyRange, Place | None]]:
+def spans_of(leaves: Sequence[Place]) -> list[tuple[PathRange, Place | None]]:
     """Return which keys each leaf of an older listing stands for: together all."""
     if not leaves:
-        return [(KeyRange(), None)]
+        return [(PathRange(), None)]
     return [
-        (KeyRange(leaf.child.key if place else "", None if leaf.below is None else leaf.below[0]), leaf)
+        (PathRange(leaf.child.key if place else "", None if leaf.below is None else leaf.below[0]), leaf)
         for place, leaf in enumerate(leaves)
     ]
 
@@ -219,19 +219,19 @@ def versions_on(leaf: Place) -> Steps[list[VersionEntry]]:
     return [one for entry in versions for one in with_notes((entry,), notes.get(entry.key, ()))]
 
 
-def layers(prefixes: Sequence[str]) -> list[tuple[KeyRange, int]]:
+def layers(prefixes: Sequence[str]) -> list[tuple[PathRange, int]]:
     """Return ranges of keys in order, each with the place of the last of these folders that has them.
 
     Of several snapshots that show a key, the newest counts.
     """
-    ranges = [KeyRange.of_folder(prefix) for prefix in prefixes]
+    ranges = [PathRange.of_folder(prefix) for prefix in prefixes]
     ends = {end for some in ranges for keys in some for end in (keys.low, keys.high)}
     lows = sorted(end for end in ends if end is not None)
-    found: list[tuple[KeyRange, int]] = []
+    found: list[tuple[PathRange, int]] = []
     for low, high in zip(lows, [*lows[1:], None], strict=True):
         there = [place for place, some in enumerate(ranges) if any(low in keys for keys in some)]
         if there and found and found[-1][1] == there[-1] and found[-1][0].high == low:
-            found.append((KeyRange(found.pop()[0].low, high), there[-1]))
+            found.append((PathRange(found.pop()[0].low, high), there[-1]))
         elif there:
-            found.append((KeyRange(low, high), there[-1]))
+            found.append((PathRange(low, high), there[-1]))
     return found

@@ -12,7 +12,7 @@ from msgspec import Meta
 from capsa.core.catalog.entries import Count, Device, RemovalEntry
 from capsa.core.catalog.pages import PageRef
 from capsa.core.encoding import decode, encode, without_added
-from capsa.core.files.names import KEY_SIZE_MAX
+from capsa.core.files.names import PATH_SIZE_MAX
 from capsa.core.files.pages import INLINE_SIZE_MAX
 from capsa.core.ids import Buffer, NodeId
 from capsa.core.members.statements import NAME_LENGTH_MAX
@@ -53,7 +53,7 @@ class SnapshotRecord(msgspec.Struct, frozen=True, array_like=True):
     number: Count
     created: Count
     name: Annotated[str, Meta(max_length=NAME_LENGTH_MAX)]
-    prefix: Annotated[str, Meta(max_length=KEY_SIZE_MAX)]
+    prefix: Annotated[str, Meta(max_length=PATH_SIZE_MAX)]
     batch: Annotated[bytes, Meta(min_length=BATCH_SIZE, max_length=BATCH_SIZE)]
     listing: PageRef | None = None
     files: Count = 0

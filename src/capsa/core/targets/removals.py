@@ -12,13 +12,13 @@ from capsa.core.catalog.entries import Dot, RemovalEntry, StoredEntry
 from capsa.core.catalog.entry_copy import can_be_taken
 from capsa.core.catalog.notes import is_note
 from capsa.core.catalog.pages import PageRef, Steps
-from capsa.core.catalog.scan import KeyRange
-from capsa.core.catalog.view import KeyView, UnionCursor
+from capsa.core.catalog.scan import PathRange
+from capsa.core.catalog.view import PathView, UnionCursor
 
 
 def find_removals(own: Iterable[PageRef | None], others: Iterable[PageRef | None]) -> Steps[list[RemovalEntry]]:
     """Return the removals in the `others` trees that end entries which the `own` trees alone would still list."""
-    ours, theirs = UnionCursor(own, KeyRange()), UnionCursor(others, KeyRange())
+    ours, theirs = UnionCursor(own, PathRange()), UnionCursor(others, PathRange())
     found = list[RemovalEntry]()
     here = yield from ours.next_entries()
     while here is not None and (there := (yield from theirs.next_entries())) is not None:
@@ -36,5 +36,5 @@ def find_removals(own: Iterable[PageRef | None], others: Iterable[PageRef | None
 
 
 def _listed(key: str, entries: Sequence[StoredEntry]) -> set[Dot]:
-    view = KeyView.of(key, entries)
+    view = PathView.of(key, entries)
     return {one.dot for one in (*view.versions, *view.metadata, *view.snapshots)}

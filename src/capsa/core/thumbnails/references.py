@@ -71,14 +71,14 @@ def attached_to(version: VersionEntry) -> Cap | None:
     return _decode_cap(attributes_of(version))
 
 
-def foreign_key(digest: bytes) -> str:
+def foreign_note_path(digest: bytes) -> str:
     """Return the key of the notes that mark content with this digest as foreign, under whatever name it is stored."""
     return _FOREIGN + digest.hex()
 
 
 def write_foreign(digest: bytes, thumbnail: Cap | None, dot: Dot, lamport: int) -> RemovalEntry:
     """Return the note that marks content as foreign, with the thumbnail that the other member made of it."""
-    return make_note(foreign_key(digest), _FOREIGN_MARK, _encode_cap(thumbnail), dot, lamport)
+    return make_note(foreign_note_path(digest), _FOREIGN_MARK, _encode_cap(thumbnail), dot, lamport)
 
 
 def foreign_thumbnail(note: RemovalEntry) -> Cap | None:

@@ -10,7 +10,7 @@ import sys
 from collections.abc import Coroutine, Sequence
 
 from capsa.frontends.cli.exits import Exit, as_capsa_error, exit_of
-from capsa.frontends.cli.inputs import check_stdin, read_keys_as_utf8, read_paths_as_keys
+from capsa.frontends.cli.inputs import check_stdin, read_local_paths_as_stored, read_stored_paths_as_utf8
 from capsa.frontends.cli.loader import load
 from capsa.frontends.cli.options import VersionAsked
 from capsa.frontends.cli.output import OutputClosedError, Screen, conceal, escape_unknown_characters
@@ -53,8 +53,8 @@ def _run(words: Sequence[str], screen: Screen) -> int:
         return Exit.DONE if ended.code in (0, None) else Exit.USAGE
     screen.json, screen.quiet = options.json, options.quiet
     check_stdin(options)
-    read_keys_as_utf8(options)
-    read_paths_as_keys(options)
+    read_stored_paths_as_utf8(options)
+    read_local_paths_as_stored(options)
     code = load(options.command).main(options, screen)
     if isinstance(code, Coroutine):
         from capsa.frontends.cli.gaps import heeding_gaps

@@ -17,9 +17,9 @@ _READ_WHERE_STDIN: Final = (
     "paths what cap_file invite invite_file card kit phrase_file passphrase_file new_passphrase_file"
 )
 """Options and arguments that read stdin where they are `-`."""
-_KEYS: Final = ("what", "key", "keys", "prefix", "sources", "target", "exclude", "subjects")
+_STORED_PATH_OPTIONS: Final = ("what", "key", "keys", "prefix", "sources", "target", "exclude", "subjects")
 _STORED: Final = ("what", "key", "keys", "prefix", "sources", "target")
-_NEW_KEYS: Final = ("put", "backup")
+_COMMANDS_WITH_NEW_PATHS: Final = ("put", "backup")
 """Options and arguments that are keys, or patterns for them."""
 _STDIN_WITHOUT: Final = (("invite", "invite_file"), ("card", "kit", "source"))
 """Options of which one must be given: without any, stdin is read."""
@@ -34,13 +34,13 @@ def check_stdin(options: Namespace) -> None:
         raise UsageError("Two inputs cannot both come from stdin.", "Give one of them in a file.")
 
 
-def read_keys_as_utf8(options: Namespace) -> None:
+def read_stored_paths_as_utf8(options: Namespace) -> None:
     """Take keys, and patterns for them, for UTF-8 where they can be, though the locale says otherwise.
 
     So names are on disks, whence a shell has them. What a Latin-1 terminal sends is read as the locale says.
     """
     if sys.getfilesystemencoding() != "utf-8":
-        for name in _KEYS:
+        for name in _STORED_PATH_OPTIONS:
             value = getattr(options, name, None)
             if isinstance(value, list):
                 setattr(options, name, [_as_utf8(text) for text in value])
@@ -48,16 +48,16 @@ def read_keys_as_utf8(options: Namespace) -> None:
                 setattr(options, name, _as_utf8(value))
 
 
-def read_paths_as_keys(options: Namespace) -> None:
+def read_local_paths_as_stored(options: Namespace) -> None:
     """Take the path of a stored folder, or of something in it, for its key."""
     for name in _STORED:
-        value = getattr(options, name, None) if options.command not in _NEW_KEYS else None
+        value = getattr(options, name, None) if options.command not in _COMMANDS_WITH_NEW_PATHS else None
         typed = value if isinstance(value, list) else [value]
         if any(isinstance(text, str) and _is_path(text) for text in typed):
-            from capsa.api.home.places import key_at  # here, since few type a path
+            from capsa.api.home.places import stored_path_at  # here, since few type a path
             from capsa.frontends.cli.homes import home_root
 
-            keys = [key_at(home_root(options), str(text)) for text in typed]
+            keys = [stored_path_at(home_root(options), str(text)) for text in typed]
             setattr(options, name, keys if isinstance(value, list) else keys[0])
 
 

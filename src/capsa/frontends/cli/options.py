@@ -92,7 +92,7 @@ def _lister(program: str) -> str:
     return "bin list" if program == "capsa bin restore" else "history"
 
 
-def add_key(parser: argparse.ArgumentParser) -> None:
+def add_stored_path(parser: argparse.ArgumentParser) -> None:
     """Add the key of one file, and what opens the owner's keys."""
     parser.add_argument("key", metavar="STORED_PATH", help="the path of a file, as 'capsa ls' shows it")
     add_keys(parser)

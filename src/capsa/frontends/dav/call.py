@@ -75,7 +75,7 @@ class Call:
 
     async def look_up(self, path: bytes) -> tuple[str, Facts | None]:
         """Return the key of a path, and what it holds."""
-        key, opened = await self.drive.key_of(path), self.share.opened
+        key, opened = await self.drive.stored_path_of(path), self.share.opened
         if (data := self.share.scratch.files.get(key)) is not None and self.drive.guard.key.reaches(key):
             return key, Facts(Item(key), False, opened, len(data), etag=etag_of(blake3(data).digest()))
         item = await self.drive.find(key)

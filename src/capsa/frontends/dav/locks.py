@@ -46,14 +46,14 @@ class Locks:
     def __init__(self, now: Callable[[], float], entropy: Entropy) -> None:
         self.now = now
         self._entropy = entropy
-        self._by_key: dict[str, list[Lock]] = {}
+        self._by_path: dict[str, list[Lock]] = {}
         self._writing: list[str] = []
 
     def covering(self, key: str) -> list[Lock]:
         """Return the locks on a key itself, and the deep ones on the folders around it."""
-        if not self._by_key:
+        if not self._by_path:
             return []
-        around = (lock for one in dict.fromkeys(("", *folders_of(key), key)) for lock in self._by_key.get(one, ()))
+        around = (lock for one in dict.fromkeys(("", *folders_of(key), key)) for lock in self._by_path.get(one, ()))
         return [lock for lock in around if lock.covers(key) and lock.ends > self.now()]
 
     def _inside(self, key: str) -> list[Lock]:
@@ -62,9 +62,9 @@ class Locks:
     def _all(self) -> list[Lock]:
         """Return the locks that have not ended, and forget the others."""
         now = self.now()
-        live = {key: [lock for lock in locks if lock.ends > now] for key, locks in self._by_key.items()}
-        self._by_key = {key: locks for key, locks in live.items() if locks}
-        return [lock for locks in self._by_key.values() for lock in locks]
+        live = {key: [lock for lock in locks if lock.ends > now] for key, locks in self._by_path.items()}
+        self._by_path = {key: locks for key, locks in live.items() if locks}
+        return [lock for locks in self._by_path.values() for lock in locks]
 
     def acquire(self, lock: Lock, seconds: int) -> None:
         """Give a new lock its token, or raise why it cannot be had."""
@@ -77,7 +77,7 @@ class Locks:
             raise DavError(507, f"A file or folder can have {SHARED_MAX} shared locks.")
         lock.token = UUID(bytes=self._entropy.take(16), version=4).urn
         self.refresh(lock, seconds)
-        self._by_key.setdefault(lock.key, []).append(lock)
+        self._by_path.setdefault(lock.key, []).append(lock)
 
     def refresh(self, lock: Lock, seconds: int) -> None:
         """Let a lock last so long from now; 0 stands for as long as is allowed."""
@@ -88,7 +88,7 @@ class Locks:
 
     def release_under(self, key: str) -> None:
         """End the locks on a key that is gone, and on all that lay in it."""
-        for lock in self._by_key.get(key, ()):
+        for lock in self._by_path.get(key, ()):
             self.release(lock)
         self.release_inside(key)
 

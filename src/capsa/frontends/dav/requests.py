@@ -11,7 +11,7 @@ from urllib.parse import quote, unquote_to_bytes, urlsplit
 
 from starlette.requests import Request
 
-from capsa.core.files.names import KEY_SIZE_MAX
+from capsa.core.files.names import PATH_SIZE_MAX
 from capsa.core.files.pages import nearest_mtime
 from capsa.core.ids import Buffer
 from capsa.errors import CapsaError
@@ -41,8 +41,8 @@ def path_of(raw: bytes) -> bytes:
     parts = [unquote_to_bytes(part) for part in raw.split(b"/") if part]
     if any(part in (b".", b"..") or b"/" in part or b"\0" in part for part in parts):
         raise DavError(400, "This path has a part that no file can be called.")
-    if len(path := b"/".join(parts)) > 4 * KEY_SIZE_MAX:  # its normal form may be shorter
-        raise DavError(414, f"A path can have {KEY_SIZE_MAX:,} bytes.")
+    if len(path := b"/".join(parts)) > 4 * PATH_SIZE_MAX:  # its normal form may be shorter
+        raise DavError(414, f"A path can have {PATH_SIZE_MAX:,} bytes.")
     return path
 
 

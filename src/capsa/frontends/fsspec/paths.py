@@ -119,7 +119,7 @@ def _targets(here: AbstractFileSystem, source: Any, names: list[str], there: Abs
     if HAS_WINDOWS_NAMES and isinstance(there, LocalFileSystem):
         named = name_of
     elif HAS_WINDOWS_NAMES and isinstance(here, LocalFileSystem):
-        named = _key_of
+        named = _stored_path_of
     if not isinstance(source, str):
         return [_joined(goal, named(last_part(name))) for name in names]
     top = here._strip_protocol(source)
@@ -137,7 +137,7 @@ def _targets(here: AbstractFileSystem, source: Any, names: list[str], there: Abs
     return [_joined(goal, named(name[len(top) :].lstrip(SEPARATOR))) for name in names]
 
 
-def _key_of(path: str) -> str:
+def _stored_path_of(path: str) -> str:
     return SEPARATOR.join(map(part_of, path.split(SEPARATOR)))
 
 

@@ -10,7 +10,7 @@ from msgspec import Struct
 
 from capsa.api.view.objects import ObjectView
 from capsa.api.view.uploads import Uploads
-from capsa.core.files.names import KEY_SIZE_MAX
+from capsa.core.files.names import PATH_SIZE_MAX
 from capsa.core.xml_reader import Element
 from capsa.frontends.s3 import documents
 from capsa.frontends.s3.bodies import Body
@@ -105,8 +105,8 @@ class Table:
         for name, value in request.headers.items():
             if name.startswith(_UNKNOWN_HEADERS) or value not in _USUAL_VALUES.get(name, (value,)):
                 raise not_implemented(f"this use of the header {name}")
-        if len(request.name.encode()) > KEY_SIZE_MAX + 1:
-            raise S3Error("KeyTooLongError", f"A bucket and a key can have {KEY_SIZE_MAX:,} bytes together.")
+        if len(request.name.encode()) > PATH_SIZE_MAX + 1:
+            raise S3Error("KeyTooLongError", f"A bucket and a key can have {PATH_SIZE_MAX:,} bytes together.")
         level = Level.OBJECT if request.key else Level.BUCKET if request.bucket else Level.SERVICE
         for one in self._operations.get((request.method, level), ()):
             if one.parameters.issuperset(request.query) and (not one.selects or one.selects in request.query):

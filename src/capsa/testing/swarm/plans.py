@@ -24,7 +24,7 @@ SECONDS: Final = 60.0
 """Duration of deeds and troubles, before all is healed."""
 
 _SIZES: Final = (3, 3, 3, 3, 4, 4, 4, 5, 5, 6, 9)
-_KEYS: Final = ("kanarie", "kanarie 2", "folder/kanarie", "folder/kanarie 2", "folder/deep/kanarie")
+_PATHS: Final = ("kanarie", "kanarie 2", "folder/kanarie", "folder/kanarie 2", "folder/deep/kanarie")
 _CONTENT_SIZES: Final = (0, 1, 100, 500, 1_000, 3_000, 9_000, 30_000)
 
 
@@ -161,7 +161,7 @@ def _deeds(chance: random.Random, homes: Sequence[str], copies: int) -> tuple[De
                 at=chance.uniform(0, SECONDS),
                 home=chance.choice(homes),
                 does=does,
-                key="folder" if does is Does.FOLDER else chance.choice(_KEYS),
+                key="folder" if does is Does.FOLDER else chance.choice(_PATHS),
                 content=chance.randrange(6),
                 size=chance.choice(_CONTENT_SIZES),
                 copies=chance.randint(0, copies) if short and chance.random() < 0.5 else None,

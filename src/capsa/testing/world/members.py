@@ -118,7 +118,7 @@ class SimulatedClient:
         await self.reader.read(await self.reader.open(cap), out)
         return out.getvalue()
 
-    async def get_key(self, key: str) -> bytes | None:
+    async def get_path(self, key: str) -> bytes | None:
         """Return the content of a key's current version; None if it has none."""
         view = await (await self.files.catalog.contents()).look_up(key)
         return None if view.current is None else await self.get(view.current.cap)
@@ -391,9 +391,9 @@ class Circle:
         """Read a file by its cap at a member's home."""
         return await self.run(name, lambda client: client.get(cap))
 
-    async def get_key(self, name: str, key: str) -> bytes | None:
+    async def get_path(self, name: str, key: str) -> bytes | None:
         """Read a file by its key at its owner's home; None if the catalog has no such key."""
-        return await self.run(name, lambda client: client.get_key(key))
+        return await self.run(name, lambda client: client.get_path(key))
 
     async def cut_power(self, name: str) -> None:
         """Cut the power of a home's machine: its node and its commands end at once."""

@@ -6,7 +6,7 @@ import sys
 from pathlib import Path
 
 EVIL = "evil $(touch pwned)`touch pwned`"
-KEYS = (
+PATHS = (
     EVIL,
     'it\'s "quoted";touch pwned&|\\$HOME',
     "colon:and=equals sign",
@@ -29,5 +29,5 @@ else:
 
 
 def stub_source(typed: Path) -> str:
-    """A program that knows `KEYS`, and notes in a file with what else it was run."""
-    return _STUB.format(python=sys.executable, keys=KEYS, typed=str(typed))
+    """A program that knows `PATHS`, and notes in a file with what else it was run."""
+    return _STUB.format(python=sys.executable, keys=PATHS, typed=str(typed))

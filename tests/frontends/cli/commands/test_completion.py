@@ -16,7 +16,7 @@ import pytest
 from capsa.frontends.cli import main
 from capsa.frontends.cli.commands import SUMMARIES
 from capsa.frontends.cli.manual.syntax import Takes, arguments_of, takes
-from tests.frontends.cli.commands.completions import EVIL, KEYS, stub_source
+from tests.frontends.cli.commands.completions import EVIL, PATHS, stub_source
 from tests.frontends.cli.inprocess import run, run_well
 from tests.frontends.cli.networks import Network, start
 
@@ -25,7 +25,7 @@ SHELLS = ("bash", "zsh", "fish")
 
 @pytest.fixture
 def script(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> Path:
-    """What bash reads; and a capsa on the PATH that knows `KEYS`, and notes with what it was run."""
+    """What bash reads; and a capsa on the PATH that knows `PATHS`, and notes with what it was run."""
     assert main(["completion", "bash"]) == 0
     (tmp_path / "capsa.bash").write_text(capsys.readouterr().out)
     (tmp_path / "bin").mkdir()
@@ -81,15 +81,15 @@ def type_to_bash(script: Path, typed: str) -> list[str]:
         ("capsa get 'ev\t", ["get", EVIL]),
         ('capsa get "ev\t', ["get", EVIL]),
         ("capsa get evil\\ $\t", ["get", EVIL]),
-        ("capsa get it\t", ["get", KEYS[1]]),
-        ("capsa get co\t", ["get", KEYS[2]]),
-        ("capsa get colon:a\t", ["get", KEYS[2]]),
-        ("capsa get colon:and=eq\t", ["get", KEYS[2]]),
-        ("capsa get 'colon:a\t", ["get", KEYS[2]]),
-        ("capsa get ti\t", ["get", KEYS[4]]),
+        ("capsa get it\t", ["get", PATHS[1]]),
+        ("capsa get co\t", ["get", PATHS[2]]),
+        ("capsa get colon:a\t", ["get", PATHS[2]]),
+        ("capsa get colon:and=eq\t", ["get", PATHS[2]]),
+        ("capsa get 'colon:a\t", ["get", PATHS[2]]),
+        ("capsa get ti\t", ["get", PATHS[4]]),
         ("capsa get -r pho\tx", ["get", "-r", "photos/x"]),
         ("capsa get üb\tx", ["get", "über/x"]),
-        ('capsa get "it\t', ["get", KEYS[1]]),
+        ('capsa get "it\t', ["get", PATHS[1]]),
         ("capsa get ex\t", ["get", "exclaim!! it"]),
         ("capsa info ze\t", ["info", "zebra"]),
         ("capsa --home ~/x share z\t", ["--home", "{here}/x", "share", "zebra"]),
@@ -134,12 +134,12 @@ def test_a_script_names_every_command_and_option(shell: str, capsys: pytest.Capt
         ("put", "PATH", Takes.FILES),
         ("backup", "FOLDER", Takes.FILES),
         ("backup", "FILE", Takes.FILES),
-        ("put", "STORED_PATH", Takes.KEYS),
+        ("put", "STORED_PATH", Takes.STORED_PATHS),
         ("put", "N", Takes.NOTHING),
-        ("get", "STORED_PATH|CAP", Takes.KEYS),
+        ("get", "STORED_PATH|CAP", Takes.STORED_PATHS),
         ("get", "FILE", Takes.FILES),
-        ("wait", "STORED_PATH", Takes.KEYS),
-        ("ls", "PREFIX", Takes.KEYS),
+        ("wait", "STORED_PATH", Takes.STORED_PATHS),
+        ("ls", "PREFIX", Takes.STORED_PATHS),
         ("ls", "DIR", Takes.FOLDERS),
         ("up", "URL", Takes.WORDS),
         ("help", "COMMAND", Takes.WORDS),
@@ -150,7 +150,7 @@ def test_what_completes_a_value(command: str, value: str, kind: Takes) -> None:
     assert takes(next(argument for argument in arguments_of(command) if argument.value == value)) is kind
 
 
-def keys_for(home: Path, typed: str) -> list[str]:
+def paths_for(home: Path, typed: str) -> list[str]:
     outcome = run(home, "completion", "bash", f"--keys={typed}")
     assert (outcome.code, outcome.stderr) == (0, "")
     return [line["key"] for line in outcome.documents]
@@ -161,11 +161,11 @@ def test_keys_are_offered_folder_by_folder_while_a_node_runs(network: Network, t
     top = tmp_path.name
     for key in ("b/c/d", "b/x", "bee", "b!", f"{EVIL}"):
         run_well(network.ann, "put", "-", "--as", f"{top}/{key}", stdin=b"x")
-    assert keys_for(network.ann, f"{top}/") == [f"{top}/b!", f"{top}/b/", f"{top}/bee", f"{top}/{EVIL}"]
-    assert keys_for(network.ann, top) == [f"{top}/"]
-    assert keys_for(network.ann, f"{top}/b/") == [f"{top}/b/c/", f"{top}/b/x"]
-    assert keys_for(network.ann, f"{top}/bee") == [f"{top}/bee"]
-    assert keys_for(network.ann, f"{top}//") == []
+    assert paths_for(network.ann, f"{top}/") == [f"{top}/b!", f"{top}/b/", f"{top}/bee", f"{top}/{EVIL}"]
+    assert paths_for(network.ann, top) == [f"{top}/"]
+    assert paths_for(network.ann, f"{top}/b/") == [f"{top}/b/c/", f"{top}/b/x"]
+    assert paths_for(network.ann, f"{top}/bee") == [f"{top}/bee"]
+    assert paths_for(network.ann, f"{top}//") == []
 
 
 @pytest.mark.full
@@ -175,9 +175,9 @@ def test_a_key_that_would_be_taken_for_an_option_is_not_offered(tmp_path: Path) 
     with start(home):
         for key in ("--force", "fine"):
             run_well(home, "put", "-", f"--as={key}", stdin=b"x")
-        assert keys_for(home, "") == ["fine"]
-    assert keys_for(home, "") == []
+        assert paths_for(home, "") == ["fine"]
+    assert paths_for(home, "") == []
 
 
 def test_nothing_is_offered_or_said_where_there_is_no_home(tmp_path: Path) -> None:
-    assert keys_for(tmp_path / "none", "") == []
+    assert paths_for(tmp_path / "none", "") == []

@@ -21,7 +21,7 @@ def folder(network, tmp_path):
     return tmp_path.name
 
 
-def keys_of(network, prefix):
+def paths_of(network, prefix):
     return [line["key"].removeprefix(prefix) for line in run_well(network.ann, "ls", prefix).documents]
 
 
@@ -33,7 +33,7 @@ def test_a_renamed_file_is_shared_under_its_new_name(network, folder, tmp_path):
     assert (tmp_path / "ocean").read_text() == f"{folder} sea"
     assert run_well(network.ann, "bin", "list", folder).documents == []
     run_well(network.ann, "cp", f"{folder}/ocean", f"{folder}/first", "--version", "1")
-    assert keys_of(network, f"{folder}/") == ["album/sky", "first", "ocean"]
+    assert paths_of(network, f"{folder}/") == ["album/sky", "first", "ocean"]
 
 
 def test_several_go_into_a_folder_and_one_that_fails_does_not_stop_the_rest(network, folder):
@@ -42,7 +42,7 @@ def test_several_go_into_a_folder_and_one_that_fails_does_not_stop_the_rest(netw
     assert run(network.ann, "mv", *sources, f"{folder}/new/").code == 1
     assert run(network.ann, "mv", f"{folder}/new", f"{folder}/new/old").code == 2
     assert run(network.ann, "cp", f"{folder}/new/sea", f"{folder}/new/sky").code == 7
-    assert keys_of(network, f"{folder}/") == ["new/sea", "new/sky"]
+    assert paths_of(network, f"{folder}/") == ["new/sea", "new/sky"]
 
 
 def test_a_published_folder_stays_published_when_it_or_its_files_move(network, folder):

@@ -30,7 +30,7 @@ PLENTY = 8 * 2**30
 """More bytes than are put while a test looks on."""
 
 
-def by_key(lines: list[dict[str, Any]]) -> dict[str, dict[str, Any]]:
+def by_path(lines: list[dict[str, Any]]) -> dict[str, dict[str, Any]]:
     assert len({line["key"] for line in lines}) == len(lines)
     return {line["key"]: line for line in lines}
 
@@ -98,7 +98,7 @@ def test_each_file_has_a_line_and_a_repeat_reads_none_of_them(
     (photos / "link").symlink_to("/etc/passwd")
     os.mkfifo(photos / "pipe")
     code, lines = capsa("put", "-r", "photos")
-    told = by_key(lines)
+    told = by_path(lines)
     assert code == 0
     assert told.pop("photos/pipe") == {"key": "photos/pipe", "skipped": "fifo"}
     assert set(told) == {"photos/1.jpg", "photos/empty", "photos/link", "photos/sea/2.jpg"}
@@ -125,7 +125,7 @@ def test_each_file_has_a_line_and_a_repeat_reads_none_of_them(
 
     monkeypatch.setattr(walk, "FileSource", Watched)
     code, lines = capsa("put", "-r", "photos")
-    again = by_key(lines)
+    again = by_path(lines)
     assert code == 0
     assert opened == []
     for key, line in told.items():
@@ -195,12 +195,12 @@ def test_a_dry_run_tells_and_stores_nothing(capsa: Capsa, photos: Path) -> None:
     (photos / "1.jpg").write_text("other")
     code, lines = capsa("put", "-r", "photos", "--dry-run")
     assert code == 1
-    assert by_key(lines)["photos/1.jpg"]["error"]["kind"] == "refused"
-    assert by_key(lines)["photos/sea/2.jpg"]["what"] == "unchanged"
+    assert by_path(lines)["photos/1.jpg"]["error"]["kind"] == "refused"
+    assert by_path(lines)["photos/sea/2.jpg"]["what"] == "unchanged"
     assert capsa("put", "photos/1.jpg", "--as", "photos/1.jpg", "--dry-run")[0] == 7
     code, told = capsa.text("put", "-r", "photos", "--dry-run", "--new-version")
     assert (code, told) == (0, ["photos/1.jpg: changed, 5 B", "2 files: 1 changed, 1 unchanged"])
-    assert by_key(capsa("put", "-r", "photos", "--new-version")[1])["photos/1.jpg"]["unchanged"] is False
+    assert by_path(capsa("put", "-r", "photos", "--new-version")[1])["photos/1.jpg"]["unchanged"] is False
 
 
 @pytest.mark.gate
@@ -236,7 +236,7 @@ def test_a_file_that_became_a_folder_and_back_is_stored_and_the_old_one_lies_in_
 
     code, lines = capsa("put", "-r", "photos")
     assert code == 1
-    assert {key for key, line in by_key(lines).items() if "error" in line} >= {"photos/b", "photos/notes/today"}
+    assert {key for key, line in by_path(lines).items() if "error" in line} >= {"photos/b", "photos/notes/today"}
     went = {f"photos/{name}" for name in ("notes", "b/x", "b/y")}
     stored = {f"photos/{name}" for name in ("1.jpg", "sea/2.jpg", "b", "notes/today", "notes/tomorrow")}
     for words in (["--dry-run"], []):
@@ -259,7 +259,7 @@ def test_what_is_retained_makes_no_way(capsa: Capsa, photos: Path) -> None:
     fill(photos, "b")
     code, lines = capsa("put", "-r", "photos", "--new-version")
     assert code == 1
-    assert "retained" in by_key(lines)["photos/b"]["error"]["message"]
+    assert "retained" in by_path(lines)["photos/b"]["error"]["message"]
     assert {"photos/b/x", "photos/b/y"} <= {line["key"] for line in capsa("ls")[1]}
 
 
@@ -296,7 +296,7 @@ def test_files_make_no_way_for_a_link(capsa: Capsa, photos: Path) -> None:
     for words in (["--dry-run"], []):
         code, lines = capsa("put", "-r", "photos", "--new-version", *words)
         assert (code, any("binned" in line for line in lines)) == (1, False)
-        assert "they are kept" in by_key(lines)["photos/sea"]["error"]["message"]
+        assert "they are kept" in by_path(lines)["photos/sea"]["error"]["message"]
     assert capsa("put", "-r", "photos/sea", "--as", "photos/sea", "--new-version")[0] == 0
     assert "photos/sea/2.jpg" in {line["key"] for line in capsa("ls")[1]}
 
@@ -370,7 +370,7 @@ def test_the_home_is_skipped_and_nothing_of_it_can_be_named(capsa: Capsa, photos
     capsa.home = photos / "home"
     code, lines = capsa("put", "-r", "photos")
     assert code == 0
-    assert by_key(lines)["photos/home"] == {"key": "photos/home", "skipped": "home"}
+    assert by_path(lines)["photos/home"] == {"key": "photos/home", "skipped": "home"}
     assert len(lines) == 3
     (tmp_path / "link").symlink_to(capsa.home / "store")
     for path in (capsa.home, capsa.home / "store", tmp_path / "link"):
@@ -425,7 +425,7 @@ def unlucky(monkeypatch: pytest.MonkeyPatch) -> dict[str, int]:
 def test_one_bad_file_does_not_stop_the_rest(capsa: Capsa, photos: Path, unlucky: dict[str, int]) -> None:
     fill(photos, "busy", "closed", "gone", "settling", "z")
     code, lines = capsa("put", "-r", "photos", "missing", "photos/1.jpg")
-    told = by_key(lines)
+    told = by_path(lines)
     assert code == 1
     assert {key: line["error"]["kind"] for key, line in told.items() if "error" in line} == {
         "missing": "not_found",
@@ -458,7 +458,7 @@ def test_a_log_that_is_always_written_to_is_stored_as_far_as_it_was(
     fill(photos, "log")
     code, lines = capsa("put", "-r", "photos")
     assert (code, {line["key"] for line in lines if line.get("growing")}) == (0, {"photos/log"})
-    assert by_key(lines)["photos/log"]["size"] == len("log of photos")
+    assert by_path(lines)["photos/log"]["size"] == len("log of photos")
     assert capsa("put", "-r", "photos")[0] == 1, "other bytes are another version"
     code, told = capsa.text("put", "-r", "photos", "--new-version")
     assert (code, len(told), "still growing" in told[0]) == (0, 2, True)
@@ -493,7 +493,7 @@ def test_a_repeat_takes_up_where_a_put_was_ended(network: Network, many: Path, e
         assert process.returncode == 130
         assert [json.loads(line)["error"]["kind"] for line in rest] == ["interrupted"]
     os.truncate(many / "z", 5)
-    again = by_key(run_well(network.ann, "put", "-r", str(many)).documents)
+    again = by_path(run_well(network.ann, "put", "-r", str(many)).documents)
     assert [again[line["key"]]["cap"] for line in recorded] == [line["cap"] for line in recorded]
     assert {again[line["key"]]["unchanged"] for line in recorded} == {True}
     assert (again[f"{many.name}/z"]["unchanged"], again[f"{many.name}/z"]["size"]) == (False, 5)

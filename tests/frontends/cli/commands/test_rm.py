@@ -30,7 +30,7 @@ def folder(network: Network, tmp_path: Path) -> str:
     return tmp_path.name
 
 
-def keys_of(network: Network, prefix: str) -> list[str]:
+def paths_of(network: Network, prefix: str) -> list[str]:
     return [line["key"] for line in run_well(network.ann, "ls", prefix).documents]
 
 
@@ -40,7 +40,7 @@ def test_what_is_removed_is_gone_and_can_be_put_again(network: Network, folder: 
     assert line == {"key": key, "released": 1, "versions": 1, "size": 300}
     for words in (("info", key), ("history", key), ("get", key, "-o", str(tmp_path / "out")), ("rm", key)):
         assert run(network.ann, *words).code == 3, words
-    assert key not in keys_of(network, folder)
+    assert key not in paths_of(network, folder)
     again = run_well(network.ann, "put", str(tmp_path / "album" / "sea"), "--as", key).last
     assert (again["unchanged"], again["copies"]) == (False, {"durable": 3, "wanted": 3, "offline": 0})
     assert run_well(network.ann, "history", key).last["version"] == 2
@@ -53,7 +53,7 @@ def test_one_that_fails_does_not_stop_the_rest(network: Network, folder: str) ->
     assert outcome.code == 1
     kinds = [line.get("error", {}).get("kind") for line in outcome.documents]
     assert kinds == [None, "not_found", "not_found", None]
-    assert keys_of(network, f"{folder}/") == [f"{folder}/deep/sky"]
+    assert paths_of(network, f"{folder}/") == [f"{folder}/deep/sky"]
 
 
 def test_a_folder_goes_with_all_that_is_in_it_and_nothing_beside_it(network: Network, folder: str) -> None:
@@ -61,10 +61,10 @@ def test_a_folder_goes_with_all_that_is_in_it_and_nothing_beside_it(network: Net
     assert [(line["key"], line["released"], line["versions"]) for line in told] == [
         (f"{folder}/{name}", 0, 1) for name in ("deep/sky", "sea", "song")
     ]
-    assert len(keys_of(network, f"{folder}/")) == 3
+    assert len(paths_of(network, f"{folder}/")) == 3
     gone = run_well(network.ann, "rm", "-r", f"{folder}/").documents
     assert [line["key"] for line in gone] == [line["key"] for line in told]
-    assert keys_of(network, folder) == [f"{folder}-2/sea"]
+    assert paths_of(network, folder) == [f"{folder}-2/sea"]
     assert run(network.ann, "rm", "-r", folder).code == 3
 
 
@@ -98,7 +98,7 @@ def test_what_is_retained_stays_and_its_neighbours_go(network: Network, folder: 
     assert show_moment(datetime.fromisoformat(until).timestamp()) in refused.last["error"]["message"]
     partly = run(network.ann, "rm", "-r", folder)
     assert partly.code == 1
-    assert keys_of(network, f"{folder}/") == [key]
+    assert paths_of(network, f"{folder}/") == [key]
     assert run(network.ann, "rm", "-r", folder).code == 7
 
 

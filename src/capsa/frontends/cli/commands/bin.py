@@ -18,7 +18,7 @@ from capsa.api.results import FailedFile, RemovedFile, SkippedFile
 from capsa.api.snapshots.listing import Snapshot
 from capsa.api.targets.listing import ask_targets
 from capsa.core.files.caps import looks_like_cap
-from capsa.core.files.names import Spellings, overlap, prefix_spellings, spellings, typed_new_key, usual
+from capsa.core.files.names import Spellings, overlap, prefix_spellings, spellings, typed_new_path, usual
 from capsa.core.files.restore_paths import Selection
 from capsa.core.health.space import SEE_USAGE
 from capsa.core.text.quantities import count_of, join, show_seconds, show_size
@@ -196,8 +196,8 @@ def _time_left(entry: BinDetails) -> str:
 
 
 async def _restore(options: Namespace, screen: Screen) -> Exit:
-    to = None if options.key is None else typed_new_key(options.key, folder=options.recursive)
-    asked, skipped, restored = _keys_to_restore(options), 0, list[str]()
+    to = None if options.key is None else typed_new_path(options.key, folder=options.recursive)
+    asked, skipped, restored = _paths_to_restore(options), 0, list[str]()
     async with at_home(options, keys=True, members=True) as connection, gathering(screen):
         with Progress(screen, "restore") as progress:
             report = PutReport(screen, await ask_outlook(connection), many=options.recursive)
@@ -295,7 +295,7 @@ async def _restore_at(options: Namespace, screen: Screen) -> Exit:
     return report.exit or (Exit.FEWER_COPIES if lacking else report.exit)
 
 
-def _keys_to_restore(options: Namespace) -> list[Spellings]:
+def _paths_to_restore(options: Namespace) -> list[Spellings]:
     """Return the keys, or the one prefix; raise `UsageError` if the options make no sense together."""
     typed = options.keys
     if not typed or options.holder is not None or options.remove_added:

@@ -7,7 +7,7 @@ from argparse import SUPPRESS, ArgumentParser, Namespace
 from contextlib import suppress
 from typing import Final
 
-from capsa.api.catalog.listing import complete_key
+from capsa.api.catalog.listing import complete_path
 from capsa.core.files.names import check_prefix
 from capsa.errors import CapsaError
 from capsa.frontends.cli.homes import home_root
@@ -15,7 +15,7 @@ from capsa.frontends.cli.keys.passphrases import CommandUnlocker
 from capsa.frontends.cli.output import Screen
 from capsa.frontends.cli.runner import run
 
-_KEYS_MAX: Final = 1000
+_PATHS_MAX: Final = 1000
 _PATIENCE_SECONDS: Final = 2.0
 """A person has pressed a key, and waits."""
 
@@ -42,7 +42,7 @@ def main(options: Namespace, screen: Screen) -> None:
     """Print a shell's script, or keys for it."""
     if options.keys is not None:
         with suppress(CapsaError, OSError, TimeoutError):  # a shell that completes wants no complaints
-            run(_keys(options, screen))
+            run(_stored_paths(options, screen))
         return
     from capsa.frontends.cli.manual.shells import bash, fish, zsh  # here, since a shell that completes needs none
 
@@ -51,13 +51,13 @@ def main(options: Namespace, screen: Screen) -> None:
     screen.result(script.rstrip("\n"))
 
 
-async def _keys(options: Namespace, screen: Screen) -> None:
+async def _stored_paths(options: Namespace, screen: Screen) -> None:
     """Print keys and folders that begin with what was typed, one a line. Works only while the home's node runs."""
     prefix = check_prefix(options.keys)
     # No passphrase is asked for in the middle of a line.
     unlock = CommandUnlocker(Namespace(**{**vars(options), "passphrase_file": None, "no_passphrase": True}))
     async with asyncio.timeout(_PATIENCE_SECONDS):
-        async for name in complete_key(home_root(options), prefix, unlock, _KEYS_MAX):
+        async for name in complete_path(home_root(options), prefix, unlock, _PATHS_MAX):
             if not name.startswith("-"):  # it would be taken for an option
                 screen.document({"key": name})
                 screen.result(name)

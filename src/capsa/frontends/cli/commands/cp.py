@@ -9,7 +9,7 @@ from msgspec.structs import asdict
 
 from capsa.api.copies.outlook import CopyOutlook, ask_outlook
 from capsa.api.files.moves import CopiedDetails, copy_or_move
-from capsa.core.files.names import SEPARATOR, as_key
+from capsa.core.files.names import SEPARATOR, as_stored_path
 from capsa.core.text.quantities import count_of, show_size
 from capsa.errors import IntegrityError, NotFoundError, RefusedError, UsageError
 from capsa.frontends.cli.exits import Exit
@@ -58,7 +58,7 @@ async def copy_or_move_all(options: Namespace, screen: Screen, *, move: bool) ->
     """Copy or move each source, and report each file."""
     sources, target = list(dict.fromkeys(options.sources)), options.target
     version = None if move else options.version
-    if len(sources) > 1 and not target.endswith(SEPARATOR) and as_key(target):
+    if len(sources) > 1 and not target.endswith(SEPARATOR) and as_stored_path(target):
         raise UsageError("With several sources, the destination must be a folder.", "End the last path with a slash.")
     if len(sources) > 1 and version is not None:
         raise UsageError("--version is for one file.", "Copy versions one file at a time.")

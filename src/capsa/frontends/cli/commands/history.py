@@ -12,7 +12,7 @@ from capsa.core.ids import format_id
 from capsa.core.text.quantities import show_size
 from capsa.core.text.times import MOMENT_WIDTH
 from capsa.frontends.cli.commands.snapshots import names_of_devices
-from capsa.frontends.cli.options import add_key
+from capsa.frontends.cli.options import add_stored_path
 from capsa.frontends.cli.output import Json, Screen, one_line
 from capsa.frontends.cli.start import at_home
 from capsa.frontends.cli.versions import ID_SHOWN, show_mtime, show_retention, show_version_copies
@@ -28,7 +28,7 @@ EXAMPLES: Final = (
 
 
 def add_options(parser: ArgumentParser) -> None:
-    add_key(parser)
+    add_stored_path(parser)
 
 
 async def main(options: Namespace, screen: Screen) -> None:

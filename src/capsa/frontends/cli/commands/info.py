@@ -15,7 +15,7 @@ from capsa.core.ids import format_id
 from capsa.core.text.quantities import count_of, join, show_size
 from capsa.frontends.cli.commands.snapshots import names_of_devices
 from capsa.frontends.cli.conflicts import warn_of_conflicts
-from capsa.frontends.cli.options import add_key
+from capsa.frontends.cli.options import add_stored_path
 from capsa.frontends.cli.output import Screen, one_line
 from capsa.frontends.cli.point_in_time import add_at, view_at
 from capsa.frontends.cli.start import at_home
@@ -40,7 +40,7 @@ EXAMPLES: Final = (
 
 
 def add_options(parser: ArgumentParser) -> None:
-    add_key(parser)
+    add_stored_path(parser)
     add_at(parser)
 
 

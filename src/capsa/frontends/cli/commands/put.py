@@ -27,7 +27,7 @@ from capsa.api.schedule.changes import follow
 from capsa.api.schedule.status import announce_watch
 from capsa.core.copies.redundancy import Redundancy
 from capsa.core.files.mirror import MirrorLimit, parse_mirror_limit
-from capsa.core.files.names import typed_new_key
+from capsa.core.files.names import typed_new_path
 from capsa.core.members.statements import COPIES_MAX
 from capsa.core.schedule import BackupSettings, describe_slower
 from capsa.core.snapshots.moments import parse_retention
@@ -197,7 +197,7 @@ def _sources(options: Namespace) -> PutSources:
     )
     return make_sources(
         [in_disk_case(path) for path in paths if path != STDIN],
-        None if key is None else typed_new_key(key, folder=options.recursive),
+        None if key is None else typed_new_path(key, folder=options.recursive),
         homes=[home_root(options), usual_home()],
         exclude=options.exclude or (),
         one_file_system=options.one_file_system,

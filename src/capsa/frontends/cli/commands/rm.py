@@ -7,7 +7,7 @@ from typing import Final
 
 from capsa.api.files.remove import Removal
 from capsa.api.results import FailedFile, RemovedFile
-from capsa.api.snapshots.forget import ShownKeys
+from capsa.api.snapshots.forget import ShownPaths
 from capsa.core.snapshots.record import SHARED
 from capsa.core.text.quantities import count_of, show_size
 from capsa.core.text.times import show_moment
@@ -76,7 +76,7 @@ async def main(options: Namespace, screen: Screen) -> Exit:
     return report.exit
 
 
-def _note_snapshots(screen: Screen, options: Namespace, shown: ShownKeys, *, done: bool) -> None:
+def _note_snapshots(screen: Screen, options: Namespace, shown: ShownPaths, *, done: bool) -> None:
     """Say which snapshots show what was removed, or showed it; unless all was `done`, they still do."""
     for some, where in ((shown.own, ""), (shown.others, " made by another computer")):
         if not some:

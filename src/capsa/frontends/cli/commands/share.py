@@ -7,7 +7,7 @@ from typing import Final
 
 from capsa.api.files.shares import share
 from capsa.core.files.restore_paths import Selection
-from capsa.frontends.cli.options import add_key
+from capsa.frontends.cli.options import add_stored_path
 from capsa.frontends.cli.output import Screen
 from capsa.frontends.cli.point_in_time import add_at, view_at
 from capsa.frontends.cli.start import at_home
@@ -31,7 +31,7 @@ EXAMPLES: Final = (
 
 
 def add_options(parser: ArgumentParser) -> None:
-    add_key(parser)
+    add_stored_path(parser)
     add_at(parser)
 
 

@@ -82,7 +82,7 @@ class Takes(Enum):
     WORDS = "words"
     FILES = "files"
     FOLDERS = "folders"
-    KEYS = "keys"
+    STORED_PATHS = "keys"
 
 
 _BY_VALUE: Final = {
@@ -90,10 +90,10 @@ _BY_VALUE: Final = {
     "FILE": Takes.FILES,
     "FOLDER": Takes.FILES,  # `backup` also takes single files
     "DIR": Takes.FOLDERS,
-    "STORED_PATH": Takes.KEYS,
-    "STORED_PATH|CAP": Takes.KEYS,
-    "PREFIX": Takes.KEYS,
-    "PREFIX|STORED_PATH": Takes.KEYS,
+    "STORED_PATH": Takes.STORED_PATHS,
+    "STORED_PATH|CAP": Takes.STORED_PATHS,
+    "PREFIX": Takes.STORED_PATHS,
+    "PREFIX|STORED_PATH": Takes.STORED_PATHS,
     "COMMAND": Takes.WORDS,
 }
 """By the word that stands for the value in the help; one that is not here is the user's own."""

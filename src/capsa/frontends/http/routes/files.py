@@ -19,7 +19,7 @@ from starlette.responses import Response, StreamingResponse
 
 from capsa.api import AsyncStoredFile, PutArguments
 from capsa.api.results import File, Listing, RemovedFile, StoredFile
-from capsa.core.files.names import as_key
+from capsa.core.files.names import as_stored_path
 from capsa.core.files.pages import INLINE_SIZE_MAX
 from capsa.errors import CapsaError, ChangedError, NotFoundError, SurpriseError, UsageError
 from capsa.frontends.http.conditions import Conditions, Validators, wanted_range
@@ -198,7 +198,7 @@ async def remove_file(call: Call, query: Remove) -> Removed:
 
     What was removed can be restored from the bin, usually for 30 days.
     """
-    if not as_key(call.key):  # a script's variable may have been empty
+    if not as_stored_path(call.key):  # a script's variable may have been empty
         raise UsageError("This address names no file or folder, so nothing was removed.", "Give its path.")
     if query.recursive and query.version is not None:
         raise UsageError("A folder has no versions, so nothing was removed.", "Give version or recursive, not both.")

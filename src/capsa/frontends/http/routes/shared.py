@@ -15,7 +15,7 @@ from capsa.api.desktop.archives import find_archive
 from capsa.api.files.album_copy import as_foreign
 from capsa.api.results import StoredFile
 from capsa.core.files.caps import looks_like_cap
-from capsa.core.files.names import check_new_key
+from capsa.core.files.names import check_new_path
 from capsa.core.files.pages import MEDIA_TYPE_SNAPSHOT
 from capsa.errors import NotFoundError, SurpriseError, UsageError
 from capsa.frontends.http.conditions import Validators
@@ -139,7 +139,7 @@ async def copy(call: Call, body: CopyFile) -> StoredFile:
     if not looks_like_cap(body.source):
         found = await call.client.look_up(body.source, version=body.version)
         [copied] = await call.client.copy(
-            found.key, check_new_key(body.to), version=found.version, new_version=True, expected=expected
+            found.key, check_new_path(body.to), version=found.version, new_version=True, expected=expected
         )
         return copied
     await call.files.check_write(body.to, {})

@@ -32,7 +32,7 @@ from starlette.responses import Response
 
 from capsa.api import NewFile
 from capsa.api.results import FailedFile, StoredFile
-from capsa.core.files.names import check_new_key
+from capsa.core.files.names import check_new_path
 from capsa.errors import CapsaError, ChangedError, RefusedError, UsageError
 from capsa.frontends.http.operations import Call, Routes, TooLongError, as_json, is_from_page
 from capsa.frontends.http.problems import Problem, problem_of
@@ -94,7 +94,7 @@ class NewFolder(Struct, frozen=True):
 @routes.add("POST", "/api/v1/folders", status=201)
 async def make_folder(call: Call, body: NewFolder) -> StoredFile:
     """Make an empty folder."""
-    await call.files.check_write(key := check_new_key(body.key), {})
+    await call.files.check_write(key := check_new_path(body.key), {})
     folder = await asyncio.to_thread(TemporaryDirectory, prefix="capsa-")
     try:
         async for outcome in call.client.put_folder(folder.name, key, wait=False):
@@ -116,7 +116,7 @@ async def list_uploads(call: Call) -> UploadList:
 @routes.add("POST", "/api/v1/uploads", returns=UploadState, status=201, headers=CONDITIONS)
 async def begin_upload(call: Call, body: NewUpload) -> Response:
     """Begin an upload, or find it again."""
-    wanted = Wanted(check_new_key(body.key), body.size, body.modified, conditions_of(call.request))
+    wanted = Wanted(check_new_path(body.key), body.size, body.modified, conditions_of(call.request))
     await call.files.check_write(wanted.key, body.options)
     expected = await check_conditions(call, wanted.key, wanted.conditions)
     upload = uploads_of(call).begin(wanted, body.options, expected)

@@ -28,7 +28,7 @@ from capsa.testing.swarm.snapshots.plans import Act
 from capsa.testing.swarm.violations import Invariant, violated
 from capsa.testing.world.members import SHAPE, SimulatedClient
 
-_KEYS: Final = tuple(f"{folder}/kanarie {number}" for folder in "abc" for number in range(6))
+_PATHS: Final = tuple(f"{folder}/kanarie {number}" for folder in "abc" for number in range(6))
 _SIZES: Final = (100, 200, 400, 500, 500, 700, 2_500, 6_000)
 _BINNED_SECONDS: Final = 20.0
 """Half the time that anything stays in a bin here."""
@@ -92,21 +92,21 @@ class Acts:
         return is_new
 
     async def _put(self, home: str, chance: random.Random, client: SimulatedClient) -> bool:
-        files, begun = {key: _related(chance) for key in chance.sample(_KEYS, chance.randint(4, 14))}, _now()
+        files, begun = {key: _related(chance) for key in chance.sample(_PATHS, chance.randint(4, 14))}, _now()
         options = PutOptions(new_version=True, wait=chance.random() < 0.8, movable=chance.random() < 0.9)
         return any([self._note(one, begun) async for one in client.put_each(files, options)])
 
     async def _retain(self, home: str, chance: random.Random, client: SimulatedClient) -> bool:
-        keys = chance.sample(_KEYS, 9)
-        files = {key: data for key in keys if (data := await client.get_key(key)) is not None}
+        keys = chance.sample(_PATHS, 9)
+        files = {key: data for key in keys if (data := await client.get_path(key)) is not None}
         options = PutOptions(retain_until=int(client.host.clock.now()) + 3, movable=True)
         with _ending(files, self._book.ended):
             return bool(await client.put(files, options))
 
     async def _move(self, home: str, chance: random.Random, client: SimulatedClient) -> bool:
-        book, (source, target) = self._book, chance.sample(chance.choice((_KEYS, _KEYS, "abc")), 2)
+        book, (source, target) = self._book, chance.sample(chance.choice((_PATHS, _PATHS, "abc")), 2)
         route, begun = Route(source, target, move=chance.random() < 0.8, new_version=True, merge=True), _now()
-        with _ending(keys := [key for key in _KEYS if route.is_source(key)], book.ended):
+        with _ending(keys := [key for key in _PATHS if route.is_source(key)], book.ended):
             try:
                 return any([self._note(one.stored, begun) async for one in client.files.mover.carry(route)])
             finally:
@@ -114,7 +114,7 @@ class Acts:
                     share.keys.update([route.target_of(key) for key in keys if key in share.keys])
 
     async def _remove(self, home: str, chance: random.Random, client: SimulatedClient) -> bool:
-        with _ending(keys := chance.sample(_KEYS, chance.randint(6, 14)), self._book.ended, self._book.removed):
+        with _ending(keys := chance.sample(_PATHS, chance.randint(6, 14)), self._book.ended, self._book.removed):
             return any([one.error is None async for one in client.files.remover.remove(keys)])
 
     async def _bring_back(self, home: str, chance: random.Random, client: SimulatedClient) -> bool:

@@ -10,7 +10,7 @@ from msgspec import Struct
 
 from capsa.testing.world.sources import dice
 
-_KEYS: Final = ("a", "a", "b")
+_PATHS: Final = ("a", "a", "b")
 
 
 class Does(StrEnum):
@@ -50,7 +50,7 @@ def draw_servers(seed: int) -> ServersPlan:
     homes = ("n1", "n2", "n3", "n4")[: chance.choice((3, 3, 4))]
     weights = {**dict.fromkeys(Does, 1), Does.PUT: 7, Does.POWER: 4, Does.NETWORK: 3}
     drawn = chance.choices(list(weights), list(weights.values()), k=chance.randint(3, 7))
-    acts = tuple(Act(does, chance.choice(homes), chance.choice(_KEYS)) for does in (Does.PUT, *drawn, Does.COMPARE))
+    acts = tuple(Act(does, chance.choice(homes), chance.choice(_PATHS)) for does in (Does.PUT, *drawn, Does.COMPARE))
     return ServersPlan(seed, homes, chance.randrange(1, len(homes)), acts, repairs_soon=chance.random() < 0.3)
 
 

@@ -18,7 +18,7 @@ from capsa.errors import CapsaError
 from capsa.testing.swarm.contents import content
 from capsa.testing.swarm.snapshots.book import Book
 from capsa.testing.swarm.snapshots.cast import Cast
-from capsa.testing.swarm.snapshots.plans import KEYS, PREFIXES, Act, Does
+from capsa.testing.swarm.snapshots.plans import PATHS, PREFIXES, Act, Does
 from capsa.testing.world.inspection import copy_disk, lose_store
 from capsa.testing.world.members import SimulatedClient
 
@@ -68,7 +68,7 @@ class Acts:
 
     async def _put(self, act: Act, chance: random.Random) -> bool:
         book, now = self._book, asyncio.get_running_loop().time
-        keys = chance.sample(KEYS, chance.randint(1, 6))
+        keys = chance.sample(PATHS, chance.randint(1, 6))
         files = {key: book.know(content(chance.randrange(100), chance.choice(_SIZES))) for key in keys}
 
         async def work(client: SimulatedClient) -> None:
@@ -80,7 +80,7 @@ class Acts:
         return not isinstance(await self._cast.run(act.home, work, steps=act.steps), CapsaError)
 
     async def _remove(self, act: Act, chance: random.Random) -> bool:
-        ledger, keys = self._book.ledger, chance.sample(KEYS, chance.randint(1, 9))
+        ledger, keys = self._book.ledger, chance.sample(PATHS, chance.randint(1, 9))
 
         async def work(client: SimulatedClient) -> None:
             removals = {key: ledger.begin_removal(act.home, key) for key in keys}

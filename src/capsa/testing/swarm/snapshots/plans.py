@@ -34,7 +34,7 @@ def _keys(folder: str, *, ending: bool) -> Iterator[str]:
     return (name for name in names if (crc32(name.encode()) % 128 == 0) is ending)
 
 
-KEYS: Final = tuple(
+PATHS: Final = tuple(
     sorted(key for folder in "abc" for ending in (True, False) for key in islice(_keys(folder, ending=ending), 3))
 )
 

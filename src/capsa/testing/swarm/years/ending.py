@@ -29,7 +29,7 @@ from capsa.testing.swarm.violations import Invariant, violated
 from capsa.testing.swarm.years.backups import Backups
 from capsa.testing.swarm.years.book import Book
 from capsa.testing.swarm.years.cast import Cast, Command, now
-from capsa.testing.swarm.years.files import KEYS, OBJECTS, Files
+from capsa.testing.swarm.years.files import OBJECTS, PATHS, Files
 from capsa.testing.swarm.years.health_checks import HealthChecks
 from capsa.testing.swarm.years.oracle import id_of
 from capsa.testing.swarm.years.plans import Feature, Seen
@@ -315,7 +315,7 @@ class Ending:
         disks = [cast.knowledge(home).blocks for home in cast.members]
         for version in cast.look(cast.members).files:
             found = min(sum(block in disk for disk in disks) for block in cast.oracle.blocks_of(version))
-            is_remote = Feature.NO_LOCAL_COPY in cast.plan.features and version.key not in (*KEYS, *OBJECTS)
+            is_remote = Feature.NO_LOCAL_COPY in cast.plan.features and version.key not in (*PATHS, *OBJECTS)
             if found < (wanted := copies + (not is_remote)):
                 return f"{version.key} is on {found} disks, and wanted on {wanted}"
         return ""

@@ -32,7 +32,7 @@ from capsa.testing.swarm.years.book import Book
 from capsa.testing.swarm.years.cast import HEARD_SECONDS, LARGE, Cast, Command, now
 from capsa.testing.world.sources import START
 
-KEYS: Final = tuple(f"files/kanarie {number}" for number in range(5))
+PATHS: Final = tuple(f"files/kanarie {number}" for number in range(5))
 OBJECTS: Final = tuple(f"objects/kanarie {number}" for number in range(3))
 _ACCESS_KEY: Final = AccessKey("program", "P", "secret", "objects", frozenset(Right))
 _MODIFIED: Final = datetime.fromtimestamp(START, UTC)
@@ -53,7 +53,7 @@ class Files:
     async def put(self, how: Command, chance: random.Random) -> bool:
         """Store some files, and check that this works whoever answers."""
         cast, book, begun = self._cast, self._book, now()
-        files = [NewFile(key, draw_content(chance), _MODIFIED) for key in chance.sample(KEYS, chance.randint(1, 3))]
+        files = [NewFile(key, draw_content(chance), _MODIFIED) for key in chance.sample(PATHS, chance.randint(1, 3))]
 
         async def work(connection: CommandContext) -> bool:
             puts = {file.key: book.begin_put(how.home, file.key, file.data) for file in files}
@@ -89,7 +89,7 @@ class Files:
 
     async def remove(self, how: Command, chance: random.Random) -> bool:
         """Remove some keys, with all their versions."""
-        book, keys = self._book, chance.sample(KEYS, chance.randint(1, 3))
+        book, keys = self._book, chance.sample(PATHS, chance.randint(1, 3))
 
         async def work(connection: CommandContext) -> bool:
             with book.removing(how.home, keys, of=self._cast.computers) as removals:

@@ -12,8 +12,8 @@ from capsa.client.listings.snapshots import FOLDER
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.heads import Head, open_root
 from capsa.core.catalog.pages import Page, PageRef, Steps, open_page
-from capsa.core.catalog.scan import KeyRange
-from capsa.core.catalog.view import KeyView, UnionCursor
+from capsa.core.catalog.scan import PathRange
+from capsa.core.catalog.view import PathView, UnionCursor
 from capsa.core.files.caps import Cap
 from capsa.core.files.chunks import open_root as open_root_page
 from capsa.core.files.pages import DEFAULT_SHAPE, Root
@@ -23,7 +23,7 @@ from capsa.core.snapshots.record import RepackedRecord, SnapshotRecord, Snapshot
 
 T = TypeVar("T")
 
-_KEYS_MAX: Final = 10_000
+_PATHS_MAX: Final = 10_000
 
 
 class Knowledge(Struct, frozen=True):
@@ -97,7 +97,7 @@ class Look:
         return [root for root in roots.values() if root is not None]
 
     @cached_property
-    def views(self) -> dict[str, KeyView]:
+    def views(self) -> dict[str, PathView]:
         """Return all keys of these catalogs."""
         return {view.key: view for view in self._scan(self.roots) or ()}
 
@@ -118,9 +118,9 @@ class Look:
         """Whether all pages of a head's catalog are there."""
         return self._scan([open_root(head, self._oracle.keys)]) is not None
 
-    def view(self, key: str) -> KeyView:
+    def view(self, key: str) -> PathView:
         """Return all that is known of a key."""
-        return self.views.get(key) or KeyView(key, (), (), 0)
+        return self.views.get(key) or PathView(key, (), (), 0)
 
     def has(self, version: VersionEntry) -> bool:
         """Whether all blocks of a version are there."""
@@ -144,10 +144,10 @@ class Look:
         views = self._scan([record.listing])
         return None if views is None else [one for view in views for one in view.readable]
 
-    def _scan(self, roots: Iterable[PageRef | None]) -> list[KeyView] | None:
+    def _scan(self, roots: Iterable[PageRef | None]) -> list[PathView] | None:
         """Return the union of some trees; None if a page is missing."""
         try:
-            return self._drive(UnionCursor(roots, KeyRange.under("")).next_keys(_KEYS_MAX))
+            return self._drive(UnionCursor(roots, PathRange.under("")).next_paths(_PATHS_MAX))
         except _MissingError:
             return None
 

@@ -27,7 +27,7 @@ from capsa.testing.swarm.violations import Invariant, violated
 from capsa.testing.swarm.years.backups import Backups
 from capsa.testing.swarm.years.book import Book
 from capsa.testing.swarm.years.cast import HEARD_SECONDS, Cast, Command, now
-from capsa.testing.swarm.years.files import KEYS, OBJECTS
+from capsa.testing.swarm.years.files import OBJECTS, PATHS
 from capsa.testing.swarm.years.oracle import Knowledge, Look
 from capsa.testing.swarm.years.plans import Seen
 from capsa.testing.swarm.years.troubles import Troubles
@@ -72,7 +72,7 @@ class Thief:
                 book.forgotten.update(ids)
                 await forget_snapshots(connection, SnapshotChoice(ids))
 
-        keys = {*KEYS, *OBJECTS, *(key for home in cast.computers for key in self._backups.folder(home).keys)}
+        keys = {*PATHS, *OBJECTS, *(key for home in cast.computers for key in self._backups.folder(home).keys)}
         with cast.busy(how.home):
             await self._backups.garble(how, chance)
             with book.rewriting(), book.removing(how.home, sorted(keys), of=cast.computers):

@@ -83,7 +83,7 @@ def _line(name: str, argument: Argument) -> str:
         Takes.WORDS: ["-a", _quote(" ".join(words_of(argument)))],
         Takes.FILES: ["-F"],
         Takes.FOLDERS: ["-a", "'(__fish_complete_directories (commandline -ct))'"],
-        Takes.KEYS: ["-a", "'(__capsa_keys)'"],
+        Takes.STORED_PATHS: ["-a", "'(__capsa_keys)'"],
         Takes.NOTHING: [],
     }[kind]
     if not argument.flags and not offered:

@@ -74,7 +74,7 @@ def _action(argument: Argument) -> str:
     kind = takes(argument)
     if kind is Takes.WORDS:
         return f"({' '.join(words_of(argument))})"
-    return {Takes.FILES: "_files", Takes.FOLDERS: "_files -/", Takes.KEYS: "_capsa_keys"}.get(kind, " ")
+    return {Takes.FILES: "_files", Takes.FOLDERS: "_files -/", Takes.STORED_PATHS: "_capsa_keys"}.get(kind, " ")
 
 
 def _escape(text: str) -> str:

@@ -10,7 +10,7 @@ from typing import Final
 
 from blake3 import blake3
 
-from capsa.core.files.names import KEY_SIZE_MAX, SEPARATOR, last_part
+from capsa.core.files.names import PATH_SIZE_MAX, SEPARATOR, last_part
 
 _ANCHOR_SIZE_MAX: Final = 960
 _MARK: Final = "~long-path-"
@@ -19,7 +19,7 @@ _HASH_SIZE: Final = 16
 
 def shorten(key: str) -> str:
     """Return the key under which a path is stored, given the key that it would have without a limit."""
-    if len(key.encode()) <= KEY_SIZE_MAX:
+    if len(key.encode()) <= PATH_SIZE_MAX:
         return key
     anchor = anchor_of(key)
     return shortened_prefix(anchor) + blake3(key[len(anchor) :].encode()).hexdigest(_HASH_SIZE)
