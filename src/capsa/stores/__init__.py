@@ -1,8 +1,12 @@
-"""Block storage: the `BlockStore` interface (`base`), the store of `segments` on a `disk`, and its `wrappers`.
+"""Block storage: the `BlockStore` interface (`base`), its log-structured implementation, and wrappers around it.
 
-A write passes `commit`, the `log` and the `index`; a read the `tables` and the `reader`. `compaction` and `scrub` run
-beside them, and `recovery` opens a store. `bucket` keeps the segments in an object store instead, and `targets`
-uses that for disks and buckets that are not always there.
+The store in `segments` appends records to segment files on a `disk`, and finds them through an SQLite index. A write
+passes through `commit`, `log` and `index`, and a read through `tables` and `reader`. `compaction` and `scrub` run in
+the background, and `recovery` repairs a store when it is opened. `bucket` keeps the segments in an object store
+instead. `targets` builds on that for backup disks and buckets, which are not always connected.
+
+Blocking work runs on lanes (`Lane`), each of which is a worker thread that runs its jobs in order. All writes happen on
+the disk lane. A record is live while the index points to it.
 
 `health_records` stores the small files from which the health status takes its warnings.
 """

@@ -22,41 +22,40 @@ from capsa.core.ids import BlockId, Buffer, ClaimId, OwnerId
 PENDING_SECONDS: Final = 7 * 24 * 3600
 """How long a store keeps blocks that no claim part covers yet."""
 PENDING_RENEWED_SECONDS: Final = 24 * 3600
-"""After this time, putting a block again under the same claim starts its `PENDING_SECONDS` anew."""
+"""The age from which a repeated put of a block under the same claim restarts its `PENDING_SECONDS`."""
 COLLECTED_MAX: Final = 16 * 1024
 """How many blocks `collectable` and `binned` return at most by default."""
 
 
 class StoreStats(Struct, frozen=True):
-    """What a store holds: counts, and sizes in bytes of blocks and of claim parts.
-
-    `binned` and `binned_size_bytes` count the blocks in the bin, which the other figures include. `recovered` is the
-    Unix time of the last opening at which unknown claims may have been lost; 0 if there was none.
-    """
+    """The number and total size of the blocks and claims in a store."""
 
     blocks: int
     size_bytes: int
+    """The total size of the blocks."""
     claims: int
     parts_size_bytes: int
+    """The total size of the signed claim parts."""
     binned: int = 0
+    """The number of blocks in the bin. They are also counted in `blocks` and `size_bytes`."""
     binned_size_bytes: int = 0
     recovered: int = 0
+    """The Unix time at which the store was last opened with damage that may have lost unknown claims; 0 if never."""
 
 
 class Scrubbed(Struct, frozen=True):
-    """What one step of scrubbing read: `blocks` of `size_bytes` in all, and which of them are `damaged`.
-
-    `position` is where the next step continues; 0 at the end.
-    """
+    """The result of one step of a scrub, which reads stored data to detect damage."""
 
     position: int
+    """The position at which the next step continues; 0 when the scrub is complete."""
     blocks: int
+    """The number of blocks that this step has read."""
     size_bytes: int
     damaged: tuple[BlockId, ...]
 
 
 def first_of(blocks: Iterable[tuple[BlockId, Buffer]], size_max: int) -> dict[BlockId, Buffer]:
-    """Return the first blocks, up to `size_max` bytes together."""
+    """Return the leading blocks whose total size is at most `size_max` bytes."""
     taken: dict[BlockId, Buffer] = {}
     for block, data in blocks:
         size_max -= len(data)
@@ -67,22 +66,22 @@ def first_of(blocks: Iterable[tuple[BlockId, Buffer]], size_max: int) -> dict[Bl
 
 
 class BlockStore(Protocol):
-    """Blocks by id, and the claims that keep them."""
+    """A content-addressed store of blocks, together with the claims that protect them from garbage collection."""
 
     async def open(self) -> None:
         """Open the store and repair what a crash left. Raises `HomeError` on a newer format."""
         ...
 
     async def run(self) -> None:
-        """Write what is put, until cancelled. The owner of the store runs this as one of its tasks."""
+        """Process queued writes until cancelled. The owner of the store runs this as one of its tasks."""
         ...
 
     async def close(self) -> None:
-        """Write what waits, and close all files. Cancel `run` before. A repeat does nothing."""
+        """Finish the queued writes, and close all files. Cancel `run` first. Closing again does nothing."""
         ...
 
     async def put(self, claim: ClaimId, blocks: Sequence[tuple[BlockId, Buffer]]) -> None:
-        """Store blocks, pending under `claim` until its part comes.
+        """Store blocks durably. They count as pending for the given claim until its signed claim part arrives.
 
         They stay for at least six days from now, also if they were put before. The buffers may be reused on return.
         """
@@ -100,7 +99,11 @@ class BlockStore(Protocol):
         ...
 
     async def sample(self, block: BlockId, offset: int, size: int) -> tuple[bytes, int]:
-        """Return up to `size` bytes from `offset` modulo the block's length, and that length; `NotFoundError`."""
+        """Read part of a block for an audit, and return these bytes and the length of the whole block.
+
+        Up to `size` bytes are read, starting at `offset` modulo the block's length. Raises `NotFoundError` if the block
+        is not stored.
+        """
         ...
 
     async def missing(self, blocks: Sequence[BlockId]) -> list[BlockId]:
@@ -112,11 +115,11 @@ class BlockStore(Protocol):
         ...
 
     async def claimed(self, blocks: Sequence[BlockId]) -> list[BlockId]:
-        """Return those of `blocks` that are here *and* covered by a claim part that is here and not released."""
+        """Return the given blocks that are stored *and* covered by a stored claim part that is not released."""
         ...
 
     async def release(self, note: ReleaseNote) -> None:
-        """Store a release; it ends only claims of its signer, whether they come before or after it."""
+        """Store a signed release. It ends only its signer's claims, whether they arrive before or after the release."""
         ...
 
     async def parts(self, owner: OwnerId | None = None) -> list[bytes]:
@@ -135,14 +138,14 @@ class BlockStore(Protocol):
         ...
 
     async def collectable(self, now: float, *, retained: bool = True, limit: int = COLLECTED_MAX) -> list[BlockId]:
-        """Return up to `limit` blocks, in order, that nothing keeps at Unix time `now` and that are not in the bin.
+        """Return up to `limit` blocks, in order, that garbage collection may move to the bin at the Unix time `now`.
 
-        A block is kept by a claim that is not released, by a released claim until its retain-until, and, while no part
-        covers it, for seven days after it came (`PENDING_SECONDS`). When unknown claims may have been
-        lost, blocks that nothing seems to keep are kept for seven days from then.
+        A block is protected by a claim that is not released, and by a released claim until its retain-until time. A
+        block that no claim part covers is protected for seven days after it arrived (`PENDING_SECONDS`). When unknown
+        claims may have been lost, all blocks are protected for seven days from then.
 
-        Without `retained`, blocks that any claim here ever retained are left out, whatever `now` is: the clock may be
-        wrong.
+        If `retained` is False, blocks that any stored claim has ever retained are left out, whatever `now` is. Use this
+        when the clock may be wrong.
         """
         ...
 
@@ -163,7 +166,7 @@ class BlockStore(Protocol):
         ...
 
     async def binned_since(self, blocks: Sequence[BlockId]) -> dict[BlockId, int]:
-        """Return those of `blocks` that are in the bin, each with the Unix time when it came there."""
+        """Return the given blocks that are in the bin, each with the Unix time at which it was moved there."""
         ...
 
     async def discard(self, blocks: Sequence[BlockId], now: float) -> None:
@@ -174,7 +177,7 @@ class BlockStore(Protocol):
         ...
 
     async def abandon(self, claims: Sequence[ClaimId]) -> int:
-        """End puts that were given up: no block is pending under these claims any longer. Return the bytes deleted.
+        """Clean up the pending blocks of claims whose upload was given up, and return the number of bytes deleted.
 
         Blocks that nothing else ever kept are deleted at once, without the bin: no claim part covers them, released or
         not, and they are pending under no other claim. A block that is put again during the call stays. Deleted blocks
@@ -183,7 +186,7 @@ class BlockStore(Protocol):
         ...
 
     async def compact(self) -> int:
-        """Free disk space of deleted blocks, one step; return the bytes freed, 0 when no step is worth it.
+        """Run one step of compaction, and return the bytes of disk space freed; 0 if no step is worthwhile.
 
         Its bandwidth is bounded, so it may take long; gets, puts and claims continue meanwhile.
         """
@@ -198,9 +201,10 @@ class BlockStore(Protocol):
         ...
 
     async def damaged(self) -> list[BlockId]:
-        """Return blocks that should be here, but are damaged or lost, and were not put again.
+        """Return the blocks that are damaged or lost, and have not been put again.
 
-        Only those that something keeps now, as in `collectable`: other nodes may have deleted the rest.
+        Only blocks that are still protected (see `collectable`) are returned, because other nodes may have deleted the
+        rest.
         """
         ...
 
@@ -212,6 +216,8 @@ class BlockStore(Protocol):
         ...
 
     async def stats(self, without: OwnerId | None = None) -> StoreStats:
-        """Return counts and sizes; with `without`, of the blocks that no claim part of that owner covers, and of the
-        claims and parts of all other owners."""
+        """Return the number and size of the stored blocks and claims.
+
+        `without` names an owner whose claims, and all blocks that these cover, are left out.
+        """
         ...

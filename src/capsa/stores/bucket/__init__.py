@@ -1,8 +1,15 @@
-"""The segment store in a bucket (`store`). `base` is the interface to an object store, and `s3` the real one.
+"""A block store that keeps its segments as objects in a bucket (`store`).
 
-A write lands in the `spool`, and the `uploader` makes an object of each segment; the `table` remembers it. A read asks
-for `ranges`. The `listing` finds what came or went; `inspection` and `compaction` are the `upkeep`. All pass through
-`requests`, and the `lease` keeps a second writer away. A missing marker triggers the `alarm`, which holds back all
-confirmations until the next listing. No lane ever waits for the network. `network_state` keeps the members
-and heads beside the store.
+`base` is the interface to an object store, and `s3` implements it. Every call to the bucket passes through `requests`.
+No worker thread ever waits for the network.
+
+- Writing: records are first written to segment files on the local disk (`spool`). `uploader` turns each segment into an
+  object, and `table` records the object's name and summary.
+- Reading: `ranges` downloads byte ranges of objects.
+- Maintenance: `listing` finds objects that have appeared or disappeared, `inspection` verifies objects, and
+  `compaction` frees unused space. `upkeep` holds the code that the last two share.
+- Locking: `lease` keeps a second writer away with a marker object. If the marker disappears, `alarm` holds back all
+  confirmations until the bucket has been listed again.
+
+`network_state` stores the membership and the catalog heads in the same bucket.
 """

@@ -1,4 +1,7 @@
-"""Remember that the marker was missing until the objects were listed: whatever deleted it may have deleted them too."""
+"""Remember that the writer's marker object has disappeared from the bucket, until all objects have been listed.
+
+Whatever deleted the marker may also have deleted data, so no block may be confirmed in the meantime.
+"""
 
 from __future__ import annotations
 
@@ -15,16 +18,20 @@ _FACT: Final = "marker was missing"
 
 
 class LossAlarm:
-    """The lease triggers the alarm, and the store clears it. The table keeps it over a restart."""
+    """A persistent flag that says that the bucket may have lost objects, and must be listed.
+
+    `Lease` triggers the alarm when its marker is missing, and the store clears it after a listing. The object table
+    preserves it across restarts.
+    """
 
     def __init__(self, context: BucketContext) -> None:
         self._context = context
         self._checked = asyncio.Event()
         self.triggered = asyncio.Event()
         self.count = 0
-        """How often it was triggered. A listing answers only for the times before it began."""
+        """How often the alarm was triggered. A listing can only clear the triggers that came before it began."""
         self.failure: CapsaError | None = None
-        """Why the last attempt to clear it failed."""
+        """The error of the last listing that should have cleared the alarm."""
 
     async def load(self) -> None:
         """Trigger the alarm if an earlier process did not clear it."""
@@ -38,7 +45,7 @@ class LossAlarm:
         await self._save(b"yes")
 
     async def clear(self, count: int) -> None:
-        """Clear the alarm after a listing, unless it was triggered again since it had this `count`."""
+        """Clear the alarm after a listing, unless it was triggered again. Pass the `count` from before the listing."""
         if count == self.count:
             self.triggered.clear()
             self.report(None)
@@ -51,7 +58,7 @@ class LossAlarm:
         self._checked.clear()
 
     async def wait_until_clear(self) -> None:
-        """Return once the alarm is clear; raises the `failure`."""
+        """Wait until the alarm is cleared, or raise the error of the listing that failed to clear it."""
         while self.triggered.is_set():
             if self.failure is not None:
                 raise fresh(self.failure)

@@ -1,4 +1,4 @@
-"""The `Bucket` interface: the objects below one prefix. The simulated world implements it, too.
+"""The `Bucket` interface to the objects below one prefix of an object store. The simulation implements it, too.
 
 A call is one attempt, without a time limit; it may have happened though it failed or was cancelled. Names are relative
 to the prefix. Errors reach other members, so they name neither the bucket nor its key.
@@ -16,7 +16,7 @@ from msgspec import Struct
 from capsa.errors import CapsaError, OverstrainedError, UsageError
 
 FOLDER: Final = "store/bucket"
-"""What a home keeps of a store in a bucket. A capsa that knows no buckets does not look there."""
+"""The folder in the data directory for a bucket store's local files. Releases without bucket support ignore it."""
 WAIT_HINT: Final = "Check the service and the network. A running node tries again by itself."
 
 
@@ -25,7 +25,7 @@ class BucketError(OverstrainedError):
 
 
 class BucketRefusedError(BucketError):
-    """The same, and it is no use to ask again at once."""
+    """The bucket cannot be used now, and an immediate retry would fail as well."""
 
 
 class UnreadableError(BucketRefusedError):
@@ -42,7 +42,7 @@ class UnreadableError(BucketRefusedError):
 
 
 def silence() -> BucketError:
-    """Return the error for a time limit that has passed."""
+    """Return the error for a request to a bucket that has timed out."""
     return BucketError("The bucket does not answer in time.", WAIT_HINT)
 
 
@@ -53,11 +53,12 @@ def fresh(error: CapsaError) -> CapsaError:
 
 @dataclass(frozen=True, slots=True, repr=False)
 class Credentials:
-    """An access key; temporary ones have a `token`. Raises `UsageError` for what no header can carry."""
+    """An S3 access key. Raises `UsageError` for characters that an HTTP header cannot carry."""
 
     key_id: str
     secret: str
     token: str = ""
+    """The session token of temporary credentials; empty for permanent ones."""
 
     def __post_init__(self) -> None:
         if not re.fullmatch(r"[!-~]*", self.key_id + self.secret + self.token):
@@ -65,37 +66,37 @@ class Credentials:
 
 
 class ObjectInfo(Struct, frozen=True):
-    """An object's size in bytes, and an `etag` that changes with its content."""
+    """The metadata that a bucket reports for one object."""
 
     name: str
     size: int
     etag: str
     written_at: float = 0.0
-    """Unix time, by the service's clock."""
+    """The Unix time at which the object was last modified, by the service's clock."""
     is_versioned: bool = False
-    """Whether it has a version id, so that deleting it only hides it. A listing does not tell."""
+    """Whether the object has a version id, so that deleting it only hides it. Listings do not report this."""
 
     @property
     def stamp(self) -> str:
-        """Return both in one."""
+        """Return the size and the ETag as one string, which changes whenever the object changes."""
         return f"{self.size} {self.etag}"
 
 
 class Bucket(Protocol):
-    """All methods raise `BucketError`."""
+    """The objects below one prefix of an object store. All methods may raise `BucketError`."""
 
     location: str
-    """Tells this prefix from all others."""
+    """A string that uniquely identifies the service, the bucket and the prefix."""
     page_size: int
     billed_days_min: int
-    """The minimum storage duration: an object that is deleted earlier is still billed for so many days."""
+    """The minimum storage duration in days, which is billed even for an object that is deleted earlier."""
 
     async def put(self, name: str, pieces: Sequence[bytes]) -> str:
         """Write an object whole or not at all, and return its etag; `NoSpaceError` at the quota."""
         ...
 
     async def get(self, name: str, start: int, stop: int) -> tuple[bytes, ObjectInfo] | None:
-        """Return a range that is not empty, as far as the object has it; None if the bucket has no such object.
+        """Read a non-empty byte range of an object, cut off at the object's end; None if the object does not exist.
 
         Where the object ends before `start`, its size and etag may be given as 0 and empty.
         Raises `UnreadableError` if a media error affects any byte of the range.
@@ -103,7 +104,7 @@ class Bucket(Protocol):
         ...
 
     async def page(self, folder: str, after: str) -> list[ObjectInfo]:
-        """Return the next `page_size` objects of a folder, by name; fewer only at its end."""
+        """List the next `page_size` objects of a folder whose names follow `after`; fewer only at the folder's end."""
         ...
 
     async def delete(self, name: str) -> None:

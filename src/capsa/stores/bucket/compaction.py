@@ -1,4 +1,4 @@
-"""Compaction in a bucket: carry what counts in some objects to the spool, and delete them once that is uploaded."""
+"""Compaction in a bucket: copy the live records of some objects into a new object, and delete the old ones."""
 
 from __future__ import annotations
 
@@ -23,11 +23,11 @@ from capsa.stores.bucket.uploader import Uploader
 from capsa.stores.tables.queries import SegmentLoad
 
 _AGAIN_SECONDS: Final = 1800.0
-"""When an object is looked at again that could not be compacted."""
+"""The delay before compaction tries an object again that it could not compact."""
 
 
 class ObjectCompaction:
-    """Compacts within the month's budget, one step at a time."""
+    """Frees the unused space in a bucket's objects step by step, within the monthly budget for maintenance."""
 
     def __init__(
         self,
@@ -48,13 +48,13 @@ class ObjectCompaction:
         self._inspection = inspection
         self._passed_over: dict[int, float] = {}
         self._searched = set[int]()
-        """The objects that were read for blocks which are damaged elsewhere."""
+        """The numbers of the objects that were already searched for intact copies of damaged blocks."""
         self.turn = asyncio.Lock()
         self.old: set[int] | None = None
         """The objects that are past the minimum storage duration; None if the service has none."""
 
     async def step(self) -> int:
-        """As `BlockStore.compact`, for several objects at a time: what counts in them makes one new object."""
+        """Merge the live records of several objects into one new object, and return the number of bytes freed."""
         context, freed = self._context, 0
         async with self.turn:
             now = loop_time()
@@ -79,7 +79,10 @@ class ObjectCompaction:
         )
 
     async def _empty(self, load: SegmentLoad, *, merging: bool) -> tuple[StoredObject, int] | None:
-        """Carry what counts in an object to the spool, if that pays; return it, and the bytes that this will free."""
+        """Copy an object's live records to the spool, and return the object and the bytes that deleting it will free.
+
+        Returns None if the copy is not worthwhile, exceeds the budget, or fails.
+        """
         if (stored := await self._context.run(Lane.CARE, self._table.find, load.number)) is None:
             return None
         contents = await self._upkeep.contents(stored)
@@ -102,7 +105,10 @@ class ObjectCompaction:
         return stored, stored.name.size - carried
 
     async def _delete(self, emptied: Sequence[tuple[StoredObject, int]]) -> int:
-        """Delete objects once the bucket has all that was carried out of them; a full one loses those without any."""
+        """Delete compacted objects once their copied records are uploaded, and return the number of bytes freed.
+
+        If the bucket is full, the objects that had no live records are still deleted.
+        """
         if any(gain < stored.name.size for stored, gain in emptied):
             with suppress(BucketError, NoSpaceError):
                 await self._uploader.flush(self._context.disk.spooled)

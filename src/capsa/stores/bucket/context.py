@@ -1,4 +1,4 @@
-"""What the components of a store in a bucket share."""
+"""The dependencies that the components of a bucket store share."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ class _Months(Struct, frozen=True, array_like=True):
 
 
 class BucketContext(Struct, frozen=True):
-    """What is there before the store is open. `is_ours` tells whether a short id is this `node` or one it replaces."""
+    """The shared dependencies of a bucket store that are available before the store is opened."""
 
     requests: Requests
     table: ObjectTable
@@ -41,13 +41,15 @@ class BucketContext(Struct, frozen=True):
     workers: Workers
     clock: Clock
     node: str
+    """The short id of the local node, as it appears in object names."""
     is_ours: Callable[[str], Awaitable[bool]]
+    """Tests whether a short node id belongs to the local node, or to a lost node that it replaces."""
     segment_size: int
     damaged_objects: set[str] = set()
     """The names of the objects in which this process has found damage, or unreadable bytes."""
 
     async def run(self, lane: Lane, fn: Callable[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
-        """Run a job on a lane; what goes wrong with the disk or a database is a `CapsaError`."""
+        """Run a blocking function on a worker thread, and convert disk and database errors to `CapsaError`."""
         with reading():
             try:
                 return await self.workers.run(lane, fn, *args, **kwargs)
@@ -57,7 +59,7 @@ class BucketContext(Struct, frozen=True):
                 raise
 
     async def load_usage(self) -> None:
-        """Add the saved usage to this process's counts."""
+        """Add the request counts and traffic that earlier processes have saved to the counters of this process."""
         saved = (await self.run(Lane.DISK, self.table.facts)).get(_USAGE, b"")
         with suppress(FormatError):
             for usage in decode(_Months, saved, size_max=len(saved), grows=True).usages:
@@ -68,7 +70,10 @@ class BucketContext(Struct, frozen=True):
 
 
 class OpenSegments(Struct, frozen=True):
-    """The parts of the open segment store. The `readers` belong to their lanes, the rest to the disk lane."""
+    """The components of the open segment store on which a bucket store builds.
+
+    Each reader may only be used on its own lane (worker thread), and everything else only on the disk lane.
+    """
 
     log: SegmentLog
     index: Index

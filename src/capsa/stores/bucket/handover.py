@@ -1,4 +1,4 @@
-"""Move what a home's disk store has into its store in a bucket, such as the catalog that `recover` fetched."""
+"""Move the content of the local disk store into a bucket store, such as the catalog that `recover` fetched."""
 
 from __future__ import annotations
 
@@ -27,7 +27,10 @@ _BATCH_SIZE: Final = 8 * 1024 * 1024
 
 
 def keeps_files(disk: Disk, owner: OwnerId, node: NodeId) -> bool:
-    """Whether the disk store keeps more than `recover` leaves there: the claims and pages of the owner's computers."""
+    """Whether the local disk store contains more than `capsa recover` leaves there.
+
+    Recovery leaves only the claims and the catalog pages of the owner's computers.
+    """
     if file_status(disk, _INDEX) is None:
         return False
     open_index(disk, _INDEX).close()
@@ -42,7 +45,10 @@ def keeps_files(disk: Disk, owner: OwnerId, node: NodeId) -> bool:
 
 
 def hand_over(disk: Disk, committer: Committer) -> None:
-    """Commit the disk store's blocks, claims and releases, and remove each file then. A repeat goes on."""
+    """Copy the disk store's blocks, claims and releases to another store, and delete each segment file afterwards.
+
+    Calling this again continues an interrupted move.
+    """
     remove_index(disk, _INDEX)
     with suppress(FileNotFoundError):
         disk.remove("store/reserve")

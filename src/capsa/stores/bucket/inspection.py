@@ -27,24 +27,31 @@ from capsa.stores.index import Applied, SegmentState, value_of
 from capsa.stores.tables.queries import Place
 
 _UNREADABLE_SECONDS: Final = 2 * 86400.0
-"""An object that fails for so long, while the bucket answers, counts as lost. It is not deleted, and may return."""
+"""How long reads of an object must fail, while the bucket answers, before the object counts as lost.
+
+The object is not deleted, and may return to service.
+"""
 _LISTING_PRICE: Final = 12
-"""In GETs, at Amazon."""
+"""The price of one listing request at Amazon S3, as a multiple of the price of a GET."""
 
 _log = logging.getLogger(__name__)
 
 
 class _FailedRead(Struct):
-    """A range that could not be read `since` a time of the loop, and the `error` once a later attempt failed too."""
+    """A byte range of an object that could not be read, and is to be tried again."""
 
     start: int
     stop: int
     since: float
+    """The event loop's time of the first failure."""
     error: CapsaError | None = None
+    """The error of the latest retry; None until a retry has failed."""
 
 
 class Inspection:
-    """All methods raise `BucketError` while the bucket does not answer, and take nothing for lost then.
+    """Verifies the objects of a bucket store, and marks the blocks of missing or damaged objects as damaged.
+
+    While the bucket does not answer, all methods raise `BucketError`, and count nothing as lost.
 
     A media error (`UnreadableError`) is no such failure. It counts like wrong bytes, for the blocks that it affects.
     """
@@ -64,12 +71,12 @@ class Inspection:
         self._former_places: dict[BlockId, list[tuple[int, Record]]] = {}
         """The numbers of the objects, and the records, in which damaged blocks were stored. A cache of the table."""
         self._searched_up_to = 0
-        """The highest object when that cache was filled. A newer object may have another copy of a block."""
+        """The highest object number when `_former_places` was filled. A newer object may have another copy."""
         self.suspects: dict[int, ObjectInfo | None] = {}
         """The objects that `check_suspects` is to look at, and how the bucket described them, if it did."""
         self.patience_s = _UNREADABLE_SECONDS
         self.has_forgotten = False
-        """Whether an object was given up since this was cleared."""
+        """Whether an object with live blocks was given up as lost since the store last reset this flag."""
 
     @property
     def failure(self) -> CapsaError | None:
@@ -81,11 +88,11 @@ class Inspection:
         self._failed.setdefault(number, _FailedRead(start, stop, loop_time()))
 
     def forget_failures(self) -> None:
-        """Blame no single object: the whole bucket is down."""
+        """Discard the recorded read failures. Call this when the whole bucket is down, so no object is at fault."""
         self._failed.clear()
 
     async def vouch(self, numbers: Iterable[int]) -> None:
-        """Make sure, before a receipt, that these objects are as they were written; take out what is not."""
+        """Verify that objects are unchanged before a receipt relies on them, and quarantine any damaged blocks."""
         objects = await self._context.run(Lane.READ, lambda: [*filter(None, map(self._table.find, sorted(numbers)))])
         if len(objects) > _LISTING_PRICE:  # those of a large put are neighbours
             page = await self._requests.page(OBJECTS, after=str(objects[0].name)[:-1])
@@ -100,7 +107,10 @@ class Inspection:
         await in_parallel(vouch, objects, AT_ONCE)
 
     async def check_suspects(self) -> None:
-        """Look at the `suspects`, and repeat the failed reads. What the budget leaves out, the next listing finds."""
+        """Check the objects that seem missing or changed, and retry the failed reads.
+
+        An object that the budget does not cover is skipped, and the next listing reports it again.
+        """
         while self.suspects:
             number, info = self.suspects.popitem()
             if stored := await self._context.run(Lane.CARE, self._table.find, number):
@@ -140,7 +150,7 @@ class Inspection:
 
     @asynccontextmanager
     async def noting_failure(self, number: int, start: int, stop: int) -> AsyncIterator[None]:
-        """Go on after an error with this range of an object, unless the whole bucket is down."""
+        """Catch a failed read of an object's range, and record it for a retry. Raises if the whole bucket is down."""
         try:
             yield
         except BucketError:
@@ -148,7 +158,10 @@ class Inspection:
             self.note_failure(number, start, stop)
 
     async def scrub(self, position: int, size: int) -> Scrubbed:
-        """As `BlockStore.scrub`, by whole objects. Without budget or bucket, the position stays."""
+        """Download and verify whole objects of about `size` bytes in total, starting at the object number `position`.
+
+        The position does not advance while the bucket is down or the budget is used up.
+        """
         position, blocks, damaged = position or 1, list[Record](), list[BlockId]()
         while stored := await self._context.run(Lane.CARE, self._table.first_from, position):
             if size <= 0 or self._lease.outage:
@@ -166,9 +179,10 @@ class Inspection:
         return Scrubbed(position if stored else 0, len(blocks), size_bytes, tuple(damaged))
 
     async def check_again(self, *, with_damaged: bool, skipping: Container[str] = ()) -> None:
-        """Search the partial objects sector by sector, and `with_damaged` also check those with damaged blocks.
+        """Search the objects in which read errors have hidden records again, sector by sector.
 
-        `skipping` has names of objects. An object whose request fails is left to `check_failed`.
+        If `with_damaged` is set, the objects with damaged blocks are checked, too. `skipping` contains the names of
+        objects to leave out. An object whose request fails is left to `check_failed`.
         """
         context = self._context
         numbers = await context.run(Lane.CARE, self._table.partial_objects)
@@ -183,12 +197,12 @@ class Inspection:
     async def check(
         self, stored: StoredObject, *, by_sectors: bool = False, must_move: Callable[[Record], bool] | None = None
     ) -> list[BlockId]:
-        """Read an object whole; return its damaged blocks, which are out of service then.
+        """Download and verify a whole object, quarantine its damaged blocks, and return their ids.
 
-        The table has its claims and releases: after any damage they are written again. Blocks that count as
-        damaged, and are right here, return to service. Intact records that the table lacks are taken in. Only with
-        `by_sectors` are these also searched for between bad sectors, which can take thousands of requests.
-        The intact blocks for which `must_move` holds are written again, too.
+        After any damage, the object's claims and releases are written again from the object table. Blocks that were
+        marked as damaged but are intact here return to service, and intact records that the table lacks are added. If
+        `by_sectors` is set, such records are also searched for between bad sectors, which can take thousands of
+        requests. Intact blocks for which `must_move` returns True are written to a new object.
         """
         context = self._context
         async with self._checking:
@@ -241,7 +255,10 @@ class Inspection:
         await context.run(Lane.DISK, take)
 
     def _add_to_index(self, stored: StoredObject, records: Sequence[Record]) -> None:
-        """On the disk lane. As in any segment that is met out of order, discards and the bin do not count."""
+        """Add an object's records to the index. Runs on the disk lane.
+
+        Records that discard blocks or move them to the bin are ignored, as in any segment that is found out of order.
+        """
         applied = list[Applied]()
         for one in records:
             if one.header.kind not in (RecordKind.DISCARD, RecordKind.BIN):
@@ -251,7 +268,7 @@ class Inspection:
         self._segments.index.commit(applied, [segment])
 
     def _may_regain(self, stored: StoredObject) -> bool:
-        """Whether a check of an object may find blocks that do not count now. On the disk lane."""
+        """Whether checking an object might recover blocks that are damaged or unknown now. Runs on the disk lane."""
         return self._table.is_partial(stored.number) or bool(self._damaged_in(stored))
 
     def _damaged_in(self, stored: StoredObject) -> list[Record]:
@@ -307,7 +324,10 @@ class Inspection:
 
 
 def _find_damage(contents: Contents, data: memoryview) -> list[Record] | None:
-    """Return the blocks that are wrong in an object's bytes; None if all that counts is right, in the table too."""
+    """Return the live blocks that are damaged in an object's downloaded bytes; None if nothing is damaged.
+
+    The list is empty if only the object's summary, or a record in the object table, is damaged.
+    """
     name = contents.stored.name
     damaged = [one for one in contents.blocks if not one.matches(data[one.start : one.stop])]
     is_whole = is_summary(name, data[name.segment_size :]) and all(one.matches(one.payload) for one in contents.others)

@@ -1,4 +1,8 @@
-"""Keep a prefix to one process, as `capsa.core.bucket.writers` decides; that also shows whether the bucket answers."""
+"""Ensure that only one process writes to a bucket's prefix, by means of a marker object that acts as a lock.
+
+`capsa.core.bucket.writers` decides which of several markers wins. Checking the marker regularly also shows whether the
+bucket is reachable.
+"""
 
 from __future__ import annotations
 
@@ -20,15 +24,18 @@ from capsa.stores.bucket.context import BucketContext
 from capsa.stores.bucket.lag import LAG_SECONDS_MAX
 
 RENEW_SECONDS: Final = 20.0
-"""Between renewals while the store is busy. Nothing is confirmed, written or deleted on an older renewal."""
+"""The interval between renewals of the lease while the store is busy.
+
+Nothing is confirmed, written or deleted if the last renewal is older.
+"""
 _IDLE_SECONDS: Final = 70.0
-"""An idle store skips renewals for so long. That leaves 1,080 a day; Backblaze's free cap is 2,500 reads."""
+"""How long an idle store skips renewals. That leaves 1,080 reads a day, of the 2,500 that are free at Backblaze."""
 SETTLE_SECONDS: Final = 120.0
 """How long a new process deletes nothing: an idle earlier one needs up to 90 seconds to notice it."""
 _BUSY_SECONDS: Final = 180.0
 """How long a store counts as busy after its start, a write, or a missing marker."""
 _SILENT_SECONDS: Final = 30.0
-"""A renewal that takes longer counts as an outage until it succeeds."""
+"""The time after which an unanswered renewal of the lease counts as an outage, until it succeeds."""
 _BRIEF_SECONDS: Final = 8.0
 _LIST_SECONDS: Final = 3600.0
 _REFUSED_SECONDS: Final = 300.0
@@ -37,7 +44,10 @@ _MARKER: Final = b"A capsa node keeps its store below this prefix. Do not change
 
 
 class Lease:
-    """This process's marker. `check_unused` may object before the first marker of an empty prefix is written."""
+    """This process's exclusive right to write to a bucket's prefix, which a marker object in the bucket records.
+
+    `check_unused` is called before the first marker is written to an empty prefix, and may raise to prevent that.
+    """
 
     def __init__(
         self, context: BucketContext, process: str, check_unused: Callable[[], Awaitable[None]], settle_s: float
@@ -66,7 +76,7 @@ class Lease:
         self.ignores_markers = False
         """Whether a renewal only shows that the bucket answers. That is enough for a process that never writes."""
         self.since = math.inf
-        """Since when no other process has shown, by the loop's time; infinite while this one has no say."""
+        """The event loop's time since which no other writer was seen; infinite while the lease is not held."""
         self.found_empty = False
         """Whether the prefix had neither markers nor objects."""
         self.outage: CapsaError | None = None
@@ -76,7 +86,7 @@ class Lease:
 
     @property
     def is_settled(self) -> bool:
-        """Whether objects may be deleted: any other running process has had time to object, and none may be lost."""
+        """Whether objects may be deleted: other writers had time to notice the lease, and no loss is suspected."""
         return self.outage is None and loop_time() >= self.since + self._settle_s and not self.alarm.triggered.is_set()
 
     @property
@@ -89,7 +99,7 @@ class Lease:
 
     @property
     def may_confirm(self) -> bool:
-        """Whether the marker was checked a moment ago, and the objects were listed since it was last missing."""
+        """Whether blocks may be confirmed as stored: the lease was just renewed, and no loss is suspected."""
         return self._is_fresh and not self.alarm.triggered.is_set()
 
     @property
@@ -97,20 +107,20 @@ class Lease:
         return loop_time() < self._renewed_at + RENEW_SECONDS
 
     async def wait_until_may_confirm(self) -> None:
-        """Return once `may_confirm` holds; raises the `outage`, or why the objects cannot be listed."""
+        """Wait until blocks may be confirmed as stored. Raises if the bucket is down or cannot be listed."""
         async with self.while_up():
             while not self.may_confirm:
                 await self.renew(marking=False, unless_fresh=True)
                 await self.alarm.wait_until_clear()
 
     def check(self) -> None:
-        """Raise the `outage`, so that callers need not wait for their own."""
+        """Raise the bucket's last error if it is known to be down, so that callers need not wait for a timeout."""
         if self.outage is not None:
             raise fresh(self.outage)
 
     @asynccontextmanager
     async def while_up(self) -> AsyncIterator[None]:
-        """Raise the `outage`, also one that begins within the context."""
+        """Run the body only while the bucket is reachable. An outage interrupts the body, and raises its error."""
         self.check()
         try:
             async with asyncio.timeout(None) as waiting:
@@ -123,7 +133,7 @@ class Lease:
             raise fresh(self.outage or silence()) from None
 
     async def renew_briefly(self, *, marking: bool) -> None:
-        """As `renew`, but only note an outage. After a few seconds, silence counts as one until the next renewal."""
+        """Try for a few seconds to renew the lease, and record a failure or a timeout in `outage` without raising."""
         try:
             async with asyncio.timeout(_BRIEF_SECONDS):
                 with suppress(BucketError):
@@ -132,7 +142,7 @@ class Lease:
             self._begin_outage(silence())
 
     async def hold(self) -> None:
-        """Raise unless this process may write."""
+        """Acquire or renew the lease before a write, and raise if this process may not write."""
         self.check()
         self._busy_at = loop_time()
         await self.renew(unless_fresh=self._watched is not None and self.refusal is None)
@@ -140,9 +150,11 @@ class Lease:
             raise fresh(self.refusal)
 
     async def renew(self, *, marking: bool = True, unless_fresh: bool = False) -> None:
-        """Make sure that the marker is there; without `marking`, write no first one.
+        """Check that this process's marker is in the bucket, and write the marker if it is not.
 
-        Raises `BucketError`; and `RefusedError`, from then on always, if another process has the prefix.
+        If `marking` is False, a process that never had a marker only lists the markers. If `unless_fresh` is set,
+        nothing is done shortly after another renewal. Raises `BucketError` in an outage. Once another process has taken
+        the prefix, every call raises `RefusedError`.
         """
         async with self._turn:
             if self._stopped is not None:
@@ -211,9 +223,10 @@ class Lease:
                 self._deleted.add(other)
 
     def _watch(self, marker: Writer | None, refusal: CapsaError | None) -> None:
-        """Note the outcome of a listing: the own marker is there, or another one and a `refusal`.
+        """Record which marker to poll, and schedule the next listing of the markers.
 
-        A full bucket takes no marker, and no other process's claims either. So objects may be deleted from it.
+        `marker` is this process's own, unless `refusal` says why that could not be written. Objects may still be
+        deleted from a bucket that is too full for a marker, because it accepts no other process's claims either.
         """
         now = loop_time()
         if isinstance(refusal, BucketError):
@@ -252,7 +265,10 @@ class Lease:
         return writers
 
     async def _check_unmarked(self) -> None:
-        """Judge a prefix without markers by its objects. If all is gone, it is rather the wrong one than a loss."""
+        """Raise if the objects in a prefix without markers show that it is not this node's prefix.
+
+        If all known objects are gone, a wrong address is more likely than a total loss.
+        """
         stranger, page = "", list[ObjectInfo]()
         while page := await self._requests.page(OBJECTS, page):
             for name in filter(None, (parse_name(one.name) for one in page)):

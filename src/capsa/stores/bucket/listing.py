@@ -1,6 +1,7 @@
-"""Compare the bucket with the table: take in the objects that it lacks, and find those that are gone or changed.
+"""Compare the bucket's listing with the local object table, to find new, missing and changed objects.
 
-With an empty table, that rebuilds the store. A listing only raises a suspicion; `inspection` asks for the object.
+New objects are added, so a comparison with an empty table rebuilds the store. Missing and changed objects only become
+suspects, which `inspection` then requests one by one.
 """
 
 from __future__ import annotations
@@ -42,7 +43,7 @@ _SECTOR_SIZE: Final = 4096
 _UNCHECKED: Final = "unchecked"
 """The stamp of an object whose blocks were taken in despite its damage. It makes the next listing suspect it."""
 _NUMBER_ADOPTED_MAX: Final = 500_000_000
-"""A higher number in a name is not continued: a stray object could otherwise use up the numbers that names can have."""
+"""The highest object number that is adopted from a name, so that a stray object cannot use up all numbers."""
 
 _log = logging.getLogger(__name__)
 
@@ -58,10 +59,11 @@ class Found(NamedTuple):
 
 
 class Listing:
-    """One comparison, which calls `take_in` on the disk lane.
+    """One comparison of a bucket's listing with the local object table.
 
-    Objects up to the number `settled` were given up once, or are another process's: they are read whole.
-    Objects that were written before the Unix time `old_before` count as old.
+    `take_in` is called on the disk lane with the objects that the table lacks. Unknown objects with numbers up to
+    `settled` are read in full, because they were once given up or belong to another process. Objects that were written
+    before the Unix time `old_before` count as old.
     """
 
     def __init__(
@@ -80,17 +82,20 @@ class Listing:
         self._reading_whole = asyncio.Lock()
         self.objects = 0
         self.old = set[int]()
-        """The numbers of the old objects that the table already had."""
+        """The numbers of the known objects that were written before `old_before`."""
         self.suspects: dict[int, ObjectInfo | None] = {}
         self.postponed = False
         """Whether an object was left out that may be an upload under way."""
         self.unreadable = list[str]()
         """The names of the objects that were left out because requests for them failed. They may be intact."""
         self.error = BucketError("")
-        """That of the last unreadable object."""
+        """The error of the last object that could not be read."""
 
     async def compare(self) -> None:
-        """Go through the bucket; `BucketError` if it stops answering. What was taken in until then stays."""
+        """List all objects, add the new ones to the table, and collect the missing or changed ones in `suspects`.
+
+        Raises `BucketError` if the bucket stops answering. The objects that were added until then stay.
+        """
         after, page = "", list[ObjectInfo]()
         while page := await self._context.requests.page(OBJECTS, page):
             await self._compare(page, after, page[-1].name)
@@ -164,7 +169,7 @@ class Listing:
 
 
 def add_found(context: BucketContext, found: Sequence[Found]) -> None:
-    """Put objects into the table, behind all segments that are there. On the disk lane."""
+    """Add objects to the object table, numbered after all existing segments. Runs on the disk lane."""
     number, objects = max((context.table.highest(), *context.disk.spooled)), []
     for name, stamp, records, _ in found:
         number = max(number + 1, name.number if name.number <= _NUMBER_ADOPTED_MAX else 0)

@@ -1,4 +1,7 @@
-"""List, read and replace the objects of `capsa.core.bucket.network_state`."""
+"""List, read and replace the objects in which a bucket stores the membership and the catalog heads.
+
+`capsa.core.bucket.network_state` defines their format.
+"""
 
 from __future__ import annotations
 
@@ -21,7 +24,7 @@ from capsa.stores.bucket.requests import Requests
 
 _LISTED_MAX: Final = 100_000
 _UPLOAD_RATE: Final = 50_000
-"""Bytes a second that a first attempt must reach."""
+"""The upload rate, in bytes per second, from which the timeout of a first attempt is computed."""
 
 
 async def list_network_states(requests: Requests) -> dict[NetworkStateName, int]:
@@ -44,7 +47,7 @@ async def read_network_state(requests: Requests, secrets: Sequence[bytes]) -> Ne
 async def replace_network_states(
     requests: Requests, older: Sequence[NetworkStateName], state: NetworkState, secrets: Sequence[bytes], key: bytes
 ) -> None:
-    """Write a state under a random `key`, and only then delete the `older` ones."""
+    """Upload a new network state, and only then delete the older ones. `key` is a random encryption key."""
     name = NetworkStateName(older[-1].number + 1 if older else 1, state.fingerprint(secrets))
     data = seal_network_state(state, secrets, name, key)
     await requests.put(str(name), [data], len(data) / _UPLOAD_RATE)

@@ -22,25 +22,25 @@ _WINDOW_SIZE: Final = 4 * 1024 * 1024
 _WINDOWS_AHEAD: Final = 6
 _WINDOWS_MAX: Final = 8
 _WIDE_WINDOWS_MAX: Final = 16
-"""Enough for the 32 MiB that a restore asks for at once, and for the windows ahead of these."""
+"""The number of read-ahead windows of a wide reader: for the 32 MiB that a restore requests at once, and beyond."""
 OBJECTS_AHEAD: Final = 2
 _IDLE_SECONDS: Final = 5.0
-"""After which a window is dropped that no read came near."""
+"""How long a read-ahead window stays in memory while no read comes near it."""
 _HISTORY: Final = 128
 _HISTORY_SECONDS: Final = 10.0
 _WINDOWS_JUDGED: Final = 4
 _DENSE_SHARE: Final = 0.7
-"""Reads are in order if they took this share of the `_WINDOWS_JUDGED` windows before."""
+"""The fraction of the preceding `_WINDOWS_JUDGED` windows that must have been read for read-ahead to start."""
 
 _Key: TypeAlias = tuple[ObjectName, int]
 """An object, and the offset of a window in it."""
 
 
 class RangeReader(TaskOwner):
-    """Keeps a few windows in memory, for seconds.
+    """Reads byte ranges of objects, and prefetches fixed-size windows of them during sequential reads.
 
-    A block that finds no room for its window costs a request of its own. A reader that `is_wide` avoids that with
-    twice the memory. It does not download more windows at once.
+    A few windows stay in memory for some seconds. When all are in use, a block outside them costs a request of its own.
+    `is_wide` avoids that with twice the memory, but does not download more windows at once.
     """
 
     def __init__(self, requests: Requests, segment_size: int, *, is_wide: bool = False) -> None:
@@ -49,7 +49,7 @@ class RangeReader(TaskOwner):
         self._size = min(_WINDOW_SIZE, segment_size // _WINDOWS_JUDGED)
         self._windows_max = _WIDE_WINDOWS_MAX if is_wide else _WINDOWS_MAX
         self._trail_size = self._size * (2 * _WIDE_WINDOWS_MAX if is_wide else _WINDOWS_JUDGED)
-        """A read drops the windows that it has passed by less than this. Earlier ones may serve another reader."""
+        """The distance in bytes behind a read within which windows are dropped. Earlier ones may serve other reads."""
         self._downloading = asyncio.Semaphore(_WINDOWS_MAX)
         self._history = deque[tuple[int, int, float]](maxlen=_HISTORY)
         """Position in the whole log, size and time of the last reads."""
@@ -63,7 +63,11 @@ class RangeReader(TaskOwner):
     async def read_block(
         self, stored: StoredObject, start: int, stop: int, following: Sequence[StoredObject]
     ) -> Buffer:
-        """As `read`, from windows if they have it. A block that is asked for again comes from the bucket."""
+        """Read a block's byte range, from the read-ahead windows if possible, and prefetch if reads are sequential.
+
+        `following` contains the next objects, into which read-ahead may continue. A block that was read a moment ago is
+        downloaded again.
+        """
         position, now = self._position(stored, start), loop_time()
         recent = {at: size for at, size, then in self._history if now - then < _HISTORY_SECONDS}
         self._history.append((position, stop - start, now))
@@ -95,13 +99,13 @@ class RangeReader(TaskOwner):
     def _behind(
         self, stored: StoredObject, start: int, following: Sequence[StoredObject]
     ) -> Iterator[tuple[StoredObject, int]]:
-        """Yield the windows that begin behind an offset."""
+        """Yield the object and offset of each read-ahead window that begins after the offset `start`."""
         for one in (stored, *following):
             first = (start // self._size + 1) * self._size if one is stored else 0
             yield from ((one, offset) for offset in range(first, one.name.segment_size, self._size))
 
     def _open(self, stored: StoredObject, offset: int) -> None:
-        """Begin to fetch a window if there is room, or keep it for longer."""
+        """Start to download a read-ahead window if the limit allows, or extend its lifetime if it exists."""
         key = (stored.name, offset)
         if key in self._windows:
             task = self._drop(key)

@@ -28,7 +28,7 @@ from capsa.stores.bucket.lag import ABSENCE_SECONDS, may_lag, poll, wait_until_s
 R = TypeVar("R")
 
 AT_ONCE: Final = 32
-"""Small reads that one caller has under way: a thousand proofs are due within ten seconds."""
+"""The number of small reads that one caller runs in parallel. An audit needs a thousand within ten seconds."""
 _ANSWER_SECONDS: Final = (6.0, 12.0, 24.0, 30.0)
 """How long each attempt may wait for an answer, besides the time for its size."""
 _LAGGING_FACTOR: Final = 5
@@ -39,9 +39,9 @@ _PAGE_SECONDS: Final = 2.0
 _LAGGING_OBJECTS_SECONDS: Final = 30.0
 """The extra time for listing an eventually consistent bucket's objects. A cloud drive lists all of them at once."""
 _DOWNLOAD_RATE: Final = 200_000
-"""Bytes a second that a first attempt must reach. Each further one has twice the time."""
+"""The download rate, in bytes per second, that sets a first attempt's timeout. Each retry has twice the time."""
 _PAUSES: Final = (0.25, 1.0, 4.0)
-"""Most seconds before each repeat."""
+"""The maximum pause before each retry, in seconds."""
 _PIECES_AT_ONCE: Final = 16
 """Into how many pieces an unreadable range is divided in one step. Each read of a bad sector can take seconds."""
 
@@ -57,7 +57,7 @@ class Salvaged(Struct, frozen=True):
 
 
 class Requests:
-    """A bucket's methods, which raise only once four attempts have failed.
+    """Wraps a bucket with timeouts, retries and usage counters. A method raises after four failed attempts.
 
     A read from a drive has one long attempt instead. The drive repeats it by itself, and further attempts would only
     wait behind the first one.
@@ -75,7 +75,7 @@ class Requests:
         """The names of the objects that should exist, and that no listing has shown since they were noted."""
         self.may_lag = may_lag(bucket)
         self.months: dict[str, Usage] = {}
-        """All are kept, so that a clock that jumps there and back renews no budget."""
+        """The request counts and traffic by month. All months are kept, so that clock jumps cannot renew a budget."""
         self.is_versioned: bool | None = None
         """Whether any object that was read had a version id; None until one was read."""
 
@@ -86,7 +86,7 @@ class Requests:
 
     @property
     def usage(self) -> Usage:
-        """Return that of this month."""
+        """Return the request counts and traffic of the current month."""
         month = month_of(self._clock.now())
         return self.months.setdefault(month, Usage(month))
 
@@ -179,7 +179,10 @@ class Requests:
         return found
 
     async def look_up(self, name: str) -> ObjectInfo | None:
-        """Return how an object is now. This reads a byte, since the answer to a HEAD names no cause."""
+        """Return an object's current metadata; None if the object does not exist.
+
+        This reads one byte, because the response to a HEAD request does not give the cause of a failure.
+        """
         try:
             found = await self.get(name, 0, 1)
         except UnreadableError:
@@ -218,7 +221,10 @@ class Requests:
         return b"".join(pieces)
 
     async def page(self, folder: str, last: Sequence[ObjectInfo] = (), *, after: str = "") -> list[ObjectInfo]:
-        """Return the page of a folder that follows the `last` one, or else the name `after`; empty at the end."""
+        """Return the next page of a folder's listing, which is empty at the end.
+
+        `last` is the previous page. Without it, the listing begins after the name in `after`.
+        """
         after = last[-1].name if last else after
 
         async def attempt() -> list[ObjectInfo]:

@@ -1,4 +1,7 @@
-"""A `Bucket` of an S3 service, by obstore: plain PUT, ranged GET, ListObjectsV2 and DELETE, which all of them have."""
+"""A `Bucket` for S3 services, built on obstore.
+
+It uses only the requests that all services support: plain PUT, ranged GET, ListObjectsV2 and DELETE.
+"""
 
 from __future__ import annotations
 
@@ -26,9 +29,15 @@ _CODE: Final = re.compile(r"<Code>([A-Za-z.]{1,64})</Code>")
 _MESSAGE: Final = re.compile(r"<Message>([^<]*)")
 _REGION: Final = re.compile(r"<Region>([\w-]{1,63})</Region>", re.ASCII)
 _FULL: Final = re.compile(r"quota|storage ?full|storage cap|insufficient ?(storage|capacity)", re.IGNORECASE)
-"""S3 has no quotas, so each service has its own words. Garage and Backblaze say them with AccessDenied."""
+"""Matches the errors by which services report a full quota.
+
+S3 defines no such error, so each service has its own words. Garage and Backblaze send them with AccessDenied.
+"""
 _WANTS_CHECKSUM: Final = re.compile(r"Content-MD5|x-amz-checksum", re.IGNORECASE)
-"""Object Lock demands a checksum with each write. Some other services refuse one, so it is sent only on demand."""
+"""Matches the error by which a bucket with Object Lock demands a checksum with each write.
+
+Some other services refuse checksums, so they are only sent after this error.
+"""
 _WASABI_DAYS: Final = 90
 """Wasabi's minimum storage duration for pay-as-you-go accounts."""
 _CAUSES: Final = {
@@ -46,7 +55,7 @@ _calls: Final = set[object]()
 
 
 def _watched(call: _Call) -> _Call:
-    """Return a future of obstore, which `_wait_for_calls` then knows. Keep no reference to it after awaiting it.
+    """Register an obstore future for `_wait_for_calls`, and return it. Keep no reference to it after awaiting it.
 
     obstore's functions return such futures, whereas the methods of its stores hide them in coroutines.
     """
@@ -69,7 +78,7 @@ def _wait_for_calls() -> None:
 
 
 class S3Bucket:
-    """The prefix `s3://BUCKET/PREFIX`, at Amazon unless there is an `endpoint`.
+    """A `Bucket` for the objects below `s3://BUCKET/PREFIX`. If `endpoint` is empty, the service is Amazon S3.
 
     `credentials` is called again whenever the service refuses them. `authorities` are further certificates (PEM).
     """
@@ -90,7 +99,7 @@ class S3Bucket:
         self.billed_days_min = _WASABI_DAYS if (urlsplit(endpoint).hostname or "").endswith(".wasabisys.com") else 0
 
     def check(self) -> None:
-        """Raise `UsageError` without obstore or credentials. Sends nothing."""
+        """Raise `UsageError` if obstore is not installed or the credentials are missing. Sends no request."""
         self._connect()
 
     async def put(self, name: str, pieces: Sequence[bytes]) -> str:
@@ -139,7 +148,10 @@ class S3Bucket:
 
     @contextmanager
     def _asking(self, *, writing: bool = False) -> Iterator[S3Store]:
-        """Give the client, and turn its errors into ours. Theirs quote the service, which may repeat the key."""
+        """Provide the obstore client for one request, and translate its errors into capsa's.
+
+        The original errors are dropped because they quote the service, which may repeat the access key.
+        """
         try:
             client = self._connect() if self._client is None else self._client[0]
             try:
@@ -194,7 +206,10 @@ class S3Bucket:
 
 @contextmanager
 def _without_aws_variables() -> Iterator[None]:
-    """Hide them from obstore, which would add another token, endpoint or encryption key to what it is given."""
+    """Temporarily hide the `AWS_*` environment variables from obstore.
+
+    It would otherwise add their token, endpoint or encryption key to the configuration that it is given.
+    """
     overridden = ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY")
     hidden = {name: value for name, value in os.environ.items() if name.startswith("AWS_") and name not in overridden}
     for name in hidden:
@@ -207,7 +222,7 @@ def _without_aws_variables() -> Iterator[None]:
 
 
 def _explain(text: str, *, writing: bool) -> CapsaError:
-    """Return what an error of obstore means."""
+    """Translate the text of an obstore error into a capsa error with a hint."""
     status, code, message = (_find(pattern, text) for pattern in (_STATUS, _CODE, _MESSAGE))
     said = f"{status} {code}".strip()
     if code == "AuthorizationHeaderMalformed" or "BareRedirect" in text:

@@ -1,6 +1,7 @@
-"""The disk under a store in a bucket: a segment is a file until it is uploaded, and from then on its summary.
+"""The spool: the local folder in which a bucket store's segment files wait for their upload.
 
-So the segment store writes, recovers and reads claims as on any disk. Synchronous, as every `Disk`.
+After the upload, a segment's summary in the object table stands in for the file. The segment store can therefore write,
+recover and read claims as on any disk. All calls are synchronous, as in every `Disk`.
 """
 
 from __future__ import annotations
@@ -23,7 +24,7 @@ SPOOL: Final = f"{FOLDER}/segments"
 
 
 class SpoolDisk:
-    """A home's disk, on which the objects of a table seem to lie beside the files of the spool."""
+    """A `Disk` that presents uploaded objects as read-only segment files, next to those that await their upload."""
 
     def __init__(self, disk: Disk, table: ObjectTable) -> None:
         self._disk = disk
@@ -77,7 +78,10 @@ def _number_of(name: str) -> int | None:
 
 
 class _Summary(SummarisedFile):
-    """A `DiskFile` of which one header or payload can be read at a time. That of a block reads as empty."""
+    """A read-only `DiskFile` that emulates an uploaded segment from its summary in the object table.
+
+    Each read returns one header or one payload. The payload of a block reads as empty.
+    """
 
     def __init__(self, table: ObjectTable, stored: StoredObject) -> None:
         self._table = table

@@ -1,8 +1,9 @@
-"""The segment store in a bucket.
+"""A block store that writes segments to a local spool, and uploads them to a bucket.
 
-`put` and `release` return once the spool has their records. `claim`, `claimed`, `present` and `retained` also
-wait for the bucket. While that does not answer they raise `BucketError`: a block is missing only if it says so.
-After the marker was missing, they wait until the objects were listed and the lost ones taken out.
+`put` and `release` return once their records are in the spool. `claim`, `claimed`, `present` and `retained` also wait
+for the upload. During an outage they raise `BucketError`, because a block only counts as missing if the bucket says so.
+If the writer's marker has disappeared, they wait until the objects have been listed and the lost ones removed from the
+index.
 """
 
 from __future__ import annotations
@@ -51,16 +52,16 @@ from capsa.stores.tables.schema import DAMAGES
 _LIST_SECONDS: Final = 6 * 3600.0
 _SOON_SECONDS: Final = 3 * RENEW_SECONDS
 _AGAIN_SECONDS: Final = 1800.0
-"""Between looks at objects that are in doubt."""
+"""The interval between checks of the objects that seem missing, changed or unreadable."""
 _SAVE_SECONDS: Final = 300.0
 _ALARM_PAUSE_SECONDS_MAX: Final = 300.0
 _PROBE_SECONDS: Final = 3.0
 _BOUNDLESS: Final = 2**50
 _REBUILD_ROUNDS: Final = 4
 _UNREADABLE_SHARE: Final = 10
-"""A rebuild does without one object in so many that fail in every round. With more, the service is at fault."""
+"""A rebuild tolerates one unreadable object per this number of objects. If more fail, the service is at fault."""
 _LOCATION: Final = "location"
-"""The table's fact that says with which bucket it was compared in full."""
+"""The name under which the object table records the bucket with which it was last compared in full."""
 
 _log = logging.getLogger(__name__)
 
@@ -88,10 +89,11 @@ class BucketStore(SegmentStore):
         rebuilding: bool = False,
         settle_s: float = SETTLE_SECONDS,
     ) -> None:
-        """`predecessors` returns the nodes whose prefix this one may take over.
+        """Set up the store without contacting the bucket.
 
-        Unless it is `serving`, it takes the prefix only when it has something to write. It deletes nothing in the first
-        `settle_s` seconds after that. `rebuilding` makes table and index anew when it opens.
+        `predecessors` returns the nodes whose prefix this node may take over. If `serving` is False, the store acquires
+        the lease on the prefix only when it has something to write. It deletes nothing in the first `settle_s` seconds
+        of the lease. If `rebuilding` is set, `open` rebuilds the object table and the index from the bucket.
         """
         self._table = ObjectTable()
         self._spool = SpoolDisk(disk, self._table)
@@ -125,7 +127,7 @@ class BucketStore(SegmentStore):
         self._object_compaction: ObjectCompaction
         self.budget = budget
 
-    # --- how it is
+    # --- status
 
     @property
     def failure(self) -> CapsaError | None:
@@ -147,7 +149,7 @@ class BucketStore(SegmentStore):
 
     @property
     def requests(self) -> Requests:
-        """Return the way to other objects below the prefix. Call `hold` before writing any."""
+        """Return the bucket's client, for access to other objects below the prefix. Call `hold` before any write."""
         return self._context.requests
 
     @property
@@ -161,7 +163,7 @@ class BucketStore(SegmentStore):
 
     @property
     def spool_size(self) -> int:
-        """Return the bytes that are not in the bucket yet."""
+        """Return the number of bytes that are waiting for their upload."""
         return self._uploader.size
 
     async def is_versioned(self) -> bool:
@@ -175,14 +177,14 @@ class BucketStore(SegmentStore):
         return bool(requests.is_versioned)
 
     def space(self) -> tuple[int, int]:
-        """Return free and total bytes: no bound, while the home's disk has room for spool and index."""
+        """Return the free and total bytes: practically unlimited, unless the local disk is too full for the spool."""
         free, total = self._spool.space()
         return (_BOUNDLESS, _BOUNDLESS) if free > 4 * SPOOL_SEGMENTS * self._segment_size else (free, total)
 
     # --- opening
 
     async def open(self) -> None:
-        """Open it, also while the bucket is down. Without the table, or at a new address, it must answer."""
+        """Open the store. The bucket may be down, unless the object table is missing or the address has changed."""
         context, lease = self._context, self._lease
         if self._rebuilding or await context.run(Lane.DISK, file_status, self._spool, TABLE_NAME) is None:
             await lease.renew(marking=self._serving)  # first, so that a mistyped address leaves nothing behind
@@ -216,12 +218,15 @@ class BucketStore(SegmentStore):
         return max(0, await self._read(self._reading.index.segments_size) - self.spool_size)
 
     async def count(self) -> Rebuilt:
-        """Return what it holds."""
+        """Return the numbers of segments, blocks, claims and damaged blocks in the store."""
         stats, loads = await self.stats(), await self._read(self._reading.index.loads)
         return Rebuilt(len(loads), stats.blocks, stats.claims, len(await self.damaged()))
 
     def _open_table(self) -> bytes | None:
-        """Open the table, anew if it is damaged; return the location that it is of, or None if it is incomplete."""
+        """Open the object table, and return the location of the bucket that it describes; None if it is incomplete.
+
+        A damaged table is replaced with an empty one.
+        """
         self._spool.make_folder(SPOOL)
         self.reserve.make_way()
         try:
@@ -241,10 +246,11 @@ class BucketStore(SegmentStore):
         return location
 
     async def _fill_table(self) -> dict[int, ObjectInfo | None]:
-        """Compare the table with the whole bucket; return the objects that are in doubt."""
+        """Update the object table from a full listing, and return the objects that seem missing or changed."""
         context = self._context
         await self._lease.renew(marking=self._serving)
-        await context.run(Lane.DISK, self._table.forget_stamps)  # another service has others
+        # Another service gives the same objects other ETags.
+        await context.run(Lane.DISK, self._table.forget_stamps)
         for _ in range(_REBUILD_ROUNDS):
             listing = Listing(context, self._lease, partial(add_found, context), settled=0)
             await listing.compare()
@@ -286,7 +292,7 @@ class BucketStore(SegmentStore):
         await super().close()
         await self._workers.run(Lane.DISK, self._table.close)
 
-    # --- what runs beside the callers
+    # --- background tasks
 
     async def run(self) -> None:
         async with flat_task_group() as group:
@@ -354,7 +360,7 @@ class BucketStore(SegmentStore):
             await asyncio.sleep(RENEW_SECONDS)
 
     async def compare(self) -> None:
-        """List the bucket now: take in objects that the store lacks, and take out what is gone or changed."""
+        """List the bucket, add unknown objects to the store, and mark the blocks of lost objects as damaged."""
         context, alarm = self._context, self._lease.alarm
         async with self._object_compaction.turn:
             await self._lease.renew(marking=self._serving)
@@ -379,7 +385,7 @@ class BucketStore(SegmentStore):
             _log.warning("%d objects in the bucket cannot be read: %s", len(listing.unreadable), listing.error.message)
 
     def _take_in(self, found: Sequence[Found]) -> None:
-        """Add objects to the open store, as an opening would find them."""
+        """Add newly found objects to the object table, and index their records as startup recovery would."""
         assert self._carrier is not None
         self._carrier.seal()
         add_found(self._context, found)
@@ -436,7 +442,10 @@ class BucketStore(SegmentStore):
         return bytes(data), length
 
     async def _fetch(self, block: BlockId, offset: int, size: int | None) -> tuple[Buffer, int]:
-        """Return a sample, or without a `size` the whole block, and its length. It may move while it is read."""
+        """Read part of a block, or all of it if `size` is None, and return the bytes and the block's length.
+
+        The read is repeated if an upload or compaction moves the block meanwhile.
+        """
         for _ in range(3):
             if (located := await self._read(self._locate, block)) is None:
                 try:
@@ -469,7 +478,7 @@ class BucketStore(SegmentStore):
         raise BucketError("The bucket has an object at one moment, and not at the next.", WAIT_HINT)
 
     def _locate(self, block: BlockId) -> tuple[Place, list[StoredObject]] | None:
-        """Return a block's place, and the objects from its own on; None if it is in the spool, or not here."""
+        """Return a block's location, and its object followed by the next ones; None if it is spooled or unknown."""
         if (place := self._reading.index.place(block)) is None:
             return None
         objects = self._table.starting_at(place.segment, 1 + OBJECTS_AHEAD)
@@ -492,7 +501,10 @@ class BucketStore(SegmentStore):
     def _stretches(
         self, blocks: Sequence[BlockId], size_max: int
     ) -> Iterator[tuple[StoredObject, dict[Place, BlockId]]]:
-        """Yield the first blocks up to `size_max` bytes, as far as they are in objects: neighbours together."""
+        """Group the leading blocks, up to `size_max` bytes, into runs that one ranged request can download.
+
+        Blocks that are not uploaded yet are left out.
+        """
         places, ids = self._reading.index.places(blocks), dict[Place, BlockId]()
         for block in filter(places.__contains__, blocks):
             if (size_max := size_max - places[block].length) >= 0:

@@ -1,6 +1,7 @@
-"""The table of objects: each one's name and summary, so that only the payloads of blocks cost a request.
+"""The object table: a local SQLite cache of the name and the summary of each object in the bucket.
 
-It is an SQLite database that can be rebuilt from the bucket. Synchronous, from any lane.
+With it, only the payloads of blocks cost a request. It can be rebuilt from the bucket. All calls are synchronous and
+thread-safe.
 """
 
 from __future__ import annotations
@@ -33,32 +34,34 @@ CREATE TABLE facts (name TEXT PRIMARY KEY, value BLOB NOT NULL);
 """
 _SPAN: Final = 2**32
 _PARTIAL: Final = "partial object "
-"""With an object's number, the name of the fact that marks the object as partial."""
+"""The prefix of the entries in the `facts` table that mark objects in which a read error has hidden records."""
 
 
 @dataclass(frozen=True, slots=True)
 class StoredObject:
-    """An object, with the `number` and `secret` that its segment has in the index.
-
-    Two writers may give the same number to their objects, so this one may be higher than that in the name. `stamp`
-    is that of its `ObjectInfo` when it was written or checked last; empty if unknown.
-    """
+    """An object in the bucket, as the local object table records it."""
 
     number: int
+    """The number of the object's segment in the index.
+
+    It may be higher than the number in the object's name, because two writers may have used the same number.
+    """
     name: ObjectName
     stamp: str
+    """The object's size and ETag when it was last written or checked; empty if unknown."""
     secret: bytes = field(repr=False)
+    """The secret that the index records for the object's segment."""
 
     def place(self, record: Record) -> Place:
         return Place(self.number, record.start, record.header.length)
 
     def is_unchanged(self, info: ObjectInfo | None) -> bool:
-        """Whether the bucket describes it as expected."""
+        """Whether the object exists, and the bucket reports the recorded size and ETag for it."""
         return info is not None and (info.stamp == self.stamp if self.stamp else info.size == self.name.size)
 
 
 class ObjectTable:
-    """Raises what the index does (`capsa.stores.tables.schema.ERRORS`)."""
+    """The local database of a bucket's objects and their records. Raises `capsa.stores.tables.schema.ERRORS`."""
 
     def __init__(self) -> None:
         self._connection: apsw.Connection | None = None
@@ -66,7 +69,7 @@ class ObjectTable:
         self._parse_name = lru_cache(maxsize=64)(parse_name)
 
     def open(self, disk: Disk) -> None:
-        """Open or make it; `HomeError` if a newer capsa did."""
+        """Open or create the database. Raises `HomeError` if a newer capsa has written it."""
         self._connection = db = disk.database(TABLE_NAME, durable=True)
         version = db.pragma("user_version")
         if version > _VERSION:
@@ -149,7 +152,7 @@ class ObjectTable:
         return self._objects("number >= ? ORDER BY number LIMIT ?", number, count)
 
     def between(self, after: str, last: str) -> list[StoredObject]:
-        """Return the objects whose names come after one, up to and including another."""
+        """Return the objects with `after < name <= last`."""
         return self._objects("name > ? AND name <= ?", after, last)
 
     def records(self, number: int, start: int = 0, stop: int = _SPAN) -> list[Record]:

@@ -1,4 +1,4 @@
-"""What inspection and compaction share: the month's budget, and carrying an object's records to the spool."""
+"""The code that inspection and compaction share: the monthly budget, and copying an object's records to the spool."""
 
 from __future__ import annotations
 
@@ -18,16 +18,18 @@ from capsa.stores.relocation import LISTS, IntactRecord, counting_list
 
 
 class Contents(Struct, frozen=True):
-    """The records of an object that still count; `lists_size` is what its lists of ids take when carried over."""
+    """The live records of an object, which must be copied elsewhere before the object is deleted."""
 
     stored: StoredObject
     blocks: list[Record]
     others: list[Record]
+    """The live records that are not blocks: claim parts, releases and lists of block ids."""
     lists_size: int
+    """The number of bytes that the lists of block ids will take when they are copied."""
 
 
 class Upkeep:
-    """Asks nothing of the bucket itself."""
+    """Tracks the monthly maintenance budget, and moves live records out of objects. It sends no requests itself."""
 
     def __init__(self, context: BucketContext, segments: OpenSegments, uploader: Uploader, budget: Budget) -> None:
         self._context = context
@@ -38,11 +40,14 @@ class Upkeep:
         self._budget = budget
 
     def allows(self, size: int, requests: int, *, scrubbing: bool = False) -> bool:
-        """Whether the budget has so many bytes and requests left."""
+        """Whether this month's maintenance budget still covers the given number of bytes and requests."""
         return allows(self._budget, self._context.requests.usage, size, requests, scrubbing=scrubbing)
 
     async def spend(self, size: int, requests: int, *, scrubbing: bool = False, urgent: bool = False) -> bool:
-        """Take from the budget, durably and in advance; return False if it has too little, unless this is `urgent`."""
+        """Charge bytes and requests to the maintenance budget, durably and before they are used.
+
+        Returns False and charges nothing if too little is left. If `urgent` is set, the budget may be exceeded.
+        """
         if not (urgent or self.allows(size, requests, scrubbing=scrubbing)):
             return False
         usage = self._context.requests.usage
@@ -52,7 +57,7 @@ class Upkeep:
         return True
 
     async def contents(self, stored: StoredObject) -> Contents:
-        """Return what counts in an object, by table and index."""
+        """Return an object's live records, according to the object table and the index."""
         return await self._context.run(Lane.CARE, self._contents, stored)
 
     def _contents(self, stored: StoredObject) -> Contents:
@@ -71,9 +76,10 @@ class Upkeep:
     async def carry(
         self, contents: Contents, records: Sequence[Record], data: bytes, start: int
     ) -> tuple[list[BlockId], int]:
-        """Move records to the spool, from the table or from the object's `data`, which begins at `start`.
+        """Copy records of an object to the spool, and return the blocks found damaged and the bytes written.
 
-        Returns the blocks that are damaged instead, and the bytes written.
+        The payloads come from the object table or from `data`, which holds the object's bytes from the offset `start`.
+        Damaged records are quarantined.
         """
 
         def carry() -> tuple[list[BlockId], int]:

@@ -1,4 +1,4 @@
-"""Make an object of each segment in the spool, and keep the spool small enough for receipts to come in time."""
+"""Upload each segment in the spool as an object, and keep the spool small enough for receipts to be sent in time."""
 
 from __future__ import annotations
 
@@ -27,28 +27,34 @@ from capsa.stores.index import SegmentState
 from capsa.stores.log import segment_name
 
 SPOOL_SEGMENTS: Final = 6
-"""Blocks wait while so many segments' worth is in the spool. Claims and releases have as much again."""
+"""The size of the spool, in segments, at which puts of blocks wait. Claims and releases may fill twice as much."""
 _SPOOL_SECONDS: Final = 10.0
-"""They also wait while it takes longer to upload: a home waits 30 seconds for its receipt."""
+"""The longest upload backlog at which blocks are still accepted. An owner's node waits 30 seconds for a receipt."""
 _SPOOL_SIZE_MIN: Final = 1024 * 1024
 _AT_ONCE: Final = 3
 _LAGGING_AT_ONCE: Final = 5
-"""In place of that, for a bucket that may lag. Each upload to it spends about six round trips without sending data."""
+"""The number of parallel uploads to an eventually consistent bucket, where each idles for about six round trips."""
 _FIRST_RATE: Final = 2_000_000
-"""Bytes a second that are assumed until an upload has shown them."""
+"""The upload rate, in bytes per second, that is assumed until it has been measured."""
 _RATE_MIN: Final = 50_000
 _IDLE_SECONDS: Final = 60.0
-"""Without a write for so long, a segment is uploaded though it is not full and no receipt waits for it."""
+"""The time without writes after which a segment is uploaded, although it is not full and no receipt waits for it."""
 _REPAIR_IDLE_SECONDS: Final = 5.0
-"""The same after a repair. Owners already have receipts for repaired blocks, so none of them asks for the upload."""
+"""The time without writes after which a segment with repaired blocks is uploaded.
+
+It is short because the owners already have receipts for these blocks, so nobody asks for the upload.
+"""
 _PAUSE_SECONDS: Final = 5.0
 _PAUSE_SECONDS_MAX: Final = 300.0
 _SPOOL: Final = 0
-"""In place of a segment's number, for a failure of the spool as a whole."""
+"""The pseudo segment number under which a failure of the whole spool is recorded."""
 
 
 class Uploader:
-    """Uploads while `run` runs. A failed upload is tried again for ever; its callers get the error meanwhile."""
+    """Uploads the spool's segments to the bucket in the background.
+
+    A failed upload is retried indefinitely. Callers that wait for it get its error in the meantime.
+    """
 
     def __init__(self, context: BucketContext, segments: OpenSegments, lease: Lease) -> None:
         self._context = context
@@ -63,7 +69,7 @@ class Uploader:
         self._at_once = _LAGGING_AT_ONCE if context.requests.may_lag else _AT_ONCE
         self._sending = asyncio.Semaphore(self._at_once)
         self._wanted = 0
-        """The last segment that is not to wait until it is full."""
+        """The number up to which segments are uploaded even if they are not full."""
         self._has_repairs = False
         """Whether repaired blocks were written since the spool was last idle."""
         self._failures: dict[int, CapsaError] = {}
@@ -86,7 +92,10 @@ class Uploader:
 
     @asynccontextmanager
     async def writing(self, size: int, *, blocks: bool, is_repair: bool = False) -> AsyncIterator[None]:
-        """Wait for room in the spool for what is written within the context; raises the `failure` if there is none."""
+        """Wait for space in the spool, and reserve `size` bytes of it for the write in the body.
+
+        Raises the upload error if the spool is full and cannot be uploaded.
+        """
         await self._until(lambda: self.size + self._unseen + self._coming < self._limit(blocks=blocks))
         self._coming += size
         try:
@@ -102,7 +111,7 @@ class Uploader:
         return min(most, max(_SPOOL_SIZE_MIN, self._rate * _SPOOL_SECONDS)) if blocks else 2 * most
 
     async def flush(self, segments: Iterable[int]) -> None:
-        """Wait until these segments have left the spool, by upload or by loss; raises the `failure`."""
+        """Upload the given segments now, and wait until each is uploaded or lost. Raises if uploads are failing."""
         if waiting := self._disk.spooled.intersection(segments):
             self._wanted = max(self._wanted, *waiting)
             self.wake()
@@ -138,7 +147,8 @@ class Uploader:
         return ready
 
     def _look(self, busy: frozenset[int], wanted: int, limit: float) -> tuple[int, list[SegmentState]]:
-        segments, free = self._segments, self._at_once + 1 - len(busy)  # one more waits, so that the line never does
+        # One extra upload is queued, so that the connection is never idle.
+        segments, free = self._segments, self._at_once + 1 - len(busy)
         segments.guard.check_pins()
         states = [state for number in sorted(self._disk.spooled) if (state := segments.index.segment(number))]
         for number in self._disk.spooled - {state.number for state in states}:  # emptied, or never committed
@@ -210,7 +220,10 @@ class Uploader:
         self._segments.index.commit([(one.header, stored.place(one), None) for one in summary], [state])
 
     async def _send(self, name: ObjectName, pieces: list[bytes]) -> str:
-        """Write an object, and return its stamp. Learn how fast the line is; from a failure, how fast at most."""
+        """Upload an object, return its size and ETag as a stamp, and update the estimate of the upload rate.
+
+        A failed upload can only lower the estimate.
+        """
         began, most = loop_time(), self._rate
         try:
             etag = await self._context.requests.send(str(name), pieces, _SPOOL_SECONDS + 4 * name.size / self._rate)
@@ -236,7 +249,10 @@ class Uploader:
         return *encode_object(state.number, self._context.node, records), [one.summarised() for one in records]
 
     def _cut(self, state: SegmentState, size: int) -> None:
-        """Give up what lies behind damage in the spool. If it was confirmed, an older object still has it."""
+        """Drop the records from offset `size` on of a damaged segment in the spool.
+
+        Any of them that were already confirmed are still stored in an older object.
+        """
         self._segments.guard.check_pins()
         self._segments.index.cut(state.number, size)
         self._segments.guard.taken_out.append(state.number)
