@@ -43,14 +43,14 @@ from capsa.stores.targets.contents import Places
 
 
 class Ready(Struct, frozen=True):
-    """A node that is up: its id, and the addresses that it listens on, ports resolved."""
+    """The id and the listening addresses, with their actual ports, of a node that has finished starting."""
 
     node: NodeId
     listen: tuple[str, ...]
 
 
 class Node:
-    """One running home. `run` until cancelled."""
+    """The daemon that serves one data directory. Call `run` to start it, and cancel that call to stop it."""
 
     def __init__(
         self,
@@ -69,18 +69,21 @@ class Node:
         places: Places | None = None,
         probe: MachineProbe | None = None,
     ) -> None:
-        """`upload` is the limit that the `transports` keep to, for the owner to change. A `bucket` has the store.
+        """Create a node from its dependencies, without starting it.
 
-        Targets are reached through `places`; without these, the node has none. Without a `probe`, it never pauses by
-        itself. Commands connect by `control`, or else by one of the `transports`. A local socket must not be among
-        those, because other nodes name the addresses that are dialled with them.
+        `upload` is the rate limit that the transports obey, which the owner can change at runtime. If `bucket` is
+        given, the block store is kept in that bucket. `places` opens backup targets; without it, the node uses no
+        targets. Without `probe`, the node never pauses automatically.
+
+        Commands connect through the `control` transport, or else through one of `transports`. The transport for local
+        sockets must not be in `transports`, because those dial addresses that other nodes supply.
         """
         self._config = config
         self._control_transport = control
         self.open_storage = partial(
             Storage.open, config, disk=disk, clock=clock, entropy=entropy, workers=workers, bucket=bucket
         )
-        """Opens what the node keeps; for a caller that does not `run` it."""
+        """Opens the node's block store and databases, for a caller that needs them without running the node."""
         self._transports = transports
         self._clock = clock
         self._entropy = entropy
@@ -93,18 +96,18 @@ class Node:
         self._pause: Pause | None = None
         self._commands: CommandServer | None = None
         self.answer: Handler | None = None
-        """Answers a command, once the node is ready."""
+        """The handler for control requests; None until the node has started."""
         self._observer: NodeObserver | None = None
         self._maintenance: Maintenance | None = None
         self._control: CommandHandlers | None = None
         self._boot = entropy.take(16)
         self.shutdown = Shutdown()
-        """The owner's request to end it, for which the caller of `run` waits."""
+        """The owner's request to stop or restart the node. The caller of `run` waits for it."""
 
     async def run(self, ready: Callable[[Ready], None] = lambda ready: None) -> None:
-        """Serve until cancelled; `ready` is called once everything listens.
+        """Run the node until cancelled, and call `ready` once all sockets are listening.
 
-        Raises `HomeError` if the home was written by a newer capsa, `RefusedError` if an address is taken.
+        Raises `HomeError` if a newer capsa wrote the data directory, and `RefusedError` if an address is in use.
         """
         config, clock, entropy, workers = self._config, self._clock, self._entropy, self._workers
         try:
@@ -170,7 +173,7 @@ class Node:
             ready(Ready(config.node, peers.listeners.addresses()))
 
     async def look(self) -> Observation | None:
-        """Return what this node sees, for its log; None before it has begun."""
+        """Return the node's current state for the event log, or None if the node has not started yet."""
         return None if self._observer is None else await self._observer.look()
 
     def is_paused(self) -> bool:
@@ -182,9 +185,9 @@ class Node:
         return self._pause is not None and self._pause.holds_backups
 
     async def maintain(self) -> None:
-        """Do the maintenance that is due, before a node ends that ran only for commands.
+        """Run any maintenance that is due, before a temporary node that was started for a command exits.
 
-        Commands that only read are not delayed by it.
+        Maintenance is skipped if the commands only read, so that they are not delayed.
         """
         if self._maintenance is not None and self._control is not None and self._control.was_asked_to_change:
             await self._maintenance.run_due()
@@ -199,5 +202,5 @@ class Node:
         return self._transports
 
     def _make_session(self, channel: Callable[[ChannelOwner], Channel], codec: Codec, handler: Handler) -> Session:
-        """Make a session with another node. The simulated world overrides this to watch, or to lie."""
+        """Create a session with another node. The simulation overrides this to observe or falsify messages."""
         return Session(channel, codec, handler)

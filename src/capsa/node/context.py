@@ -1,4 +1,4 @@
-"""What every component of a node is given. Other components are not in here: each names those that it needs."""
+"""The dependencies that all components of a node share. Components receive each other as explicit arguments."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ class Component:
         self._entropy = context.entropy
 
     async def _on_disk(self, job: Callable[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
-        """Run `job` on the disk lane, as every use of `state.db` must."""
+        """Run a blocking function in the disk worker thread. All access to `state.db` must go through that thread."""
         return await self._workers.run(Lane.DISK, job, *args, **kwargs)
 
     async def _load_value(self, key: str, kind: type[R], *, size_max: int) -> R | None:

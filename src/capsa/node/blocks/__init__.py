@@ -1,7 +1,7 @@
-"""Move single blocks between nodes. Which ones, and why, is decided in `capsa.node.copies`.
+"""Transfer blocks between nodes. `capsa.node.copies` decides which blocks to transfer.
 
-`sender` sends and `fetcher` fetches them, in the order that `placement` gives; `arrivals` stores and sends those of a
-running put, and `transfers` counts them all.
+`sender` uploads and `fetcher` downloads blocks, and `placement` ranks the nodes for both. `arrivals` stores and
+forwards the blocks of a running put, `transfers` counts the traffic, and `pause` suspends background transfers.
 
 May use, of the packages beside it: `members`, `peers`, `state`.
 """

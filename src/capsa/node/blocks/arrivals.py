@@ -1,4 +1,4 @@
-"""Store and send the blocks of puts that stream in, and know which of them are on their way."""
+"""Store the incoming blocks of a put locally, send them to their holders, and track which are in flight."""
 
 from __future__ import annotations
 
@@ -17,11 +17,11 @@ from capsa.runtime import TaskOwner, shielded
 from capsa.stores.base import BlockStore
 
 _BEHIND_MAX: Final = 4
-"""Packs on their way that no command waits for: they fill 100 Mbit/s for two thirds of a second."""
+"""The maximum number of packs that upload in the background. They fill 100 Mbit/s for two thirds of a second."""
 
 
 class Arrivals(TaskOwner):
-    """Blocks that a put brings: they are kept here, and go to their holders at the same time."""
+    """Stores the incoming blocks of a put locally, and uploads them to their holders at the same time."""
 
     def __init__(self, context: NodeContext, sender: BlockSender, transfers: TransferTotals) -> None:
         self._node = context.config.node
@@ -32,7 +32,7 @@ class Arrivals(TaskOwner):
         self._behind: set[asyncio.Future[None]] = set()
 
     def new(self, missing: Collection[BlockId]) -> set[BlockId]:
-        """Return those of the missing blocks that an interrupted command has not left on their way."""
+        """Return the missing blocks that are not already in flight, for example from an interrupted command."""
         return {block for block in missing if block not in self._on_their_way}
 
     async def keep(
@@ -44,11 +44,12 @@ class Arrivals(TaskOwner):
         *,
         record: bool = False,
     ) -> None:
-        """Store blocks here, pending under `claim`, and send the new ones to their picks at the same time.
+        """Store `blocks` locally as pending blocks of a claim, while uploading the subset `new` to their holders.
 
-        A `record` is stored here beyond what bounds other blocks. It goes on to its end when the caller is cancelled,
-        so that what was sent is never here unknown. A few packs may still be on their way when this returns: the
-        line stays busy while a put turns to its next batch, and their claims wait for them.
+        If `record` is true, the blocks are metadata, and are exempt from the space limits of other blocks. The work
+        continues if the caller is cancelled, so that no block is sent without also being stored locally. A few packs
+        may still be uploading when this returns. That keeps the connection busy while the put prepares its next batch;
+        their claims wait for those uploads.
         """
         if self._tasks is None:  # `run` owns what is on its way
             raise LostConnectionError("This node is stopping.", "Run the command again.")
@@ -66,7 +67,7 @@ class Arrivals(TaskOwner):
             await shielded(done)
 
     async def _leave_behind(self, done: asyncio.Future[None], kept: asyncio.Future[None]) -> None:
-        """Wait until a pack is `kept` here, and few others are on their way that no command waits for."""
+        """Wait until a pack is stored locally and a background slot is free, then let its upload continue there."""
         await asyncio.wait((done, kept), return_when=asyncio.FIRST_COMPLETED)
         while not done.done() and len(self._behind) >= _BEHIND_MAX:
             await asyncio.wait((done, *self._behind), return_when=asyncio.FIRST_COMPLETED)
@@ -92,7 +93,8 @@ class Arrivals(TaskOwner):
                 group.create_task(self._sender.spread(claim, copies, new))
         except ExceptionGroup as errors:
             done.set_exception(leading(errors))
-            done.exception()  # looked at, whether or not the caller still waits
+            # Mark the exception as retrieved, because the caller may no longer be waiting.
+            done.exception()
         else:
             done.set_result(None)
         finally:
@@ -108,6 +110,6 @@ class Arrivals(TaskOwner):
         kept.set_result(None)
 
     async def wait(self, blocks: Iterable[BlockId]) -> None:
-        """Wait for those blocks that are on their way, however that ends."""
+        """Wait until none of the given blocks is in flight, whether their transfers succeed or fail."""
         if awaited := {self._on_their_way[block] for block in blocks if block in self._on_their_way}:
             await asyncio.wait(awaited)

@@ -1,7 +1,7 @@
-"""Fetch a block: from this store, else from its holders in the order of placement, else from any node that has it.
+"""Fetch a block from the local store, else from its holders in placement order, else from any node that has it.
 
-`Find` is the broadcast of last resort: it reaches holders that placement does not name, such as the home that put a
-block, or a node that stood in for an absent holder.
+The `Find` broadcast is the last resort. It reaches holders that placement does not predict, such as the node that
+stored the block originally, or a node that stood in for an offline holder.
 """
 
 from __future__ import annotations
@@ -41,14 +41,17 @@ _AT_ONCE = 2
 _GATHERED_AT_ONCE = 8
 _NAMED_MAX = 3
 _DIAL_AGAIN_SECONDS = 30.0
-"""How long `gather` does not wait again for nodes that it dialled in vain: every command may ask."""
+"""How long `gather` refrains from redialling nodes after a failed search, so that not every command waits for them."""
 _SOUGHT_MAX = 65_536
 _PACED_AT_ONCE = 6
-"""Fewer make large files slower; more make small ones wait longer, and large ones no faster."""
+"""The number of concurrent large fetches. Fewer slow down large files; more only delay small files."""
 _PACED_SECONDS = 0.05
-"""A fetch that takes longer waits for a line or a disk, and lets the next one begin: at least a gigabit a second."""
+"""The time after which a running fetch gives up its concurrency slot.
+
+A fetch that takes longer is waiting for the network or a disk. This value allows at least a gigabit a second.
+"""
 NO_CLAIM = ClaimId(bytes(CLAIM_ID_SIZE))
-"""For a block that a part here claims already; without one, it is deleted as pending blocks are."""
+"""A placeholder claim id for storing fetched blocks. Unless a local claim covers such a block, it expires."""
 _log = logging.getLogger(__name__)
 
 
@@ -57,7 +60,7 @@ async def _read_nothing(block: BlockId) -> None:
 
 
 class Fetcher(Component):
-    """Finds blocks. Every byte that comes from a peer is checked against the block's id."""
+    """Reads blocks from the local store, other nodes or targets, and verifies downloads against the block's hash."""
 
     def __init__(self, context: NodeContext, peers: PeerStack, placement: Placement, transfers: TransferTotals) -> None:
         super().__init__(context)
@@ -67,22 +70,27 @@ class Fetcher(Component):
         self._placement = placement
         self._transfers = transfers
         self.on_lacking: Callable[[Mapping[NodeId, Set[BlockId]], OpenQuestion], Awaitable[None]] | None = None
-        """Is told which nodes answered that they lack a block, when no node could give it."""
+        """Called when no node could supply a block, with the nodes that answered that they do not have it."""
         self.read_targets: Callable[[BlockId], Awaitable[Buffer | None]] = _read_nothing
-        """Returns a block from a target of this computer, if one that is there has it."""
+        """A callback that reads a block from any connected backup target, and returns None if none has it."""
         self._dial_again_at = float("-inf")
         self._sought = set[BlockId]()
-        """Blocks for which `gather` dialled in vain. Then it asks those within reach: a returning node connects."""
+        """Blocks that `gather` did not find even after dialling offline nodes.
+
+        Later searches for them ask only reachable nodes, because a node that comes back connects by itself.
+        """
 
     async def fetch(
         self, block: BlockId, *, keep: bool = False, size: int = 0, among: Container[NodeId] | None = None
     ) -> Buffer:
-        """Return the block's bytes, from this store if it has them; else from any node, or one `among` these.
+        """Return a block's content from the local store, or else from another node or a target.
 
-        With `keep`, a fetched block is stored here, for as long as unclaimed blocks are. `size` is about its size, if
-        known. A damaged copy here is replaced. Raises `NotFoundError` if all nodes answered and none has it,
-        `UnreachableError` if one that may have it could not be asked, and `DiskError` if this store has it, cannot read
-        it now, and no other node gives it.
+        `among` restricts the nodes that are asked. If `keep` is true, a downloaded block is cached locally until it
+        expires as an unclaimed block. `size` is the block's approximate size, if known. A damaged local copy is
+        replaced.
+
+        Raises `NotFoundError` if all nodes answered and none has the block, `UnreachableError` if a node that may have
+        it could not be asked, and `DiskError` if the local copy cannot be read now and no other node supplies it.
         """
         try:
             return await self._store.get(block)
@@ -115,10 +123,11 @@ class Fetcher(Component):
         share: float = 1.0,
         skipping: tuple[type[CapsaError], ...] = (),
     ) -> list[CapsaError]:
-        """Fetch blocks from other nodes and store them under their claims, using the line for a `share` of the time.
+        """Download blocks from other nodes, and write them to `store` under their claims.
 
-        Returns the errors of the kinds in `skipping`. After any other, no more blocks are begun, and it is raised.
-        Once a block was unreachable, the others do not wait for nodes that are offline.
+        `at_once` is the number of concurrent downloads, and `share` the fraction of the time that they may use the
+        network. Errors of the types in `skipping` are collected and returned. Any other error prevents further
+        downloads, and is raised. Once a block was unreachable, later downloads do not wait for offline nodes.
         """
         slots, now = asyncio.Semaphore(at_once), asyncio.get_running_loop().time
         skipped, failures = list[CapsaError](), list[CapsaError]()
@@ -147,9 +156,9 @@ class Fetcher(Component):
         return skipped
 
     async def fetch_several(self, blocks: Sequence[BlockId]) -> dict[BlockId, Buffer]:
-        """Return as many small blocks as one message carries: those here, and those their first holders give at once.
+        """Return as many of the given small blocks as fit in one message, on a best-effort basis.
 
-        Each of the others is to be fetched by itself, which tries harder.
+        Only the local store and each block's first holder are tried. Use `fetch` for the remaining blocks.
         """
         here = await self._store.get_several(blocks, PAYLOAD_SIZE_MAX)
         asked: defaultdict[NodeId, list[BlockId]] = defaultdict(list)
@@ -164,7 +173,10 @@ class Fetcher(Component):
         return first_of(chain(here.items(), *(task.result() for task in gave)), PAYLOAD_SIZE_MAX)
 
     async def gather(self, blocks: Sequence[BlockId]) -> tuple[list[BlockId], bool]:
-        """Fetch and keep those small blocks that are not here; return those that no node gave, and if all answered."""
+        """Download and cache the given small blocks, unless they are already stored locally.
+
+        Returns the blocks that could not be found, and whether every node answered.
+        """
         left = await self._store.missing(blocks)
         while left and (found := await self.fetch_several(left)):
             await self._keep(list(found.items()))
@@ -189,7 +201,10 @@ class Fetcher(Component):
     async def _gather_from(
         self, nodes: Iterable[NodeId], blocks: Sequence[BlockId], answered: set[NodeId]
     ) -> list[BlockId]:
-        """Keep what these nodes have of some blocks, and return the rest; note the nodes that `answered`."""
+        """Download and cache blocks from the given nodes, and return the blocks that are still missing.
+
+        Nodes that reply are added to `answered`.
+        """
         finders = await self.find(dict.fromkeys(nodes, blocks))
         answered.update(finders)
         left: list[BlockId] = []
@@ -213,7 +228,10 @@ class Fetcher(Component):
     async def fetch_remote(
         self, block: BlockId, size: int = 0, *, among: Container[NodeId] | None = None, or_targets: bool = True
     ) -> Buffer:
-        """Return the block's bytes from another node (if given, one `among` these) or a target; raises as `fetch`."""
+        """Download a block from another node or, if `or_targets` is true, from a target.
+
+        `among` restricts the nodes that are asked. Raises the same errors as `fetch`.
+        """
         without = set[NodeId]()
         with self._state.copies.asking() as asking:
             if (found := await self._search(block, size, among, without)) is not None:
@@ -252,11 +270,11 @@ class Fetcher(Component):
     async def _get_first(
         self, nodes: Sequence[NodeId], block: BlockId, size: int, without: set[NodeId]
     ) -> Buffer | None:
-        """Return the block from the first of these nodes that has it, or None; add those that lack it to `without`.
+        """Download a block with hedged requests to the given nodes; return None if none supplies it.
 
-        They are asked in order, the next one when one fails, or is silent for `hedge` seconds. No more than
-        `_AT_ONCE` are asked at once, for where our own line is slow all seem silent; but one more each time that
-        nothing came for as long as a transfer may take.
+        Nodes that lack the block are added to `without`. The nodes are asked in order: the next request starts when one
+        fails or gets no answer within the hedge delay. At most `_AT_ONCE` requests run concurrently, because all nodes
+        seem unresponsive if the local connection is slow. That limit grows by one after each transfer timeout.
         """
         left, at_once = iter(nodes), _AT_ONCE
         asked: dict[asyncio.Task[Buffer | None], NodeId] = {}
@@ -285,7 +303,7 @@ class Fetcher(Component):
                     task.cancel()
 
     async def _get(self, node: NodeId, block: BlockId, size: int, without: set[NodeId]) -> Buffer | None:
-        """Return the block from one node; None if it has no right bytes to give."""
+        """Download a block from one node; return None if the request fails or the content does not match its hash."""
         try:
             session = await self._links.session(node)
             with self._transfers.under_way(node):
@@ -309,9 +327,10 @@ class Fetcher(Component):
         return None
 
     async def _get_several(self, node: NodeId, blocks: Sequence[BlockId]) -> BlockBatch:
-        """Return the blocks that one node gives; nothing if it is silent for `hedge` seconds.
+        """Download several blocks from one node in one request; return an empty batch on failure.
 
-        Nor if it takes longer than a transfer may, whatever moves: no other node is asked for them meanwhile.
+        The request fails if it stalls for the hedge delay. It also fails after the transfer timeout even while data is
+        arriving, because no other node is asked for these blocks in the meantime.
         """
         try:
             async with asyncio.timeout(self._timing.hedge):
@@ -343,7 +362,7 @@ class Fetcher(Component):
         session.close()
 
     async def find(self, asked: Mapping[NodeId, Sequence[BlockId]]) -> dict[NodeId, set[BlockId]]:
-        """Return which of the blocks each node says that it has, in the order of the answers. That is no proof."""
+        """Ask nodes which of the given blocks they have, and return their unverified answers in order of arrival."""
         finders: dict[NodeId, set[BlockId]] = {}
 
         async def ask(node: NodeId, blocks: Sequence[BlockId]) -> None:
@@ -358,10 +377,10 @@ class Fetcher(Component):
 
 
 class FetchPacer:
-    """Begins few of the commands' large fetches at a time, in order, so that a small one does not wait for many.
+    """Limits the number of concurrent large downloads, so that they do not delay small downloads.
 
-    The loop decrypts, checks and passes on all that has arrived before it turns to anything new, and a fetch takes a
-    dozen turns. With all blocks that eight commands ask for under way, that is a fifth of a second.
+    The event loop decrypts, verifies and forwards all received data before it starts anything new, and a fetch takes a
+    dozen loop iterations. With eight commands downloading without a limit, that adds up to a fifth of a second.
     """
 
     def __init__(self) -> None:
@@ -369,7 +388,7 @@ class FetchPacer:
 
     @asynccontextmanager
     async def fetching(self, size: int) -> AsyncIterator[None]:
-        """Wait until a block of about `size` bytes may be fetched, within the context; a small one may at once."""
+        """Hold a download slot for a block of about `size` bytes. Small blocks need no slot, and never wait."""
         if size <= SHORT_SIZE_MAX:
             yield
             return

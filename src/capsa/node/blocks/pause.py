@@ -1,4 +1,4 @@
-"""The pause of a node. It still answers audits, and serves what it stores.
+"""Pause a node's replication. A paused node still answers audits, and serves the blocks that it stores.
 
 The owner's pause lasts some hours, in which the node sends no copies. The automatic pause lasts while the connection is
 metered or the battery is low: the node then takes no copies, and sends only those that a command waits for.
@@ -28,22 +28,29 @@ class MachineProbe(Protocol):
     """Asks the operating system about the connection and the battery."""
 
     async def conditions(self) -> Conditions:
-        """Return within seconds, and never raise: what cannot be found out keeps its default."""
+        """Return the state of the connection and the battery, with defaults for anything unknown.
+
+        Must return within seconds, and never raise.
+        """
         ...
 
 
 class _Span(Struct, frozen=True, array_like=True):
-    """Unix times."""
+    """The start and end of a manual pause, as Unix times."""
 
     began: float = 0.0
     until: float = 0.0
 
 
 class Pause(Component):
-    """The owner's pause ends by the clock or by the time that ran, whichever is first: a clock may jump."""
+    """Tracks whether the node is paused, either manually by its owner or automatically.
+
+    A manual pause ends by the wall clock or by the monotonic clock, whichever is first, because the wall clock may
+    jump.
+    """
 
     def __init__(self, context: NodeContext, probe: MachineProbe | None = None) -> None:
-        """Without a `probe`, there is no automatic pause."""
+        """Start unpaused. Without `probe`, which reports on battery and connection, there is no automatic pause."""
         super().__init__(context)
         self.reason: PauseReason | None = None
         """The cause of the automatic pause; None while there is no such pause."""
@@ -61,7 +68,7 @@ class Pause(Component):
         self._changed = asyncio.Event()
 
     async def open(self) -> None:
-        """Go on with the pause of the last start, unless the clock now shows a time before it."""
+        """Restore a manual pause that was saved before a restart, unless the clock now predates its start."""
         self._span = span = await self._load_value(_KEY, _Span, size_max=64) or _Span()
         if span.began <= (now := self._clock.now()) < span.until:
             self._ends_at = loop_time() + span.until - now
@@ -96,7 +103,7 @@ class Pause(Component):
             await self._resumed.wait()
 
     def override(self) -> None:
-        """End the automatic pause. Each present reason counts again once it has gone and come back."""
+        """End the automatic pause, and ignore each of its current causes until that cause has ceased and recurs."""
         self._overridden = self._reasons
         self._decide()
 
@@ -126,13 +133,16 @@ class Pause(Component):
             self.on_resumed()
 
     async def watch(self) -> None:
-        """Follow the conditions of the machine, until cancelled."""
+        """Poll the battery and the connection, and update the automatic pause, until cancelled."""
         while self._probe is not None:
             await asyncio.sleep(self._timing.probe)
             await self._look()
 
     async def set(self, seconds: float) -> None:
-        """Pause from now on; 0 ends that. On a full disk this holds until the node ends."""
+        """Start a manual pause of the given length; 0 resumes.
+
+        On a full disk, the change does not survive a restart.
+        """
         now = self._clock.now()
         self._span, self._ends_at = _Span(now, now + seconds) if seconds else _Span(), loop_time() + seconds
         self._changed.set()
@@ -140,7 +150,10 @@ class Pause(Component):
             await self._save_value(_KEY, self._span)
 
     async def run(self, on_end: Callable[[], None]) -> None:
-        """Call `on_end` after each pause, and forget that, so that no clock brings it back; until cancelled."""
+        """Call `on_end` whenever a manual pause ends, until cancelled.
+
+        An expired pause is erased, so that setting the clock back cannot revive it.
+        """
         while True:
             if self._span.until and not self.seconds_left():
                 await self.set(0)

@@ -14,20 +14,26 @@ from capsa.node.peers.links import Links
 
 
 class Preference(Protocol):
-    """Returns all nodes that may hold a block, its picks first; a full one only if it `holds` the block already."""
+    """A function that ranks the candidate holders of a block, best first.
+
+    A full node is included only if it is in `holds`, the nodes that already have the block.
+    """
 
     def __call__(self, block: BlockId, holds: Container[NodeId] = ()) -> list[NodeId]: ...
 
 
 class Placement:
-    """Placement among the members as they are now."""
+    """Chooses the nodes to store a block on or read it from, based on the current membership."""
 
     def __init__(self, members: Members, links: Links) -> None:
         self._members = members
         self._links = links
 
     def preferring(self, home: NodeId, avoid: Container[NodeId] = ()) -> Preference:
-        """Return the preference for the blocks of a home, reachable or not, without the nodes in `avoid`."""
+        """Return a function that ranks holders, online or not, for blocks that the node `home` stored.
+
+        Nodes in `avoid` are excluded.
+        """
         orders = self._members.orders()
         record = self._members.record(home)
         owner, zone = self._members.roster.owner_of(home) or OwnerId(b""), record.zone if record else ""
@@ -45,7 +51,7 @@ class Placement:
         return self._reachable(lambda record: record.capacity > 0 and not record.full)
 
     def spacious(self) -> set[NodeId]:
-        """Return the takers that have space for more copies than wanted: others' rebalancers would soon delete them."""
+        """Return the reachable nodes with enough free space for extra copies. Other nodes would soon delete them."""
         return self.takers() - self._reachable(
             lambda one: is_scarce(capacity=one.capacity, used=one.capacity - one.free)
         )
@@ -58,7 +64,7 @@ class Placement:
         return {node for node in self._links.reachable() if (record := self._members.record(node)) and test(record)}
 
     def should_hold(self, node: NodeId, block: BlockId, copies: int, home: NodeId) -> bool:
-        """Whether a node is among a block's picks, were all reachable, and had it room."""
+        """Whether placement would assign a block to `node`, if all nodes were online and that node had space."""
         return node in self.preferring(home)(block, (node,))[:copies]
 
     def readers(self, block: BlockId) -> list[NodeId]:

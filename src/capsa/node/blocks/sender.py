@@ -1,9 +1,9 @@
-"""Send blocks to other nodes: a copy to each or, if this node's line is slow, one copy that they pass on.
+"""Upload blocks to other nodes: directly to each or, on a slow uplink, once to a chain of nodes that forward them.
 
-Nothing here is trusted: what a holder has counts once it gave a receipt (`capsa.node.copies.copy_sender`).
+An upload proves nothing: a copy counts only once its holder has signed a receipt (`capsa.node.copies.copy_sender`).
 
-Nodes that pass on to each other must not wait in a circle. So no more of our own than half of what a session carries is
-passed on by a node at once, and for others' blocks there is the other half, or they are not passed on.
+Nodes that forward to each other must not deadlock. Therefore, forwarding requests for this node's blocks use at most
+half of a session's capacity. Other nodes' blocks use the other half, and are not forwarded if that half is full.
 """
 
 from __future__ import annotations
@@ -29,27 +29,33 @@ from capsa.node.context import Component, NodeContext
 from capsa.node.peer_stack import PeerStack
 
 SILENCE_TRANSFERS: Final = 2
-"""How long a node that let us wait in vain gets nothing new, in times of what a transfer may take."""
+"""How long no new blocks are sent to a node that timed out, as a multiple of the transfer timeout."""
 PASSING_TRANSFERS: Final = 2
-"""How long a node may take to pass blocks on, for each that follows, in times of what a transfer may take."""
+"""The time allowed for each hop of a forwarding chain, as a multiple of the transfer timeout."""
 PASSING_MAX: Final = HANDLERS_MAX // 4
 PASSING_SIZE: Final = (REQUEST_BYTES_MAX - PAYLOAD_SIZE_MAX) // 2
-"""Loads, and their bytes, that a node is to pass on at once: so many of ours, and so many of others. What else is said
-in the session still finds room."""
+"""The maximum total bytes of the batches that one peer is asked to forward at a time.
+
+`PASSING_MAX` limits their number. Both limits apply separately to this node's blocks and to other nodes' blocks, and
+leave capacity in the session for other requests.
+"""
 _FINDING_OUT_MAX: Final = 2
 _FINDING_OUT_SIZE: Final = PAYLOAD_SIZE_MAX * 3 // 4
-"""Loads, and their bytes, that leave at once until our line's speed is known: each leaves a slow one too often."""
+"""The maximum bytes in flight while the uplink's speed is still being measured.
+
+`_FINDING_OUT_MAX` limits the number of batches. Each is uploaded once per copy, which is wasteful on a slow uplink.
+"""
 _FINDING_OUT_TRANSFERS: Final = 4
-"""How long others wait for that, in times of what a transfer may take."""
+"""How long a batch waits for the uplink's speed to be measured, as a multiple of the transfer timeout."""
 _REFUSED_SECONDS: Final = 600.0
 _EVERYTHING: Final = b""
 _log = logging.getLogger(__name__)
 
 
 class Refusals:
-    """The nodes that are passed over for some `seconds`: for all blocks, or for those of an owner or a claim part.
+    """A backoff list of nodes to skip temporarily, either for all blocks or for one owner or claim part.
 
-    Each job has its own, since each has its own time to try again.
+    Each background job has its own list, because each has its own retry interval.
     """
 
     def __init__(self, seconds: float = math.inf) -> None:
@@ -57,30 +63,30 @@ class Refusals:
         self._until: dict[bytes, dict[NodeId, float]] = {}
 
     def add(self, node: NodeId, scope: bytes = _EVERYTHING, *, times: int = 1) -> None:
-        """Pass over a node for so many `times` the usual time; `scope` is an owner's id or a part's digest."""
+        """Skip a node for the backoff period multiplied by `times`. `scope` is an owner id or a claim part's digest."""
         self._until.setdefault(scope, {})[node] = asyncio.get_running_loop().time() + times * self._seconds
 
     def nodes(self, scope: bytes | None = None) -> set[NodeId]:
-        """Return the nodes that are passed over now for this scope; without one, for any."""
+        """Return the nodes that are currently skipped for a scope, or for any scope if `scope` is None."""
         now, scopes = asyncio.get_running_loop().time(), self._until if scope is None else (scope, _EVERYTHING)
         return {node for one in scopes for node, until in self._until.get(one, {}).items() if until > now}
 
     def discard(self, node: NodeId) -> None:
-        """Try a node again."""
+        """End a node's backoff in all scopes."""
         for nodes in self._until.values():
             nodes.pop(node, None)
 
     def forget(self, scope: bytes) -> None:
-        """Try all nodes again for this scope."""
+        """End the backoff of all nodes in one scope."""
         self._until.pop(scope, None)
 
     def clear(self, *, but: Container[bytes] = ()) -> None:
-        """Try all nodes again, but for some scopes."""
+        """End all backoffs, except in the scopes listed in `but`."""
         self._until = {scope: nodes for scope, nodes in self._until.items() if scope in but}
 
 
 class BlockSender(Component):
-    """Sends blocks, and knows which nodes not to wait for."""
+    """Uploads blocks to other nodes, and backs off from nodes that time out or refuse them."""
 
     def __init__(
         self, context: NodeContext, peers: PeerStack, placement: Placement, transfers: TransferTotals, pause: Pause
@@ -96,34 +102,39 @@ class BlockSender(Component):
         self._finding_out = RequestLimiter(_FINDING_OUT_MAX, _FINDING_OUT_SIZE)
         self._silent = Refusals(SILENCE_TRANSFERS * self._timing.transfer)
         self._held_up = Refusals(SILENCE_TRANSFERS * self._timing.transfer)
-        """Nodes to which others' blocks are not passed on. They need not be at fault: our own line may be slow."""
+        """Nodes to which forwarding timed out, and is suspended. The cause may also be a slow local uplink."""
         self._refused = Refusals(_REFUSED_SECONDS)
         self._without_room = Refusals(_REFUSED_SECONDS)
-        """Nodes that get no new blocks of ours: they keep enough for our owner, or are full and have not said so yet.
-        They still give receipts for what they have."""
+        """Nodes that recently refused this owner's blocks for lack of quota or space, but do not advertise being full.
+
+        They still sign receipts for blocks that they already have.
+        """
         self._without_page_room = Refusals(_REFUSED_SECONDS)
-        """The same for pages of our catalog, which a node takes beyond its limits, unless it runs an older capsa."""
+        """Nodes that recently refused even catalog pages, which all but older releases accept beyond their limits."""
         self._ours: defaultdict[NodeId, RequestLimiter] = defaultdict(_passing)
         self._of_others: defaultdict[NodeId, RequestLimiter] = defaultdict(_passing)
 
     @property
     def is_paused(self) -> bool:
-        """Whether the owner wants no copies to be sent now. No node is `willing` then."""
+        """Whether the owner has paused uploads manually."""
         return self._pause.seconds_left() > 0
 
     @property
     def is_background_paused(self) -> bool:
-        """Whether copies that no command waits for are not to be sent now."""
+        """Whether background uploads are paused, either manually or automatically."""
         return self._pause.is_on
 
     def willing(self) -> set[NodeId]:
-        """Return the nodes that can be reached, and were neither silent nor refused our blocks lately."""
+        """Return the reachable, trusted nodes that have not recently timed out or refused blocks; none while paused."""
         if self.is_paused:
             return set()
         return self._links.reachable() - self._reputations.distrusted - self._silent.nodes() - self._refused.nodes()
 
     def refusing(self, *, pages: bool = False) -> set[NodeId]:
-        """Return the nodes that have no room for new blocks of ours, though they do not say so; or for `pages`."""
+        """Return the nodes that recently refused blocks for lack of space, although they do not advertise being full.
+
+        If `pages` is true, return the nodes that refused catalog pages instead.
+        """
         if pages:
             return self._without_page_room.nodes()
         for node in self._placement.full():
@@ -131,7 +142,10 @@ class BlockSender(Component):
         return self._without_room.nodes()
 
     def takers(self, *, pages: bool = False) -> set[NodeId]:
-        """Return the nodes that take new blocks of ours now; or `pages` of our catalog, as full ones do, too."""
+        """Return the nodes that currently accept new blocks from this node.
+
+        If `pages` is true, return the nodes that accept catalog pages, which include full nodes.
+        """
         able = self._placement.takers() | (self._placement.full() if pages else set())
         return (able & self.willing()) - self.refusing(pages=pages)
 
@@ -141,7 +155,7 @@ class BlockSender(Component):
             refusals.discard(node)
 
     def notice_failure(self, node: NodeId, error: CapsaError, *, pages: bool = False) -> None:
-        """Pass over a node for a while that did not answer, or that refuses our blocks: others would fare no better."""
+        """Record a failed upload, and back off from the node if it timed out, refused the blocks or lacks space."""
         _log.debug("blocks did not reach node %s: %s", node.hex()[:8], error.message)
         if pages and isinstance(error, NoSpaceError | DiskError) and node not in self.refusing(pages=True):
             self._without_page_room.add(node)
@@ -159,9 +173,9 @@ class BlockSender(Component):
             await session.call(Put(claim, ids, sizes), payload, timeout=self._timing.transfer, while_moving=True)
 
     async def spread(self, claim: ClaimId, copies: int, blocks: BlockBatch) -> None:
-        """Send blocks of this home to their picks, pending under `claim`. Failures are left to `Replicator.replicate`.
+        """Upload this node's blocks to their preferred holders, as pending blocks of a claim, on a best-effort basis.
 
-        So are blocks that waited too long for their turn while the speed of our line was being measured.
+        `Replicator.replicate` later sends blocks that failed, or that waited too long while the uplink was measured.
         """
         if copies > 1 and not self.uplink.is_known(self._now()):
             size = min(_size(blocks), _FINDING_OUT_SIZE)
@@ -193,9 +207,9 @@ class BlockSender(Component):
             self.uplink.end(period, self._now(), came // copies)
 
     async def pass_on(self, claim: ClaimId, batch: BlockBatch, route: Sequence[NodeId]) -> list[NodeId]:
-        """Send blocks of another home to the first willing node of a route, which passes them on; return the holders.
+        """Forward another node's blocks along a chain of nodes, and return the nodes that stored them.
 
-        That home waits for the result, and sends the rest itself.
+        The originating node waits for the result, and sends the missing copies itself.
         """
         willing = self.willing() - self._held_up.nodes()
         route = [node for node in route if node in willing]
@@ -243,13 +257,13 @@ class BlockSender(Component):
         return sum(task.result() for task in sent)
 
     async def _send_along(self, claim: ClaimId, routes: Mapping[tuple[NodeId, ...], BlockBatch]) -> int:
-        """Send one copy of each block, and more only to nodes that it does not reach; return the bytes that arrived."""
+        """Upload each batch to its forwarding chain; return the bytes delivered, counting all copies."""
         async with asyncio.TaskGroup() as group:
             sent = [group.create_task(self._lead(claim, batch, route)) for route, batch in routes.items()]
         return sum(task.result() for task in sent)
 
     async def _lead(self, claim: ClaimId, batch: BlockBatch, route: Sequence[NodeId]) -> int:
-        """Have the first node pass blocks on, then the next that has not got them; return the bytes that arrived."""
+        """Send a batch down a forwarding chain, restarting at each node that was missed; return the bytes delivered."""
         came, size, left = 0, _size(batch), list(route)
         while left:
             node, *left = left
@@ -264,7 +278,7 @@ class BlockSender(Component):
         return came
 
     async def _hand_over(self, node: NodeId, claim: ClaimId, batch: BlockBatch, rest: Sequence[NodeId]) -> list[NodeId]:
-        """Have a node keep blocks of ours and pass them on; return the nodes that have them then."""
+        """Ask `node` to store this node's blocks and forward them to `rest`; return the nodes that stored them."""
         willing = self.willing() - self.refusing()  # which may be fewer than when we began to wait for room
         if node not in willing:
             return []
@@ -289,7 +303,7 @@ class BlockSender(Component):
         return _size(batch)
 
     def _passing_seconds(self, route: Sequence[NodeId]) -> float:
-        """Return how long it may take until all of these nodes have what is passed on."""
+        """Return the timeout for forwarding a batch through all nodes of a route."""
         return PASSING_TRANSFERS * self._timing.transfer * len(route)
 
 

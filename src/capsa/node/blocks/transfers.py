@@ -12,40 +12,41 @@ from capsa.core.claims import ClaimPart
 from capsa.core.ids import BlockId, Buffer, NodeId
 
 NODES_MAX: Final = 1024
-"""Nodes that are told apart; what further ones send and get is not counted."""
+"""The maximum number of nodes with transfer statistics. Traffic with further nodes is not counted."""
 _PACKS_MAX: Final = 8192
 
 
 class PeerTotals(Struct):
-    """Totals with one node, which only grow while this process lives; sizes are bytes of blocks.
+    """Transfer statistics for one peer since this process started. Sizes are in bytes.
 
-    `copies` are blocks of this home's own puts that the node acknowledged as durable, `promised` such that it gave
-    receipts for, whether or not they had to be sent. The tally with this very node has its own copies.
+    The local node has an entry too, which counts the local copies.
     """
 
     copies: int = 0
+    """The number of blocks from this node's puts that the peer acknowledged as stored durably."""
     copies_size: int = 0
     promised: int = 0
+    """The number of blocks for which the peer signed receipts, whether or not they had to be uploaded."""
     promised_size: int = 0
     served_size: int = 0
-    """Given to it because it asked."""
+    """The bytes that the peer downloaded from this node."""
     taken_size: int = 0
-    """Stored here because it put them."""
+    """The bytes that the peer uploaded to this node."""
     fetched_size: int = 0
-    """Got from it, and found right."""
+    """The bytes that this node downloaded from the peer and verified."""
     under_way: int = 0
-    """Blocks that are being sent to it now, or that it is asked for."""
+    """The number of blocks that are currently being uploaded to the peer or requested from it."""
 
 
 class TransferTotals:
-    """The tallies of all nodes that anything was exchanged with."""
+    """The transfer statistics of all peers with which this node has exchanged blocks."""
 
     def __init__(self) -> None:
         self._tallies: dict[NodeId, PeerTotals] = {}
         self._packs: dict[tuple[NodeId, BlockId], None] = {}
 
     def tallies(self) -> dict[NodeId, PeerTotals]:
-        """Return all of them, as they are now."""
+        """Return the current transfer statistics of each peer."""
         return dict(self._tallies)
 
     @contextmanager
@@ -60,19 +61,19 @@ class TransferTotals:
 
     @contextmanager
     def copying(self, node: NodeId, blocks: Collection[tuple[object, Buffer]]) -> Iterator[None]:
-        """Count blocks of our own puts that a node stores within the context, unless that raises."""
+        """Count an upload of this node's blocks as in flight within the context, and as completed if it succeeds."""
         with self.under_way(node, len(blocks)):
             yield
         self.copied(node, blocks)
 
     def copied(self, node: NodeId, blocks: Collection[tuple[object, Buffer]]) -> None:
-        """Count blocks of our own puts that a node has."""
+        """Add a completed upload of this node's blocks to a peer's statistics."""
         tally = self._of(node)
         tally.copies += len(blocks)
         tally.copies_size += sum(len(data) for _, data in blocks)
 
     def promised(self, node: NodeId, part: ClaimPart, blocks: Set[BlockId]) -> None:
-        """Count blocks of a part that a node gave a receipt for; a pack only with the first of its parts."""
+        """Add the blocks of a receipt to a peer's statistics. A pack that several claim parts share counts once."""
         sizes = [part.sizes[block] for block in blocks if (node, block) not in self._packs]
         self._packs |= {(node, block): None for block in part.shared & blocks}
         while len(self._packs) > _PACKS_MAX:
@@ -82,7 +83,7 @@ class TransferTotals:
         tally.promised_size += sum(sizes)
 
     def fetched(self, node: NodeId, size: int) -> None:
-        """Count a block that a node gave, and that is what its id says."""
+        """Add the size of a verified download to a peer's statistics."""
         self._of(node).fetched_size += size
 
     def served(self, node: NodeId, size: int) -> None:

@@ -1,4 +1,4 @@
-"""Answer the home's own commands: `server` hands each request to the module of its subject.
+"""Handle the requests of local commands. `server` dispatches each request to the module for its subject.
 
 May use, of the packages beside it: `blocks`, `copies`, `members`, `state`, `store`, `targets`.
 """

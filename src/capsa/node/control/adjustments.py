@@ -12,7 +12,10 @@ from capsa.node.peer_stack import PeerStack
 
 
 class AdjustmentHandlers(Component):
-    """Answers `Adjust`. Only the pause is stored here: the others are settings."""
+    """Handles requests to change the capacity, the upload limit or the pause of a running node.
+
+    Only the pause is persisted here, because the other values are stored as settings.
+    """
 
     def __init__(
         self, context: NodeContext, peers: PeerStack, replication: ReplicationStack, upload: RateLimit | None

@@ -1,4 +1,4 @@
-"""Answer the commands about the bin: find removed blocks and the heads that open them, and keep them again."""
+"""Handle requests about the bin (trash): find deleted blocks and old catalog heads, and restore the blocks."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ _RECENT_MAX: Final = 8
 
 
 class _Had(Struct, frozen=True):
-    """A block's right bytes, and whether another node had to give them."""
+    """A block's verified content, and whether it had to be downloaded."""
 
     data: Buffer
     fetched: bool
@@ -50,7 +50,7 @@ _Outcome: TypeAlias = _Had | NotFoundError | UnreachableError
 
 
 class BinHandlers(Component):
-    """Answers the commands that look into the bin, and take out of it."""
+    """Handles the control requests that inspect the bin (trash) and restore data from it."""
 
     def __init__(
         self, context: NodeContext, peers: PeerStack, replication: ReplicationStack, targets: TargetKeeper | None
@@ -97,7 +97,10 @@ class BinHandlers(Component):
         return BinShares(tuple(BinShare(one, name(one), size, max(0, at) + lasts) for one, size, at in shares)), ()
 
     async def _find_old_heads(self, session: Session, message: FindOldHeads, payload: memoryview) -> Answer:
-        """Believe the owner's other computers only if no other member knows anything: a thief may have one of them."""
+        """Collect the owner's catalog heads from before a given time, from reachable nodes and targets.
+
+        The owner's other computers are believed only if no other member has any history, because one may be stolen.
+        """
         me, owner_of = self._config.node, self._members.roster.owner_of
         nodes = [node for node in (me, *self._links.within_reach()) if not message.nodes or node in message.nodes]
         told = dict(zip(nodes, await concurrently(self._ask_heads(one, message.before) for one in nodes), strict=True))
@@ -109,7 +112,11 @@ class BinHandlers(Component):
         return OldHeads(fitting([head.signed for head in heads] for heads in devices), first), ()
 
     async def _check_past(self, session: Session, message: CheckPast, payload: memoryview) -> Answer:
-        """Let only the writers and the targets vouch: a holder may have been off while later heads came and expired."""
+        """Answer whether the catalog history is reliably known back to a given time.
+
+        Only the catalogs' writers and the targets can confirm that. A holder may have been offline while later catalog
+        heads were published and expired.
+        """
         me = self._config.node
         nodes = [me, *(node for node in self._links.within_reach() if not message.nodes or node in message.nodes)]
         answers = await concurrently(self._ask_heads(node, message.before) for node in nodes)
@@ -127,7 +134,10 @@ class BinHandlers(Component):
         return PastChecked(bool(kept) and all(kept)), ()
 
     async def _ask_heads(self, node: NodeId, before: int) -> tuple[list[Head], int]:
-        """Return a node's old heads of this owner, and when the first came; nothing if it is silent or too old."""
+        """Return the owner's old catalog heads that a node keeps, and the Unix time at which its history begins.
+
+        Returns `([], 0)` if the node does not answer or does not support the request.
+        """
         owner, now = self._config.owner, self._clock.now()
         with suppress(CapsaError):
             reply: Message
@@ -141,7 +151,10 @@ class BinHandlers(Component):
         return [], 0
 
     async def _holders(self, session: Session, message: BinHolders, payload: memoryview) -> Answer:
-        """Take the others' word: they prove nothing that is in their bins."""
+        """Report which nodes have the given deleted blocks.
+
+        Nodes give no proofs for their bins, so this is unverified.
+        """
         blocks = [BlockId(block) for block in message.ids]
         held = await self._fetcher.find(dict.fromkeys(self._links.within_reach(), blocks))
         held[self._config.node] = {*await self._store.claimed(blocks), *await self._storage.segments.retained(blocks)}
@@ -157,7 +170,8 @@ class BinHandlers(Component):
             tasks = {block: group.create_task(self._have_recent(block)) for block in dict.fromkeys(blocks)}
         outcomes = {block: task.result() for block, task in tasks.items()}
         had = {block: one for block, one in outcomes.items() if isinstance(one, _Had)}
-        if had:  # with their bytes, even of those at home: what is discarded meanwhile is stored anew
+        # Local blocks are passed with their content too, so that any that were deleted meanwhile are stored again.
+        if had:
             # All were checked. If none is to be written, they are not hashed again.
             store = self._store if await self._store.missing(list(had)) else self._storage.segments
             await store.put(ClaimId(message.claim), [(block, one.data) for block, one in had.items()])
@@ -168,7 +182,9 @@ class BinHandlers(Component):
         ), ()
 
     async def _have_recent(self, block: BlockId) -> _Outcome:
-        """Do as `_have`, but once for the requests of a moment: each file of a pack asks for it."""
+        """Read or download a block through a short-lived cache, because every file in a pack requests the same
+        block.
+        """
         async with self._turns.setdefault(block, asyncio.Lock()):
             if (data := self._recent.get(block)) is not None:
                 return _Had(data, fetched=False)

@@ -34,18 +34,21 @@ from capsa.node.targets.writes import NoTargetError
 _SEQUENCE = "head sequence"
 _TEXT_LENGTH_MAX: Final = 1024
 _HEADS_SIZE_MAX: Final = 256 * 1024
-"""Bytes of heads in one answer, which may have an earlier one beside each, and claims: all below `BODY_SIZE_MAX`."""
+"""The maximum bytes of catalog heads in one reply.
+
+The reply must stay below `BODY_SIZE_MAX` even with an earlier head beside each head, and with claims.
+"""
 
 
 class HeadLock:
-    """Lets one command at a time sign this home's next head. A session holds it, at most until the session ends."""
+    """A lock that lets one command at a time sign this node's next catalog head. It ends with the command's session."""
 
     def __init__(self) -> None:
         self._lock = asyncio.Lock()
         self._holder: Session | None = None
 
     async def take(self, session: Session) -> None:
-        """Wait for the lock. The session must be alive when its turn comes; a dead one's turn passes on."""
+        """Acquire the lock for a session. If the session has closed while it waited, the lock is released at once."""
         if self._holder is session:
             return
         await self._lock.acquire()
@@ -86,7 +89,7 @@ class CatalogHandlers(Component):
         self._deciding = asyncio.Lock()
         self.head_lock = HeadLock()
         self.publishing = 0
-        """Heads that are on their way to the members."""
+        """The number of catalog heads that are currently being sent to other nodes."""
         self.handlers: Handlers = {
             c.Heads: self._heads,
             c.TakeHeadLock: self._take_head_lock,
@@ -174,7 +177,7 @@ class CatalogHandlers(Component):
         return replace(Learned(heads=(head,)).news(), statements=self._members.chain.own.statements)
 
     async def _offer(self, head: Head, request: c.PublishHead) -> int:
-        """Send a head to the members, and keep it if one of them confirms it; return how many have it."""
+        """Send a new catalog head to other nodes, and commit it only if one confirms it; return how many have it."""
         await self._offers.begin(request)
         try:
             told = await self._gossiper.spread(asking_back(self._news_of(head), head))
@@ -187,7 +190,7 @@ class CatalogHandlers(Component):
         return max(told, 1)
 
     async def _offer_to_targets(self, head: Head, request: c.PublishHead) -> None:
-        """Have an independent target store a head and all that it names, and only then keep the head."""
+        """Write a new catalog head and its data to an independent target, and only then commit the head locally."""
         if self._writes is None:
             raise RefusedError("This node uses no targets.")
         await self._offers.begin(request)
@@ -219,7 +222,7 @@ class CatalogHandlers(Component):
         return HeldOnTarget(is_held=True), ()
 
     async def _publish_undecided(self) -> None:
-        """Publish a head whose offer was interrupted, if a member has confirmed it since."""
+        """Commit a catalog head whose publication was interrupted, if another node has since confirmed storing it."""
         async with self._deciding:
             if (request := self._offers.undecided) and self._offers.confirmed[request.head]:
                 self._offers.undecided = None
@@ -309,9 +312,9 @@ class CatalogHandlers(Component):
 
 
 def fitting_heads(heads: Sequence[Head]) -> tuple[Sequence[Head], bytes]:
-    """Return the first heads that fit into a reply; if there are more, also the last one's device.
+    """Return the catalog heads that fit in one reply, and a pagination cursor, which is empty if all fit.
 
-    All of one device, of which there are a few at the most, are in one answer.
+    The cursor is the device id of the last head returned. The few heads of one device are never split across replies.
     """
     size = end = 0
     for place, head in enumerate(heads):

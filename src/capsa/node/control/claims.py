@@ -1,7 +1,6 @@
-"""The node's side of snapshots, copies and moves: tell which blocks claims cover, and claim stored blocks again.
+"""Handle the requests behind snapshots, copies and moves: list the blocks of claims, and claim stored blocks again.
 
-The claims of snapshots are open, stale or due in no table (`capsa.node.state.claims`): only their maker releases
-them.
+Snapshot claims are not tracked in `capsa.node.state.claims`, so they never expire: only their creator releases them.
 """
 
 from __future__ import annotations
@@ -39,17 +38,22 @@ from capsa.node.storage import Storage
 
 
 class Run(Struct, frozen=True):
-    """The `blocks` of a range from index `first` on; none if its claim part cannot be read."""
+    """A sequence of consecutive blocks that was read from one claim part."""
 
     range: PartRange
     first: int
+    """The index of the first block within the claim part."""
     blocks: Sequence[tuple[BlockId, int, ClaimItem]]
+    """Each block's id, size and claim item; empty if the claim part is unreadable."""
 
 
 async def read_runs(
     storage: Storage, ranges: Sequence[PartRange], number: int, index: int
 ) -> tuple[list[Run], tuple[int, int]]:
-    """Read `LIST_MAX` blocks at most, from an index of the part with this number on; also return where to go on."""
+    """List up to `LIST_MAX` blocks from ranges of claim parts, and return them with the cursor for the next call.
+
+    The cursor is a claim part's `number` and a block's `index` in that part. It is `(0, 0)` at the end.
+    """
     runs, left, known, part = list[Run](), LIST_MAX, b"", None
     for one in ranges:
         first, end = max(one.blocks.first, index if one.part == number else 0), one.blocks.first + one.blocks.blocks
@@ -65,7 +69,7 @@ async def read_runs(
 
 
 class ClaimHandlers(Component):
-    """Answers the commands that claim stored blocks once more."""
+    """Handles the control requests that list claims, or add new claims to blocks that are already stored."""
 
     def __init__(self, context: NodeContext, peers: PeerStack, replication: ReplicationStack) -> None:
         super().__init__(context)
@@ -80,7 +84,7 @@ class ClaimHandlers(Component):
         self._offloader = replication.offloader
         self._releases = replication.releases
         self._listed: Sequence[bytes] = []
-        """The owner's claim parts when a listing of claims began. Its command holds the head lock."""
+        """The digests of the owner's claim parts, cached for a paginated listing whose command holds the head lock."""
         self.handlers: Handlers = {
             TellBlocks: self._tell_blocks,
             Adopt: self._adopt,
@@ -130,11 +134,11 @@ class ClaimHandlers(Component):
         durable = await replicate(part, elsewhere)
         without_local_copy |= elsewhere & await self._replicator.claims_without_local_copy(part.digest)
         if message.listed and (elsewhere := elsewhere - without_local_copy):
-            # unlike a snapshot's, these come home if too few others have them
+            # Unlike a snapshot's claims, these get a local copy again if they have too few remote copies.
             sizes = freed_sizes(part, elsewhere, self._config.page_size)
             await self._on_disk(self._offloaded.add, part.digest, sizes, self._liveness.holders())
         found = [count - (item.claim in damaged) for item, count in zip(part.items, durable, strict=True)]
-        # Commands count a copy at home: that of a shed file is in its folder.
+        # Commands expect the count to include a local copy. For a file without one, the original file stands in.
         found = [
             count + (count > 0 and item.claim in without_local_copy)
             for item, count in zip(part.items, found, strict=True)
@@ -142,7 +146,10 @@ class ClaimHandlers(Component):
         return Committed(tuple(found)), ()
 
     async def _batch_claims(self, session: Session, message: BatchClaims, payload: memoryview) -> Answer:
-        """Look in the store: a node that died had perhaps not begun to count the copies of the last claims."""
+        """List the owner's unreleased claims whose ids start with a prefix.
+
+        This reads the block store, because the newest claims may be missing from `state.db` after a crash.
+        """
         behind = max(message.after, message.prefix)
         found = await self._segments.open_claims(self._config.owner, behind, LIST_MAX)
         return ClaimsOfBatch(tuple(claim for claim in found if claim.startswith(message.prefix))), ()
@@ -166,7 +173,7 @@ class ClaimHandlers(Component):
         return ClaimsOfBatch(tuple(claim for claim, _ in page), tuple(place for _, place in page)), ()
 
     async def _list_claims(self, session: Session, message: ListClaims, payload: memoryview) -> Answer:
-        """Look in the store, which also has the claims whose copies are not counted."""
+        """List one page of this node's unreleased claims from the block store, which also has untracked claims."""
         claims: list[ClaimId] = []
         after = b""
         if not message.after or not self._listed:

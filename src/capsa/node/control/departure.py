@@ -14,7 +14,7 @@ from capsa.node.peer_stack import PeerStack
 
 
 class DepartureHandlers(Component):
-    """Has the copies moved that this node keeps, and tells others that it is gone."""
+    """Handles leaving the network: moves this node's copies to other nodes, and announces its revocation."""
 
     def __init__(self, context: NodeContext, peers: PeerStack, replication: ReplicationStack) -> None:
         super().__init__(context)
@@ -68,9 +68,9 @@ class DepartureHandlers(Component):
         return max(told, len(before - set(self._peers.links.connected())))  # a node that knows ends the session
 
     async def _count_alone(self) -> int:
-        """Return how many of this home's claims are on no node that answers now: others may never come back.
+        """Return how many of this node's claims have no copy on an online node, since offline nodes may never return.
 
-        Before that matters, and once this node has left, all others count.
+        While copies are still being moved, and after this node has left, offline holders count too.
         """
         departure = self._rebalancer.departure
         if self.left or (departure is not None and not departure.done):

@@ -1,4 +1,4 @@
-"""Tell commands how all claims of the owner are kept, and remember their counts (`capsa.core.copies.grades`)."""
+"""Report how safely the owner's claims are replicated, and cache the file counts (`capsa.core.copies.grades`)."""
 
 from __future__ import annotations
 
@@ -34,11 +34,15 @@ from capsa.node.targets.keeper import TargetKeeper
 from capsa.runtime import loop_time
 
 _OUTDATED: Final = Marks(interference=b"returned")
-"""Marks that match no others, so that the count is not current, and a loss is suspected."""
+"""A state fingerprint that never matches, which marks a cached file count as outdated and a loss as suspected."""
 
 
 class GradeHandlers(Component):
-    """Grades the claims that `state.db` counts by their receipts, and all others by the census."""
+    """Handles the control requests that rate how safely claims are replicated.
+
+    Claims that this node tracks are rated by their receipts. Claims of the owner's other computers are rated by
+    `Census`.
+    """
 
     def __init__(
         self,
@@ -65,10 +69,15 @@ class GradeHandlers(Component):
         self._targets = targets
         self._last_count = replication.last_count
         self._passing: g.FileCount | None = None
-        """A count that missed only what may be on computers that were off. It holds until anything changes."""
+        """A provisional file count whose missing files may be on offline computers.
+
+        It is valid until anything changes.
+        """
         self._rest_until = 0.0
         self._uncopied: tuple[object, bool] = None, False
-        """The heads at which the claims were searched for some that want no copies, and the result."""
+        """A cache of whether any claim asks for no remote copies, with the catalog heads for which that was
+        computed.
+        """
         self.handlers: Handlers = {
             g.SummarizeGrades: self._tell,
             g.GradeClaims: self._grade,
@@ -167,7 +176,10 @@ class GradeHandlers(Component):
         )
 
     async def _awaits_writer(self, lacking: Sequence[Fault]) -> bool:
-        """Whether a writer of these claims is offline, or is lost and no node can take the place of its local copy."""
+        """Whether missing copies cannot be made until the computer that stored the data returns.
+
+        That is so if the computer is offline, or if it is lost and no node can replace its local copy.
+        """
         statuses, (free, is_full) = self._liveness.holders(), await self._storage.room()
         places = len(self._placement.takers()) + (free > 0 and not is_full)
         return any(
@@ -187,12 +199,12 @@ class GradeHandlers(Component):
         return coverage, lacked_by_all(lacking, independent) == set()
 
     async def _is_whole(self) -> bool:
-        """Whether the store has the home's own copies."""
+        """Whether the local copies are available: the block store has neither failed nor been emptied."""
         emptied = await self._on_disk(self._state.value, REFILLING) == EMPTIED
         return not emptied and self._storage.segments.pins.failure is None
 
     async def _is_sure(self) -> bool:
-        """Whether a claim that the node does not know is on no computer."""
+        """Whether all nodes have been heard from, so that a claim that is unknown here can be reported as lost."""
         asked = self._census.confirming() if self._census.other_heads() else set(self._links.within_reach())
         return asked >= set(self._members.others()) and not await self._refiller.is_pending()
 
@@ -239,7 +251,7 @@ class GradeHandlers(Component):
         return g.Grades(tuple(one.grade for one in details), tuple(details)), ()
 
     async def _reconsider(self, lost: Sequence[bytes]) -> dict[bytes, Grade]:
-        """Return better grades for those claims without copies whose blocks other claims keep, or may keep."""
+        """Return better grades for seemingly lost claims whose blocks are, or may be, kept by other claims."""
         members, found = set(self._members.others()), dict[bytes, Grade]()
         if not members.issubset(self._links.within_reach()):  # a snapshot may show the files of another computer
             offloaded = await self._on_disk(self._state.offloaded.whole, lost)
@@ -255,7 +267,7 @@ class GradeHandlers(Component):
     async def _count_with_absent(
         self, claims: Sequence[bytes], counted: Sequence[CopyStatus | None]
     ) -> tuple[Sequence[CopyStatus | None], Sequence[CopyStatus | None]]:
-        """Count claims again as if every member returned: by their receipts alone, and with local damage.
+        """Recount copies as if all offline nodes returned: once by receipts alone, and once including local damage.
 
         The first count is by the claims' own numbers, since the release check must not follow a lowered goal.
         """

@@ -1,4 +1,4 @@
-"""The keyring: keep the owner's entropy in the node's memory for a while, so that commands need no passphrase."""
+"""Cache the owner's master secret in the node's memory for a limited time, so that commands need no passphrase."""
 
 from __future__ import annotations
 
@@ -17,10 +17,10 @@ from capsa.runtime import Clock, loop_time
 
 
 class Keyring:
-    """Keeps an owner's entropy until it is dropped, its time is over, or the process ends. Nothing is written.
+    """Holds the owner's master secret in memory until it is dropped or expires, like ssh-agent.
 
-    Its time is over when either clock says so: the event loop's cannot be turned back, and the wall clock goes on
-    while the machine sleeps.
+    The secret expires as soon as either clock says so: the event loop's clock cannot be set back, and the wall clock
+    keeps running while the machine sleeps.
     """
 
     def __init__(self, owner: OwnerId, clock: Clock) -> None:
@@ -32,7 +32,7 @@ class Keyring:
         self._end: asyncio.TimerHandle | None = None
 
     def keep(self, entropy: bytes, seconds: float) -> None:
-        """Keep it for so long from now, whatever was said before; `HomeError` if it is not this home's owner's."""
+        """Cache the master secret, replacing any earlier expiry. Raises `HomeError` if it is another owner's secret."""
         entropy = OpenKeystore(entropy).reveal(self._owner)
         self.drop()
         loop = asyncio.get_running_loop()
@@ -41,19 +41,19 @@ class Keyring:
         self._end = loop.call_later(seconds, self.drop)
 
     def take(self) -> bytes:
-        """Return the entropy; empty if none is kept."""
+        """Return the cached master secret, or empty bytes if there is none or it has expired."""
         if self._entropy and self.seconds_left() <= 0:
             self.drop()
         return self._entropy
 
     def seconds_left(self) -> float:
-        """Return for how long it is still kept; 0 if none is."""
+        """Return the seconds until the cached secret expires, or 0 if none is cached."""
         if not self._entropy:
             return 0.0
         return max(0.0, min(self._deadline - loop_time(), self._until - self._clock.now()))
 
     def drop(self) -> None:
-        """Forget it; a repeat does nothing."""
+        """Discard the cached secret, if there is one."""
         self._entropy = b""
         if self._end is not None:
             self._end.cancel()

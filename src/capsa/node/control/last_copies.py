@@ -1,6 +1,7 @@
-"""Find the blocks that only certain nodes have, before these go: count other owners', and fetch this owner's.
+"""Find the blocks whose last copies are on nodes that are about to be removed.
 
-The nodes' own claim parts say what they keep, so this takes no keys, and covers snapshots and catalogs, too.
+Such blocks are counted for other owners, and downloaded for this node's owner. They are found through the nodes' claim
+parts, so this needs no keys, and covers snapshots and catalogs too.
 """
 
 from __future__ import annotations
@@ -24,12 +25,12 @@ from capsa.node.copies.stack import ReplicationStack
 from capsa.node.peer_stack import PeerStack
 
 _STEP_SECONDS: Final = 120.0
-"""A node that gives nothing of this owner's for so long is given up: it must not put off its own revocation."""
+"""The timeout for each step of rescuing blocks from a node, so that the node cannot delay its own revocation."""
 _FETCHED_AT_ONCE: Final = 4
 
 
 class LastCopyHandlers(Component):
-    """Answers the commands that look before nodes are revoked, leave, or evict an owner."""
+    """Handles the checks for data loss that run before a node is revoked, leaves, or evicts an owner's data."""
 
     def __init__(self, context: NodeContext, peers: PeerStack, replication: ReplicationStack) -> None:
         super().__init__(context)
@@ -98,7 +99,7 @@ class LastCopyHandlers(Component):
                     yield part
 
     async def _find_last(self, part: ClaimPart, node: NodeId, going: Container[bytes]) -> dict[BlockId, int]:
-        """Return the blocks of a part that a node has, and no node that stays and answers; with their sizes."""
+        """Return the ids and sizes of a claim part's blocks that `node` has, but no reachable node outside `going`."""
         me, here = self._config.node, set(await self._store.claimed(part.ids))
 
         async def proven(indexes: Sequence[int], nodes: Sequence[NodeId]) -> set[int]:
@@ -111,7 +112,10 @@ class LastCopyHandlers(Component):
         return dict(part.blocks[index][:2] for index in held if index not in safe)
 
     async def _fetch(self, part: ClaimPart, last: Mapping[BlockId, int]) -> None:
-        """Keep blocks here for as long as their claims last. Files that this home offloaded come back as a whole."""
+        """Download the last copies of blocks, and store them under their claims.
+
+        An affected file that this node had offloaded gets its whole local copy back.
+        """
         blocks = [(block, item.claim) for block, _, item in part.blocks if block in last]
         silent = (NotFoundError, UnreachableError)
         await self._fetcher.fetch_into(self._store, blocks, at_once=_FETCHED_AT_ONCE, skipping=silent)

@@ -24,7 +24,7 @@ from capsa.runtime import concurrently
 
 
 class MemberHandlers(Component):
-    """Answers the commands that speak for this home to all members."""
+    """Handles the control requests about membership statements, contacts, absences and the network secret."""
 
     def __init__(self, context: NodeContext, peers: PeerStack, auditor: Auditor) -> None:
         super().__init__(context)

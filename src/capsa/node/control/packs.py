@@ -1,4 +1,4 @@
-"""Tell commands whether they may write packs, and keep their index of pieces."""
+"""Tell commands whether all nodes support packs, and maintain the deduplication index of packed chunks."""
 
 from __future__ import annotations
 

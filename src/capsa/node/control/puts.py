@@ -22,7 +22,7 @@ from capsa.runtime import loop_time
 
 
 class PutHandlers(Component):
-    """Answers the commands that put and release."""
+    """Handles the control requests that store blocks, commit claims and release claims."""
 
     def __init__(
         self,
@@ -89,7 +89,7 @@ class PutHandlers(Component):
         new = tuple(index for index, (block, _) in enumerate(blocks) if block in missing)
         claim = ClaimId(message.claim)
         self._active.add(session, [claim])
-        # What this home has already may be on other nodes, too: `replicate` asks them before it sends.
+        # Blocks that are already stored locally may be on other nodes too, so `replicate` asks before it sends them.
         fresh = [blocks[index] for index in new]
         copies = message.copies if message.spread and self._members.others() else 0
         if message.route is c.Route.TARGETS and (bypassing := await self._bypass(claim, fresh)):
@@ -98,20 +98,25 @@ class PutHandlers(Component):
             await self._arrivals.keep(claim, copies, blocks, fresh, record=message.record)
         if self._targets is not None and message.route is c.Route.HOME_AND_TARGETS:
             await self._targets.stream.copy(claim, fresh)
-        if not copies:  # they cross no line
+        # Nothing is uploaded, so the bandwidth does not limit the batch size.
+        if not copies:
             return c.Kept(new, BATCH_MAX), ()
         self._rate.note(sum(len(data) for _, data in fresh), loop_time())
         return c.Kept(new, self._batch()), ()
 
     async def _bypass(self, claim: ClaimId, new: BlockBatch) -> set[BlockId]:
-        """Give the targets those new blocks that need no local copy, if they can take them; return their ids."""
+        """Write new data blocks directly to the targets, skipping the local store, if possible; return their ids."""
         if self._targets is None or not self._targets.replace_holders:
             return set()
-        large = [(block, data) for block, data in new if len(data) > self._config.page_size]  # a page stays at home
+        # Tree pages always keep a local copy.
+        large = [(block, data) for block, data in new if len(data) > self._config.page_size]
         return {block for block, _ in large} if large and await self._targets.stream.bypass(claim, large) else set()
 
     def _batch(self) -> int:
-        """Return how many blocks to send together. Holders have no room to pass on two full batches at once."""
+        """Return how many blocks a command should send per request.
+
+        While holders forward blocks, this is 1, because they cannot forward two full batches at once.
+        """
         return 1 if self._sender.uplink.passes_on else batch_at(self._rate.at(loop_time()), self._config.batch_rate)
 
     async def _stage(self, session: Session, message: c.Stage, payload: memoryview) -> Answer:
@@ -142,7 +147,8 @@ class PutHandlers(Component):
         if self._targets is not None:
             await self._targets.borrowed.keep_local_copies(part.ids)
         await self._store.claim(part)
-        if await self._store.missing(list(part.sizes)):  # before the claim kept them, none was
+        # Check again, because nothing protected the blocks from garbage collection until the claim was stored.
+        if await self._store.missing(list(part.sizes)):
             raise ChangedError("Blocks of this claim were deleted while it was signed.", "Put the file again.")
         claims = [item.claim for item in part.items]
         await self._on_disk(self._claims.touch, claims, self._clock.now())
@@ -193,7 +199,8 @@ class PutHandlers(Component):
 
     async def _end_claims(self, session: Session, message: c.EndClaims, payload: memoryview) -> Answer:
         note = self._releases.parse(message.release)
-        deleted = await self._collector.abandon(note.claims)  # first: there may be no room to do more
+        # Delete the blocks first, because the disk may be too full to record the release.
+        deleted = await self._collector.abandon(note.claims)
         await self._releases.release(note)
         for node in self._sender.refusing() if deleted else ():
             self._sender.met(node)  # it deletes the same blocks, which may be what had filled it

@@ -1,4 +1,4 @@
-"""`control.sock`: hand each request of the owner's own commands to its handler; greet, fetch, and end the node."""
+"""Dispatch the requests on `control.sock` to their handlers, and handle greetings, block reads and shutdown."""
 
 from __future__ import annotations
 
@@ -63,24 +63,24 @@ _FOR_CATALOG: Final = {c.TakeHeadLock, c.PublishHead, ChangeChain, Publish}
 _FOR_SPACE: Final = {c.EndClaims, c.EmptyBin, Evict, Offload}
 _FOR_TARGETS: Final = {AddTarget, WorkOnTarget, RemovalsCopied, ListHeldBack, ReleaseOnTarget, HoldOnTarget}
 _CHANGING: Final = _FOR_PUTS | _FOR_CATALOG | _FOR_SPACE | _FOR_TARGETS
-"""The requests that store, claim, release or name something for the owner."""
+"""The request types that modify the owner's blocks, claims, catalog or targets."""
 
 
 class Shutdown:
-    """Whether the owner wants the node to end, and to start again. The node's runner waits for that."""
+    """A signal that the owner has asked the node to stop or restart. The code that runs the node waits for it."""
 
     def __init__(self) -> None:
         self._asked = asyncio.Event()
         self._again = False
 
     def ask(self, *, again: bool) -> None:
-        """Note the request; of several, the first counts."""
+        """Request a shutdown, or a restart if `again` is true. Only the first request counts."""
         if not self._asked.is_set():
             self._again = again
             self._asked.set()
 
     def check(self) -> None:
-        """Raise `UnreachableError` once the owner has asked: a command must wait for the next node."""
+        """Raise `UnreachableError` if a shutdown was requested, so that a new command waits for the next node."""
         if self._asked.is_set():
             raise UnreachableError("This node is stopping.")
 
@@ -91,7 +91,10 @@ class Shutdown:
 
 
 class CommandHandlers(Component):
-    """Answers the home's commands. A process that can open the socket counts as the home's user."""
+    """Dispatches the requests of local commands.
+
+    Any process that can open the control socket is trusted as the owner.
+    """
 
     def __init__(
         self,
@@ -109,7 +112,7 @@ class CommandHandlers(Component):
         self._fetcher = replication.fetcher
         self._pacer = FetchPacer()
         self.was_asked_to_change = False
-        """Whether a command has stored, claimed, released or named anything since the node started."""
+        """Whether any command has sent a modifying request since the node started."""
         self._catalog = CatalogHandlers(context, peers, replication, targets)
         self._puts = PutHandlers(context, peers, replication, maintenance, targets)
         self._departure = DepartureHandlers(context, peers, replication)
@@ -165,7 +168,7 @@ class CommandHandlers(Component):
         return await handler(session, message, payload)
 
     def closed(self, session: Session) -> None:
-        """Give back what a command held: its session has ended."""
+        """Release the locks and jobs of a command whose session has ended."""
         self._catalog.head_lock.free(session)
         self._puts.closed(session)
         if self._targets:

@@ -41,7 +41,7 @@ _FAILURE_SIZE_MAX: Final = 1024
 
 
 class StatusHandlers(Component):
-    """Looks at the components of a node, and changes nothing."""
+    """Handles the control requests that query the status of the node and its peers."""
 
     def __init__(
         self,
@@ -140,7 +140,10 @@ class StatusHandlers(Component):
         return q.BucketLine(bucket.usage, bucket.budget, size, bucket.spool_size, remedy[:_FAILURE_SIZE_MAX])
 
     async def _figures(self) -> tuple[StoreStats, int, CapsaError | None]:
-        """Return what the store holds, how many blocks are damaged, and how it failed; zeros if it cannot count."""
+        """Return the block store's statistics, its number of damaged blocks, and its failure, if any.
+
+        The numbers are zero if the store cannot be read.
+        """
         storage = self._storage
         try:
             stats, damaged = await storage.store.stats(), await storage.tier.damaged()
@@ -151,7 +154,7 @@ class StatusHandlers(Component):
             return StoreStats(0, 0, 0, 0), 0, error
 
     def _away(self, blocks: Mapping[NodeId, int]) -> tuple[AwayLine, ...]:
-        """Return the nodes that do not answer, and whose copies of this home's blocks still count."""
+        """Return the offline holders whose copies of this node's blocks still count."""
         liveness = self._peers.liveness
         statuses = liveness.holders()
         offline = [node for node in blocks if statuses.get(node) in SILENT]

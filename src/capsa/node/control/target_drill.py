@@ -20,7 +20,10 @@ from capsa.stores.targets.states import list_states
 
 
 class TargetDrillHandlers(Component):
-    """Writes nothing to a target. One that cannot be read now raises `UnreachableError`, as a member that is off."""
+    """Handles the read-only requests of a test restore from a target.
+
+    An unreadable target raises `UnreachableError`, like an offline node.
+    """
 
     def __init__(self, context: NodeContext, keeper: TargetKeeper) -> None:
         super().__init__(context)

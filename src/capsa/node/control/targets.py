@@ -1,4 +1,4 @@
-"""Answer the commands about targets. A task goes on in the node, and its command asks again and again how far it is."""
+"""Handle the control requests about targets. Long tasks run in the node, and their commands poll for progress."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ from capsa.stores.targets.contents import create_target, read_descriptor
 from capsa.stores.targets.directory import AbsentError, OutOfReachError
 
 _ANSWER_SECONDS: Final = 0.25
-"""After which a command is told how far its task is."""
+"""How long a poll waits for a task to finish before it replies with the task's progress."""
 
 
 class _Job(Struct):
@@ -49,7 +49,7 @@ class _Job(Struct):
 
 
 class TargetHandlers(Component):
-    """Adds and lists targets, and keeps the tasks of commands until these have their outcome."""
+    """Handles the control requests that add and list targets, and tracks the tasks that commands run on targets."""
 
     def __init__(self, context: NodeContext, keeper: TargetKeeper) -> None:
         super().__init__(context)
@@ -58,7 +58,7 @@ class TargetHandlers(Component):
         self._jobs: dict[bytes, _Job] = {}
         self._relying: Session | None = None
         self._sole_claims: dict[str, list[ClaimId]] = {}
-        """By the id of a target: the claims that a command is listing."""
+        """The claims that depend on a target for their only copy, by target id, cached during a paginated listing."""
         self.handlers: Handlers = {
             t.ListTargets: self._list,
             t.ListTargetKinds: self._list_kinds,
@@ -231,7 +231,10 @@ class TargetHandlers(Component):
         return t.TargetAdded(await self._keeper.describe(self._registry.get(descriptor.id)), is_new, size), ()
 
     def _find_emptied(self, address: t.TargetAddress, found: Descriptor | None) -> TargetRecord | None:
-        """Return the target that should be under this prefix of this service, unless it is the one that was `found`."""
+        """Return the registered target that has vanished from a cloud address, if any.
+
+        `found` is the descriptor of the target that is at the address now.
+        """
         place = address.location, address.endpoint
         records = () if address.kind.may_be_absent else self._registry.records.values()
         expected = (one for one in records if (one.address.location, one.address.endpoint) == place)

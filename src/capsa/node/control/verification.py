@@ -32,7 +32,7 @@ from capsa.node.state.copies import HeldBlocks, OpenQuestion
 from capsa.node.targets.keeper import TargetKeeper
 
 _SEEK_SECONDS: Final = 60.0
-"""How long blocks are looked for that no holder has; what was not found by then may still be somewhere."""
+"""The timeout for searching the network for blocks that no known holder has. A timeout does not prove a loss."""
 _SOUGHT_AT_ONCE: Final = 8
 _REPAIR_SECONDS: Final = 300.0
 """How long a command waits for other nodes to make copies; they go on after that."""
@@ -41,18 +41,19 @@ _DEEP_SIZE_MAX: Final = 32 * 1024 * 1024
 
 
 class _Block(Struct, eq=False):
-    """A block to verify, and what is found. The home's copy does not count if it is not wanted at home.
-
-    Where this home stored it: the digest of its claim part, the part's number here, and its index there.
-    """
+    """A block that is being verified, with the results so far. A local copy counts only if one is wanted."""
 
     id: BlockId
     claim: int
+    """The index of the block's claim in the request."""
     redundancy: Redundancy
     size: int = 0
     part: bytes = b""
+    """The digest of the block's claim part; empty if another computer stored the block."""
     number: int = 0
+    """The claim part's row number in `state.db`."""
     index: int = 0
+    """The block's position in the claim part."""
     held: set[NodeId] = field(default_factory=set)
     offline: set[NodeId] = field(default_factory=set)
     damaged: int = 0
@@ -61,7 +62,7 @@ class _Block(Struct, eq=False):
 
     @property
     def copies(self) -> CopyStatus:
-        """Return how many copies there are; the home is a holder like any other here."""
+        """Return the block's copy counts, treating the owner's node like any other holder."""
         anywhere = Redundancy(
             self.redundancy.copies, at_home=False, without_local_copy=self.redundancy.without_local_copy
         )
@@ -69,7 +70,7 @@ class _Block(Struct, eq=False):
 
 
 class Verifier(Component):
-    """Answers `verify` and `repair`."""
+    """Handles `capsa verify` and `capsa repair`: checks every copy of the given blocks, and triggers repairs."""
 
     def __init__(
         self, context: NodeContext, peers: PeerStack, replication: ReplicationStack, targets: TargetKeeper | None
@@ -102,7 +103,7 @@ class Verifier(Component):
         return RepairsReply(self._replicator.hurrying, len(self._placement.takers())), ()
 
     async def _repair_elsewhere(self) -> None:
-        """Have the missing copies of what another device stored made: by that device, or else by the holders.
+        """Ask other nodes to repair the files of the owner's other computers: each computer itself, or its holders.
 
         If that takes long, the command counts the copies in between, and asks again as long as their number grows.
         """
@@ -118,10 +119,10 @@ class Verifier(Component):
             session = await self._peers.links.session(node)
             await session.call(RepairCopies(), timeout=_REPAIR_SECONDS)
 
-    # --- what this home stored
+    # --- files that this node stored
 
     async def _verify(self, session: Session, message: Verify, payload: memoryview) -> Answer:
-        """Ask those nodes that gave receipts, and keep what they lack now."""
+        """Verify a batch of this node's blocks with the holders that signed receipts, and record any missing copies."""
         if message.repair:
             self._peers.reputations.forget_reports()
         ranges = await self._on_disk(self._copies.ranges, message.claims, message.part, message.index, LIST_MAX + 1)
@@ -144,7 +145,7 @@ class Verifier(Component):
         asked = await self._holders(blocks)
         with self._copies.asking() as asking:
             found = await self._ask(blocks, asked, deep=message.deep)
-            # What this home lacks of its own files is fetched as damaged blocks are.
+            # Quarantining the missing local copies makes the repair job download them, like damaged blocks.
             if gone := [block.id for block in blocks if self._is_missing_here(block)]:
                 await self._store.quarantine(gone)
             lacking = await self._note(blocks, found, asking)
@@ -154,11 +155,11 @@ class Verifier(Component):
         return self._reply(blocks, found.sampled, unreadable, rest), ()
 
     def _is_missing_here(self, block: _Block) -> bool:
-        """Whether this home should have a block, and has not."""
+        """Whether a block should have a local copy, but does not."""
         return bool(block.part) and block.redundancy.at_home and self._config.node not in block.held
 
     async def _holders(self, blocks: Sequence[_Block]) -> dict[int, list[NodeId]]:
-        """Return the nodes to ask for each block, by its place; note the holders that are offline."""
+        """Return the online holders of each block by its list index, and record the offline holders in the block."""
         statuses, asked = self._liveness.holders(), dict[int, list[NodeId]]()
         held = {
             digest: await self._on_disk(self._copies.held, digest)
@@ -171,9 +172,9 @@ class Verifier(Component):
         return asked
 
     async def _note(self, blocks: Sequence[_Block], found: Findings, asking: OpenQuestion) -> list[bytes]:
-        """Keep which nodes lack blocks; return the parts that have too few copies.
+        """Record which holders lack blocks, and return the digests of the under-replicated claim parts.
 
-        That is no audit (`Reputations`): a node that lost its disk would fail many in one verification.
+        This does not affect `Reputations`, because a node that lost its disk would fail many audits at once.
         """
         answers: defaultdict[bytes, dict[NodeId, HeldBlocks]] = defaultdict(dict)
         for node, lacking in found.lacking.items():
@@ -193,9 +194,10 @@ class Verifier(Component):
     # --- what another device stored
 
     async def _verify_blocks(self, session: Session, message: VerifyBlocks, payload: memoryview) -> Answer:
-        """Ask all nodes. A node that is offline counts by the device's receipts, else for blocks that it should hold.
+        """Verify blocks that another of the owner's computers stored, by asking all online nodes for proofs.
 
-        As many copies are wanted as holders keep: if the device is lost, another node makes up for it.
+        An offline node counts as a holder according to that computer's receipts, or else according to placement. The
+        goal is the number of copies that holders maintain: if the computer is lost, another node replaces its copy.
         """
         if message.deep and len(message.ids) > DEEP_MAX:
             raise ProtocolError("These are too many blocks to be read at once.")
@@ -221,7 +223,7 @@ class Verifier(Component):
         return self._reply(blocks, found.sampled), ()
 
     async def _apply_receipts(self, blocks: Sequence[_Block], claims: Sequence[bytes], offline: set[NodeId]) -> None:
-        """Replace what was assumed of blocks by what their home has reported, if it has."""
+        """Replace the assumed offline holders of blocks with those that the storing computer has reported, if any."""
         if not offline and all(len(block.held) > block.redundancy.copies for block in blocks):
             return
         await self._census.catch_up(doubtful=False)
@@ -281,7 +283,7 @@ class Verifier(Component):
         return {one.id for one in keeper.registry.records.values() if not keeper.site(one.id).is_present}
 
     async def _is_whole(self, block: BlockId) -> bool:
-        """Whether a block here can be read, and is what its id says; the store takes it out of service otherwise."""
+        """Whether a local block is readable and matches its hash. The store quarantines a corrupt block."""
         try:
             await self._store.get(block)
         except (IntegrityError, NotFoundError):
@@ -289,7 +291,7 @@ class Verifier(Component):
         return True
 
     async def _seek(self, blocks: Sequence[_Block], *, repair: bool) -> None:
-        """Look everywhere for blocks that no holder has. With `repair`, fetch also what this home alone lacks."""
+        """Search everywhere for blocks that no known holder has. If `repair` is true, also restore local copies."""
         slots = asyncio.Semaphore(_SOUGHT_AT_ONCE)
 
         async def seek(equal: Sequence[_Block]) -> None:
