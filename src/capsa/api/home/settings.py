@@ -188,56 +188,278 @@ class HomeSettings(Struct, frozen=True):
     Sizes in bytes, `care_rate` and the `limit_`s in bytes a second, `scrub` and `repair_after` in seconds,
     `repair_share` and `pause_on_battery` in percent. `log_file` is an absolute path, or empty for none.
     `owner_limit` is a number of bytes, or a text as `parse_limit` returns it.
+
+    The fields' docstrings describe the values as users write them. `make reference` copies them to
+    docs/reference/settings.md, to which their links are relative.
     """
 
     listen: tuple[str, ...] | None = None
+    """Up to 16 [addresses](networking.md#addresses) on which the node accepts connections from other nodes.
+
+    With `[]` or `"none"`, it accepts none. Port 0 chooses a free port, which is reused for as long as it is free.
+    Default: `["tcp://0.0.0.0:4747"]`.
+    """
     peers: tuple[str, ...] | None = None
+    """Members' addresses to connect to first, in addition to the addresses in the invite.
+
+    Default: none.
+    """
     advertise: tuple[str, ...] | None = None
+    """The addresses that other nodes should connect to.
+
+    With `[]` or `"none"`, no address is announced. Default: the addresses of `listen`.
+    """
     capacity: int | None = None
+    """The disk space for other members' data: a number of bytes, or a size such as `"200GB"` or `"10GiB"`.
+
+    With 0, the node stores nothing for others. A value that is larger than the disk causes a warning. Default: half of
+    the space that is free when the node first starts.
+    """
     zone: str | None = None
+    """The failure domain of this computer, such as its building.
+
+    The copies of a block are placed in different zones. Default: none.
+    """
     segment_size: int | None = None
+    """The size of new segment files, in which the node stores blocks, from 64 KiB to 4 GiB.
+
+    Disk space is freed one segment at a time, so a small disk needs small segments. In a bucket the maximum is 256 MiB,
+    and the node keeps four segments in memory. Default: 1/32 of the disk, between 1 and 256 MiB; 16 MiB in a bucket.
+    """
     preallocation: int | None = None
+    """The disk space that a segment file reserves in advance, from 0 to the segment's full size.
+
+    Default: `"32MiB"`.
+    """
     care_rate: int | None = None
+    """How many bytes per second the node may read and write when it rewrites segments to free disk space, from 64 KiB
+    to 1 TiB.
+
+    Default: `"32MiB"`.
+    """
     scrub: int | None = None
+    """How often the node reads all its blocks to detect damage: a duration or a number of seconds, from one day to ten
+    years.
+
+    Default: `"30d"`.
+    """
     repair_after: int | None = None
+    """How long a node may be offline before its copies are replaced on other nodes: a duration or a number of seconds,
+    from one second to ten years.
+
+    Only time in which this node can reach other members counts. When many nodes disappear at once, a node [assumes for
+    an hour that it has been cut off itself](../design/how-it-works.md#repair); a value below 12 hours shortens that
+    hour to 1/12 of the value. Default: `"12h"`.
+    """
     repair_share: int | None = None
+    """The share of the time in which the node may use the network to replace lost copies, to fetch a new node's share
+    of the data, or to run a drill: a percentage, or a number from 1 to 100.
+
+    A block that has only one copy left is repaired without waiting. Default: `"20%"`.
+    """
     owner_limit: int | str | None = None
+    """The quota for each owner: a size, or a share of `capacity` such as `"25%"`.
+
+    Data that is already stored is never deleted because of the quota. Default: `"fair"` ([see
+    below](#limits-for-owners)).
+    """
     relay: int | None = None
+    """How many connections this node [relays](../guides/networking.md#use-a-third-computer-as-a-relay) at the same time
+    for members that cannot reach each other, from 0 to 1,000.
+
+    A busy connection uses up to 2 MiB of memory. One member can use at most half of the connections. Default: 32.
+    """
     limit_upload: int | None = None
+    """The upload bandwidth per second, to all other nodes together: `"2MB"`, `"10Mbit"`, or a number of bytes.
+
+    The minimum is 20 kB, and 0 means no limit. Default: no limit.
+    """
     limit_download: int | None = None
+    """The download bandwidth per second, in the same form.
+
+    Default: no limit.
+    """
     lan: bool | None = None
+    """Whether to [discover members in the local network](../guides/networking.md#find-members-in-a-local-network), and
+    to let them discover this node.
+
+    Default: `false`.
+    """
     http: str | None = None
+    """The address of the web UI and the [HTTP API](http.md): `"127.0.0.1:4748"`, a port alone, or `"off"`.
+
+    Default: port 4748 on this computer, or a free port.
+    """
     http_hosts: tuple[str, ...] | None = None
+    """The host names of [reverse proxies](http.md#behind-a-web-server) in front of this node, such as
+    `["files.example.net"]`.
+
+    Default: none.
+    """
     log: str | None = None
+    """The format of the [log](health.md#the-log): `"text"` or `"json"`.
+
+    Default: `"text"`.
+    """
     log_file: str | None = None
+    """A file to which the node logs, in addition to stderr, or `"none"`.
+
+    Default: none.
+    """
     log_size: int | None = None
+    """The size at which the log file is rotated, from 10 kB to 1 GB.
+
+    Default: `"10MB"`.
+    """
     log_files: int | None = None
+    """How many log files are kept, from 2 to 100.
+
+    Older files have names such as `capsa.log.1`. Default: 5.
+    """
     tls_certificate: str | None = None
+    """A PEM file with the certificate for this node's `wss://`, `https://` and `grpcs://` addresses.
+
+    A relative path is relative to the data directory. Default: none.
+    """
     tls_key: str | None = None
+    """A PEM file with that certificate's private key, which must not have a passphrase.
+
+    Default: the file of `tls_certificate`.
+    """
     tls_authorities: str | None = None
+    """A PEM file with certificates that this node trusts for outgoing TLS connections, in addition to the system's
+    certificates.
+
+    Default: none.
+    """
     on_problem: tuple[str, ...] | None = None
+    """A command that the node [runs for each alert](health.md#the-on_problem-command), as a list of the program and its
+    arguments.
+
+    Default: none.
+    """
     keep: tuple[BackupSettings, ...] | None = None
+    """The [scheduled backups](../guides/backup.md#schedule-a-backup), as one `[[keep]]` table for each folder.
+
+    Default: none.
+    """
     forget: KeepRules | None = None
+    """The [keep rules](#snapshots-to-keep) for the snapshots of those folders, as a `[forget]` table.
+
+    Default: all snapshots are kept.
+    """
     drill: int | None = None
+    """How much of your files the [monthly test restore](command-line.md#drill) fetches.
+
+    The minimum is 5 MB, and 0 turns the drill off. The catalog and the snapshots' file lists are fetched in addition,
+    at about 300 bytes per file. Default: `"200MB"`.
+    """
     bin_days: int | None = None
+    """For how many days this computer keeps the removed files of all members, from 1 to 3,650.
+
+    Members can [restore their files](../guides/recover.md#after-ransomware) from this computer during that time.
+    Removed files count against `capacity` and `owner_limit`. Default: 30.
+    """
     target_days: int | None = None
+    """After how many days without an update a [target](../guides/targets.md) is reported as overdue, from 1 to 3,650.
+
+    Default: 14.
+    """
     packs: str | None = None
+    """Whether new files are compressed and [packed](../design/how-it-works.md#packs).
+
+    `"auto"` waits [until all computers that have to read the files can do
+    so](../guides/upgrade.md#packs-and-older-versions). `"yes"` does not wait. `"no"` turns off packing, and also
+    `compact`. Default: `"auto"`.
+    """
     passphrase_file: str | None = None
+    """A file from which the node reads your passphrase, to [unlock the
+    keys](backups.md#unlocking-the-keys-for-scheduled-backups) for backups and drills.
+
+    `capsa unlock --unattended` sets it. Default: none.
+    """
     s3: str | None = None
+    """The address of the [S3 API](../guides/s3.md), such as `"127.0.0.1:4750"`, or `"off"`.
+
+    Default: off.
+    """
     dav: str | None = None
+    """The address of the [WebDAV server](../guides/drives.md#serve-a-folder-over-webdav), such as `"127.0.0.1:4751"`,
+    or `"off"`.
+
+    Default: off.
+    """
     map_port: bool | None = None
+    """Whether to [ask the router to forward the port](networking.md#port-mapping).
+
+    It applies only to the router at which you turned it on. Default: `false`.
+    """
     public_host: str | None = None
+    """A dynamic DNS name for your router's address.
+
+    It is announced together with the forwarded port. Default: none.
+    """
     notify: bool | None = None
+    """Whether problems cause a [desktop notification](health.md#desktop-notifications).
+
+    Default: on, once you have used `capsa web`.
+    """
     store: str | None = None
+    """`s3://BUCKET/PREFIX` makes the node [store its blocks in a bucket](../guides/bucket.md).
+
+    It can be set only while the node stores no files. Default: the local disk.
+    """
     store_endpoint: str | None = None
+    """The URL of the S3 service.
+
+    The setting `tls_authorities` also applies to this connection. Default: Amazon S3.
+    """
     store_region: str | None = None
+    """The bucket's region.
+
+    If the service refuses a request and names another region, the node uses that region. Default: `AWS_REGION`,
+    `AWS_DEFAULT_REGION`, or `us-east-1`.
+    """
     store_credentials: str | None = None
+    """A file that contains `aws_access_key_id`, `aws_secret_access_key` and, optionally, `aws_session_token`.
+
+    It can be a profile of AWS or rclone, a CSV or JSON file from AWS or MinIO, the lines that Backblaze or Garage
+    shows, or a shell script that sets the variables. A CSV or JSON file must contain only one key. Default: the
+    [environment variables](#environment-variables).
+    """
     store_budget: int | None = None
+    """How many bytes the node may transfer per calendar month (UTC) to check and compact the bucket.
+
+    Retries do not count, and neither does checking an object for which a read or a receipt has failed. Default:
+    `"50GB"`.
+    """
     store_requests: int | None = None
+    """How many requests the node may make per month for the same purposes.
+
+    With 0, nothing is ever deleted from the bucket. Default: 100000.
+    """
     pause_on_metered: bool | None = None
+    """Whether scheduled backups, repair and incoming copies [pause](health.md#the-automatic-pause) on a metered
+    connection.
+
+    Default: `true`.
+    """
     pause_on_battery: int | None = None
+    """The battery level below which they pause while no charger is connected.
+
+    0 means never. Default: `"20%"`.
+    """
     ntfy_url: str | None = None
+    """The URL of an [ntfy topic](health.md#ntfy-and-health-checks) that receives alerts, or the name of a topic at
+    ntfy.sh.
+
+    Keep it secret. Default: none.
+    """
     healthcheck_url: str | None = None
+    """A URL that the node [pings while all is well](health.md#ntfy-and-health-checks).
+
+    Keep it secret. Default: none.
+    """
 
     def __repr__(self) -> str:
         shown = (f"{name}={getattr(self, name)!r}" for name in self.__struct_fields__ if name not in SECRET_SETTINGS)

@@ -2,6 +2,10 @@
 
 Such a module has `main`, which does the work, and EXAMPLES; where there is more to say or to type, also EXPLANATION and
 `add_options`. Help, manual and completion are made of these.
+
+After its first line, the module's docstring is for users: it has the command's JSON fields, and the details that the
+help leaves out. `make reference` copies that Markdown to docs/reference/command-line.md, to which its links are
+relative.
 """
 
 from __future__ import annotations

@@ -1,4 +1,13 @@
-"""`access`: make, list or remove the keys by which programs reach files through S3, WebDAV and HTTP."""
+"""`access`: make, list or remove the keys by which programs reach files through S3, WebDAV and HTTP.
+
+The node does not have to be running. `access add` exits with status 7 if the name is taken, or if the access key could
+write to a folder that overlaps a backup. The permission `lock` needs `--longest-lock`. `access remove` also aborts the
+key's running uploads.
+
+JSON: a line for each access key, with `name, id, folder` (null for all folders),
+`can[], created, expires, longest_lock` (in seconds). `add` also prints `secret`, and the addresses `s3` and `dav` (each
+null if it is off).
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,14 @@
-"""`acknowledge`: end a warning, by confirming that a change was intended or by accepting a loss."""
+"""`acknowledge`: end a warning, by confirming that a change was intended or by accepting a loss.
+
+To notice a mass change outside its own backups, the node needs unlocked keys. The command does not ask with `--json`,
+or without a terminal. `meant` is an alias of this command, and `--meant` of the backup option `--acknowledge`.
+
+JSON: `left` (the number of removed or changed files in other folders that are still reported); with `--lost-catalogs`,
+`lost_catalogs[]` (the names of the computers); with `--unreadable-records`, `unreadable_records[]` (their paths within
+the data directory); with `--bad-sectors`, `bad_sectors[]` (the names of the targets)
+
+If conflicts were accepted, `conflicts` is their number.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,9 @@
-"""`away`: announce that this computer will be off for a while."""
+"""`away`: announce that this computer will be off for a while.
+
+`--until` takes a day, or a duration such as `3w`. The exit status is 7 if the node is not running.
+
+JSON: `until` (or null), `told` (the number of other nodes that know of the absence)
+"""
 
 from __future__ import annotations
 

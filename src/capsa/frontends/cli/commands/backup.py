@@ -1,4 +1,52 @@
-"""`backup`: store folders as they are, now and on a schedule."""
+"""`backup`: store folders as they are, now and on a schedule.
+
+If a folder has a schedule, the options of that schedule apply unless you give others. See also [Backup and
+restore](backups.md).
+
+Exit statuses:
+
+- 0: Everything is stored, with all its copies.
+- 4: Everything is stored, but some copies are still missing.
+- 1: The snapshot is partial, because a file could not be read.
+- 1: A [cloud placeholder](systems.md#cloud-placeholders) is not backed up, and you have not acknowledged that.
+- 1: One of several folders failed, or the target of `--to` could not be updated.
+- 7: The folder was [refused](backups.md#what-a-backup-guards-against), for example because it has become empty.
+- 9: You asked for a schedule, but the node would find the keys locked.
+
+JSON: first a line for each file that was skipped or failed, [as for `put -r`](folders.md#output-and-exit-codes). Then,
+for each folder, `snapshot{…}` with the fields of [`snapshot`](#snapshot), and `backup{…}` with these fields:
+
+- `key`, `folder`: The stored path and the local path.
+- `new`, `changed`, `gone`: The numbers of files that were added, changed and deleted since the previous snapshot.
+- `changes`: With `--verbose`: maps each of those stored paths to `new`, `changed` or `gone`.
+- `files`, `stored`: The number of all files, and of the files that got a new version.
+- `size`: The bytes of all files, before compression and deduplication.
+- `sent`, `remote`: The bytes that this run stored, and the bytes that are only on other computers.
+- `placeholders`, `not_backed_up`, `unacknowledged`: The number of [cloud placeholders](systems.md#cloud-placeholders),
+  the stored paths of those that are not backed up, and how many of those paths you have not acknowledged.
+- `failed`, `failure`: The number of files that failed, and the reason for the first one.
+- `busy`, `changing[]`: The number and the paths of the files that changed while they were read.
+- `copies`, `holders[]`: The copies of the file that has the fewest, and the computers that hold them.
+- `full[]`: The computers that have no space for the missing copies.
+- `away[]`: Disks inside the folder that are not mounted.
+- `unmatched[]`: Exclude patterns that matched nothing.
+- `pinned`: The previous snapshot, if it was pinned because of a mass change.
+- `forgotten`: The number of snapshots that the keep rules forgot.
+- `would_forget[]`: With `--dry-run`, the ids of the snapshots that the keep rules would forget. The backup forgets
+  fewer if its snapshot lacks copies, or if it pins the previous one.
+- `local_copy`, `local_copy_waits`: Whether the backup is meant to keep a local copy; whether an unwanted one stays
+  until the other copies are verified.
+- `left_undone`: Why deleted files are still listed, or what else failed at the end of the backup.
+- `schedule`: The schedule, if you asked for one.
+- `repaired`: Whether the run repaired earlier snapshots or renewed claims.
+- `late`: A [late backup](recovery.md#late-backups) of the computer that this computer replaces.
+- `targets[]`, `target`: The result for each target, in the form of `update` of [`target`](#target); the id of the
+  target of `--to`.
+- `alone`: Whether the network has no other node.
+- `warnings[]`: Warnings, as text.
+
+JSON of `--list`: `key, folder, schedule, stopped, keep, last, due, problem`
+"""
 
 from __future__ import annotations
 

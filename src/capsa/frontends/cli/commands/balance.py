@@ -1,4 +1,17 @@
-"""`balance`: what this computer keeps for others, and they for it."""
+"""`balance`: what this computer keeps for others, and they for it.
+
+Other commands count differently: `status` counts the blocks of all owners, including yours, and the used capacity in
+`peers` and `/metrics` also includes claims and interrupted uploads.
+
+JSON: `kept_for` and `kept_by` (the total bytes stored for others, and by others for you), `here` and `own_computers`
+(your bytes on this computer, and on your other computers), and `owners[{owner, name, kept_for, kept_by, limit, limited,
+estimated}]`.
+
+- `limit` is the owner's current [quota](settings.md#limits-for-owners) on this computer, and `limited` is true if it
+  has been reached.
+- `estimated` is true if one of the owner's computers is offline, not connected, or runs a version that is too old. That
+  computer's figure then comes from its receipts, and lacks the bin and the files of your other computers.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,47 @@
-"""`bin`: list removed files, restore them, or delete them for good."""
+"""`bin`: list removed files, restore them, or delete them for good.
+
+**`bin list`** also shows the files that programs have deleted through S3 or WebDAV.
+
+JSON: a line for each version, with `key, version, id, kind, size, media_type, removed, until` (null if unknown),
+`state` and `blocks{all, here, elsewhere}`. `state` is `whole`, `partly` or `gone`. It is `unknown` if blocks were not
+found and a computer did not answer.
+
+**`bin restore`** exits with status 3 if no bin has the file, 5 if blocks are lost, 6 if blocks cannot be reached, and 7
+if the stored path now has different content. The status is 1 if a different file is in the way on your disk.
+
+JSON: the same fields as `put`
+
+**`bin restore --at`** changes no files on your disk, and prints the `restore` command that does. The exit status is 3
+if no computer's bin reaches back that far. A time is accurate to the minute if it is more than an hour ago, to the hour
+if it is more than a day ago, and to the day if it is more than 30 days ago.
+
+`--remove-added` needs a `PREFIX` that names a folder which overlaps no backup. Without a terminal and without `--yes`,
+it exits with status 7. It removes nothing if a file could not be restored or a catalog cannot be read. It reports each
+added file that it keeps as a failure.
+
+JSON: a line for each version, as for `put`, and a line with `snapshot{…}` for each snapshot, as for
+[`snapshot`](#snapshot). If files were added since, a line with their number in `added` follows, and then a line with
+`key, binned` (a number of versions) for each file that is removed.
+
+**`bin empty`** makes interrupted `put` commands start from the beginning.
+
+JSON: `blocks, bytes, unfinished, freed, left` (the blocks that remain), `members`, and `loss`, which describes the
+removed files in the form of [`what-if`](#what-if), or is null
+
+**`bin empty --target`** needs your keys, and never deletes retained data or the data of your other computers. If the
+target's update still does not fit, it also gives up the files that `target sync --drop-removed` would. The exit status
+is 7 if you did not confirm or if deleting is not safe, 3 if the target is absent, and 1 if it is still too full.
+
+JSON:
+
+- `name`, `bytes`: The target, and the size of the deleted data.
+- `files`, `names`: The number of removed files that can no longer be restored from the target, and some of their paths.
+- `only_there`: How many of those files are not in this computer's bin either.
+- `dropped`, `dropped_names`: The number of those files that were current at the target's last update, and some of their
+  paths.
+- `retained`: The bytes that stay because they were retained.
+- `full`: Whether the target is still too full for its update.
+"""
 
 from __future__ import annotations
 

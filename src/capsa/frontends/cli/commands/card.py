@@ -1,4 +1,7 @@
-"""`card`: how to reach the network."""
+"""`card`: how to reach the network.
+
+JSON: `card`
+"""
 
 from __future__ import annotations
 

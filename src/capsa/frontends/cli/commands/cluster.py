@@ -1,4 +1,32 @@
-"""`cluster`: several nodes of one owner on this computer."""
+"""`cluster`: several nodes of one owner on this computer.
+
+Node N logs to `DIR/N.log`. `cluster status STORED_PATH` makes each running node prove how many of the file's blocks it
+holds.
+
+The nodes listen on free ports of 127.0.0.1, so several clusters can run beside your own node. They survive the
+terminal, but after a reboot you must run `start` again. Their keys have no passphrase, and they do not get your
+`CAPSA_` and `AWS_` variables. You can change a node's [settings](settings.md#capsatoml), except for `peers`, which each
+start replaces.
+
+The exit status is 10 if `DIR` has no cluster, or if a node that is to start is unresponsive or missing. `stop` and
+`remove` never kill an unresponsive node: they name its process, and exit with 10, too. The status is 7 if `--nodes`
+differs from the existing cluster, if one of your files has the name of a node or its log, or if `DIR` is inside a data
+directory.
+
+JSON:
+
+- `start`: `created, nodes[]`.
+- `stop`: `stopped[]`: the nodes that were running.
+- `status`: `nodes[]`; with a path also `key, blocks`, and `holders`, which maps each node's name to a number, or to
+  null if the node is not running.
+- `remove`: `removed, dir_kept`.
+
+Every document also has `dir`.
+
+Each of the `nodes` has the fields `name, home, state, node, pid, listen[], peers, size`. The `state` is `running`,
+`stopped`, `unresponsive` (no answer within ten seconds) or `missing` (the data directory was deleted, damaged or
+replaced).
+"""
 
 from __future__ import annotations
 

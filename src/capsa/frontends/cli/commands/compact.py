@@ -1,4 +1,18 @@
-"""`compact`: get the space of removed files back from packs."""
+"""`compact`: get the space of removed files back from packs.
+
+`compact` rewrites only as many packs as the nodes have space for. Snapshots that contain a moved file have to be
+rewritten too, so it does nothing if the new snapshots would take more space than it frees. If the new packs would have
+fewer copies than the old packs, or if a catalog cannot be read, the old packs are kept and the exit status is 6.
+
+JSON:
+
+- `packs`, `size`, `alive`: The number of packs, their size, and the bytes in use, all before the compaction.
+- `rewritten`, `moved`: The number of packs that were rewritten, and the bytes that were moved.
+- `freed`: The bytes that are freed in each copy, once the bins are emptied.
+- `pinned`: Unused bytes that cannot be freed, because their packs contain files that [must not be
+  moved](files.md#compaction).
+- `invalid_caps[]`: Shared files whose caps no longer work. Share them again.
+"""
 
 from __future__ import annotations
 

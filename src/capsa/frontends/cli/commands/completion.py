@@ -1,4 +1,9 @@
-"""`completion`: a script for a shell; and, when that asks, the stored keys that may follow what is typed."""
+"""`completion`: a script for a shell; and, when that asks, the stored keys that may follow what is typed.
+
+The script for bash needs version 4.3 or later. macOS comes with bash 3.2, so use zsh there.
+
+JSON: `shell, script`
+"""
 
 from __future__ import annotations
 

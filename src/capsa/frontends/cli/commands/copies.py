@@ -1,4 +1,10 @@
-"""`copies`: on how many other computers the owner's files are kept."""
+"""`copies`: on how many other computers the owner's files are kept.
+
+A number that is higher than the number of computers that offer space is refused.
+
+JSON: `copies`, `holders` (the number of other computers that offer space), `reachable` (how many of those answer), and
+`suggested` (the number of copies that capsa suggests for the computers that answer)
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,10 @@
-"""`cp`: stored files get further names. `mv` takes its options and its report from here."""
+"""`cp`: stored files get further names. `mv` takes its options and its report from here.
+
+The exit status is 2 if you copy a file onto itself or a folder into itself, 7 if a file or folder already exists at the
+destination, and 4 if copies are missing.
+
+JSON: a line for each file, with `source, key, cap, size, versions, unchanged, copies`
+"""
 
 from __future__ import annotations
 

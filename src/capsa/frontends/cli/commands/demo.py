@@ -1,4 +1,10 @@
-"""`demo`: a network of five nodes on this computer. A file is stored, two nodes are killed, and the file comes back."""
+"""`demo`: a network of five nodes on this computer. A file is stored, two nodes are killed, and the file comes back.
+
+After `--keep`, you can manage the network with [`cluster`](#cluster) and `--dir`. Its nodes have names instead of
+numbers, and belong to five different members.
+
+JSON: `steps`
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""`diff`: what changed between two snapshots, or since one."""
+"""`diff`: what changed between two snapshots, or since one.
+
+JSON: a line for each file, sorted by path, with `key, what` (`added`, `removed` or `changed`), `before` and `after`
+(each `{kind, size, mtime}` or null), and `metadata_only` (true if the content is the same)
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,18 @@
-"""`doctor`: what is wrong with this home, and what to do about it."""
+"""`doctor`: what is wrong with this home, and what to do about it.
+
+The command checks the data directory, the clock, the disk, the ports and the other nodes. The exit status is 1 if
+something does not work, or if files are at risk or lost. `--rebuild` exits with status 10 if the node is running.
+
+`--self-test` instead tests capsa on this operating system: files, folders, locks, private files, processes, the control
+channel, extended attributes, and a small backup and restore. It works in temporary folders, and needs no data directory
+and no network. It prints one line for each check, and exits with status 1 if any fails. Its JSON has `system` in place
+of `files`.
+
+JSON: `worst, checks[{name, level, message, remedy}]`, and `files` as in `status` (null if no node could determine it).
+The levels are `ok`, `note`, `warning` and `error`. The check named `roads`, which tests the other nodes' addresses,
+also has `nodes[{node, name, connected, roads[{address, works, problem}]}]`. With `--rebuild`:
+`segments, blocks, claims, damaged, seconds`.
+"""
 
 from __future__ import annotations
 

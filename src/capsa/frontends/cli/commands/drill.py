@@ -1,4 +1,43 @@
-"""`drill`: try a recovery without losing anything."""
+"""`drill`: try a recovery without losing anything.
+
+Damage on any connected target fails the drill. A target that is outdated or not connected determines the outcome only
+if nothing else has passed. Up to 1,000 files that an earlier drill found to be lost are tested in addition to the
+sample.
+
+At a terminal, the drill asks for your recovery words, and exits with status 2 if they are wrong. It also connects to
+the addresses on the last recovery kit that was made on this computer, and tells you if you should print a new kit.
+
+A running node performs a drill every 30 days, provided that the keys are unlocked or in the keychain. The [setting
+`drill`](settings.md#capsatoml) limits its size. This automatic drill pauses while a backup runs. If holders are
+offline, the node retries the missing data every hour. If data is lost, or is still missing after a week of retries,
+`status` reports a problem, and the node repeats the drill daily until it passes.
+
+A drill has one of these outcomes:
+
+- `passed` (exit status 0): Everything that was tested could be restored.
+- `empty` (exit status 0): Nothing is stored.
+- `waiting` (exit status 4): Some data is still only on this computer or its targets.
+- `no_copies` (exit status 4): All files were stored with `--copies 0`.
+- `lost` (exit status 5): All computers answered, and none of them has an intact copy of some data.
+- `unreachable` (exit status 6): Some data was not found, but a computer that did not answer may have it.
+- `alone` (exit status 6): The network has no other computer.
+- `absent` (exit status 6): The network has no other computer, and no target is connected. The node tries again the next
+  day, and reports no problem.
+
+JSON: first a line for each item that a recovery would miss, with `key` (empty for a catalog or file list), `reason` (an
+outcome), `snapshot` (if the file is only in that snapshot) and `target` (if a target lacks the item). The last line is
+a summary:
+
+- `outcome, snapshots, missing, words_checked`: The outcome, the numbers of snapshots and of missing items, and whether
+  the words were checked.
+- `stored`, `files`, `size`: The number of stored versions; the number and size of the files that were restored.
+- `silent[]`: The nodes that did not answer.
+- `kit`: `reachable`, `unreachable`, `outdated` or `unknown`.
+- `targets[]`, `partial_targets[]`, `absent_targets[]`: The targets that passed, those of them that lack files of your
+  other computers, and those that were not connected. Empty lists are left out.
+- `lost_catalogs[]`: Present if the outcome is `lost` only because [these computers' catalogs are
+  lost](recovery.md#lost-catalogs).
+"""
 
 from __future__ import annotations
 

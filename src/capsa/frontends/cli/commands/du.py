@@ -1,4 +1,29 @@
-"""`du`: how much is stored, and what it costs."""
+"""`du`: how much is stored, and what it costs.
+
+The sizes in the ranking are upper bounds, taken before compression, and items below 100 kB are left out.
+
+JSON: `key, files, versions, folders[{key, files, versions, size, older, snapshots}]`, and these fields, in bytes unless
+stated otherwise:
+
+- `size`, `older`, `snapshots`: The size of the current versions, of the older versions, and of the files that are only
+  in snapshots.
+- `removed`, `removed_until`: The size of your removed files and outdated metadata in this computer's bin, and the time
+  at which the last of them will be deleted.
+- `bin_days`: The minimum number of days until the other computers free the space of removed files.
+- `here`, `elsewhere`, `kept_by`: The space that your data uses on this computer, on all other computers, and on other
+  members' computers only. These are the figures of [`balance`](#balance), unless `estimated` is true.
+- `targets`: Maps each [target](../guides/targets.md) to the space that this computer uses there, regardless of
+  `PREFIX`. It is left out if there is no target.
+- `missing`: The size of the copies that still have to be sent.
+- `binned`: The space that emptying this computer's bin would free.
+- `compactable`: The space that [`compact`](#compact) would free in each copy. It is 0 if you give a `PREFIX`.
+- `space[]`: The rankings: `place` (`computer`, `target` or `holders`), `names[]`, `short`, and
+  `items[{use, name, size, remedies[{action, arguments}]}]`.
+
+With a `PREFIX`, `here` and `elsewhere` are calculated: they are the space that the folder's files and their older
+versions should use, counting identical files once and assuming that no file is offloaded. `kept_by` is null in that
+case.
+"""
 
 from __future__ import annotations
 

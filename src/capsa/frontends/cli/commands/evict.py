@@ -1,4 +1,11 @@
-"""`evict`: this computer stores nothing more for some owners."""
+"""`evict`: this computer stores nothing more for some owners.
+
+Retained data is moved, too.
+
+JSON: `owners[{owner, name, left, last, stuck}]`. `left` is the number of the owner's bytes that are still here, and at
+least `last` of those bytes are on no other reachable computer. `stuck` is true if no other node accepted the data at
+the last attempt.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,18 @@
-"""`find`: files by name, type, date and size, over all of time."""
+"""`find`: files by name, type, date and size, over all of time.
+
+`--at` searches the listing of a snapshot instead of the index of names, so it also finds imported files, and moved
+files under the paths that they had then.
+
+JSON: a line for each version, or for a folder that contains files (its `key` ends with `/`). A line has the fields of
+`ls`, and these:
+
+- `version`: The version's number.
+- `state`: `current`, `older`, `snapshot` (only in a snapshot), `bin`, `gone`, or `unknown` if a computer that may have
+  the file did not answer.
+- `until`: When the version will be deleted from the bin, or null.
+- `snapshot`: For a removed or imported file, the newest snapshot that contains it (its name, or else its time);
+  otherwise null.
+"""
 
 from __future__ import annotations
 

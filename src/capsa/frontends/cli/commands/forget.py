@@ -1,4 +1,10 @@
-"""`forget`: remove snapshots, by name or by rules."""
+"""`forget`: remove snapshots, by name or by rules.
+
+The exit status is 2 if you give neither snapshots nor [keep rules](files.md#keep-rules).
+
+JSON: the fields of `snapshots`, and `forgotten, kept_by[]` (the rules that keep the snapshot). With `--dry-run`, the
+last line has `would_forget` and `would_free` (the bytes in each copy).
+"""
 
 from __future__ import annotations
 

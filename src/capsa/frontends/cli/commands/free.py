@@ -1,4 +1,12 @@
-"""`free`: give up one of the things that `du` lists, and get its space back."""
+"""`free`: give up one of the things that `du` lists, and get its space back.
+
+Retained and shared files stay, and so do the files of the newest snapshot, of named and pinned snapshots, and of other
+computers' snapshots. Nothing is removed during a mass change that you have not acknowledged. A snapshot stays while no
+newer one has as many intact copies; the exit status is then 1.
+
+JSON: `key, versions, size, snapshots, removed`, with `keys[]` in a dry run, and then the result of `bin empty`. For
+`local-copy`: `key`, and the bytes that are `staying`.
+"""
 
 from __future__ import annotations
 

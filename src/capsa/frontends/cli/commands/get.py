@@ -1,4 +1,17 @@
-"""`get`: fetch a file by key or by cap, a range of it, or a folder."""
+"""`get`: fetch a file by key or by cap, a range of it, or a folder.
+
+The exit status is 5 if blocks are lost, and 6 if the nodes that hold them cannot be reached.
+
+- If `-o` names an existing folder, the file is written into that folder. If it names a pipe or a device, the content is
+  written to it.
+- If `-o` refers to stdout, by `-` or by any path such as `/dev/stdout`, capsa writes nothing but the content there.
+- A byte range includes both of its ends. A range that extends beyond the end of the file is shortened.
+
+JSON: `key, path, size` (the bytes written), `media_type, seconds`. With `-r`, there is a line for each file, which also
+has `kind` (`file`, `link` or `folder`), `unchanged` if the file was already there, and `lacking[]` if some
+[attributes](folders.md#attributes) could not be restored. A line has `"renamed": true` if [Windows cannot hold the
+name](systems.md#names-that-windows-cannot-hold).
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,12 @@
-"""`help`: the commands explained, on the terminal."""
+"""`help`: the commands explained, on the terminal.
+
+The general `--help` and that of `backup` are shorter: they explain the usual commands or options, and only name the
+others.
+
+If you run `capsa` without a command, it prints the six commands that a new user needs, and exits with status 2.
+
+JSON: `help`
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""`history`: all versions of one file."""
+"""`history`: all versions of one file.
+
+JSON: a line for each version, with `version, id, current, movable, copies, blocks, device`
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,14 @@
-"""`info`: one file, and where its copies are."""
+"""`info`: one file, and where its copies are.
+
+JSON: the fields of `ls`, and these fields:
+
+- `copies{least}`: The number of copies that were proven just now.
+- `holders`: Maps each node to the number of the file's blocks that it holds.
+- `unchecked`: The computers that did not answer, so that their copies could not be checked.
+- `offloaded`: Whether the local copy was dropped.
+- `targets[]`: The targets that [count for the file](targets.md#what-a-target-counts-for). It is left out if there are
+  none.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,10 @@
-"""`init`: a new owner with a new home, in a new network."""
+"""`init`: a new owner with a new home, in a new network.
+
+The default of `--copies` is 1 at a terminal. In a script or a pipe, and with `--json` or `--quiet`, it is 3. The
+computer is named after its host name. To do without a passphrase, press Enter at its prompt, and confirm.
+
+JSON: `owner, network, node, phrase` (the recovery words)
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,10 @@
-"""`invite`: a contact card, and a grant to a one-time key that only the invite holds."""
+"""`invite`: a contact card, and a grant to a one-time key that only the invite holds.
+
+The command warns if the invite may not work from another household, and says what to do. That is the case if the invite
+has no address, or only loopback, private or IPv6 addresses. The addresses are not tested; `doctor` does that.
+
+JSON: `invite, expires, warning` (empty if there is none)
+"""
 
 from __future__ import annotations
 

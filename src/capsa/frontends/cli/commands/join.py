@@ -1,4 +1,15 @@
-"""`join`: a new owner with a new home, in the network of an invite."""
+"""`join`: a new owner with a new home, in the network of an invite.
+
+If a member already has the name that you chose, `join` asks whether you are that member before it uses the invite,
+because a second computer of the same person needs [`recover`](#recover) instead. Without a terminal, `join` prints a
+warning and joins.
+
+With `--again`, `join` uses the existing data directory and its keys, for [a member who is locked
+out](recovery.md#if-a-member-is-locked-out). It exits with status 6 unless the inviter's node then accepts the computer.
+It cannot undo the revocation of a computer, or a revocation by the leader.
+
+JSON: the same fields as `init`; with `--again`, only `admitted`
+"""
 
 from __future__ import annotations
 

@@ -1,6 +1,12 @@
 """`kit`: a page to print, with which a person brings everything back after the loss of the machine.
 
 Its QR code holds the contact card only: a photograph of it must not be enough to read the files.
+
+The kit contains the steps to take after a loss, your recovery words, and the contact card, both as a QR code and as
+numbered lines. If the card is too long for one sheet, addresses are left out, beginning with the addresses of your own
+computers.
+
+JSON: `path, format` with `-o`, and `phrase, card` without it
 """
 
 from __future__ import annotations

@@ -1,4 +1,15 @@
-"""`leave`: take this computer out of the network."""
+"""`leave`: take this computer out of the network.
+
+The exit status is 7 if no other node answers, or if no other node accepts the remaining copies.
+
+JSON: a line each time the state changes, with these fields:
+
+- `left`: Whether the computer has left.
+- `moving`, `stuck`: Other members' bytes that still have to be moved, and the bytes that no node accepts.
+- `alone`: The number of your own versions that are on no other computer.
+- `told`: The number of nodes that know that the computer has left.
+- `loss`: With `--now`, the loss in the form of [`what-if`](#what-if); otherwise null.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,9 @@
-"""`lock`: the running node forgets the owner's keys."""
+"""`lock`: the running node forgets the owner's keys.
+
+An automatic drill that is running stops, and continues when the keys are unlocked again.
+
+JSON: `unlocked`
+"""
 
 from __future__ import annotations
 

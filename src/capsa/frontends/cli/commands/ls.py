@@ -1,4 +1,12 @@
-"""`ls`: what is stored. The command that people type most: it imports no more than it needs."""
+"""`ls`: what is stored. The command that people type most: it imports no more than it needs.
+
+The exit status is 0 even if nothing matches.
+
+JSON: a line for each file, with `key, kind, size, media_type, mtime, cap, copies, movable`. `copies` is null for a file
+that another of your computers stored, until a running node has counted it. `movable` is true if [`compact`](#compact)
+may move the file, which invalidates its cap. Here, in `info` and in `history`, a version that is in
+[conflict](files.md#conflicts) also has `conflict`.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""`man`: the pages for man(1)."""
+"""`man`: the pages for man(1).
+
+JSON: `page, text`; with `-o`, `written`
+"""
 
 from __future__ import annotations
 

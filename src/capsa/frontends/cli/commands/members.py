@@ -1,4 +1,9 @@
-"""`members`: the people of the network, as a tree of who invited whom."""
+"""`members`: the people of the network, as a tree of who invited whom.
+
+JSON: `as_of, members[{owner, name, inviter, since, revoked, leads, devices[{node, name, since, seen, state,
+successor}]}]`. The founder's `inviter` is null. `leads` is true for the leader, who can revoke any other member.
+`state` is `alive`, `suspect`, `gone`, `unknown` or `revoked`.
+"""
 
 from __future__ import annotations
 

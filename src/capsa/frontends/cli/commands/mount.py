@@ -1,4 +1,10 @@
-"""`mount`: all files and snapshots in a folder that any program can read."""
+"""`mount`: all files and snapshots in a folder that any program can read.
+
+The command exits with status 0 on Ctrl-C or SIGTERM, or when the folder is unmounted. It exits with status 2 if FUSE is
+not available, as on Windows.
+
+JSON, in the first line: `event` (`ready`), `folder, pid`
+"""
 
 from __future__ import annotations
 

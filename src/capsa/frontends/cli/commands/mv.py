@@ -1,4 +1,10 @@
-"""`mv`: stored files get other names."""
+"""`mv`: stored files get other names.
+
+The exit statuses are those of [`cp`](#cp). A retained file, and merging a published folder into another folder, are
+refused with status 7.
+
+JSON: the same fields as `cp`
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,14 @@
-"""`offload`: files leave this disk, and stay on others."""
+"""`offload`: files leave this disk, and stay on others.
+
+If too few nodes can prove a copy, nothing is deleted, and the exit status is 6 (or 1 if you named several files).
+
+A file can be offloaded only if this computer stored it or took it over from a revoked computer, and only if the file or
+its pack is larger than 128 KiB.
+
+JSON: a line for each file, with `key, size` (the bytes that were dropped or fetched; 0 if nothing changed), `offloaded`
+and `stays`. `stays` is the reason why the local copy is kept: `small`, `device` (another computer stored the file), or
+null.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,14 @@
-"""`passphrase`: what opens the owner's keys. The keys, and what a node keeps of them, stay the same."""
+"""`passphrase`: what opens the owner's keys. The keys, and what a node keeps of them, stay the same.
+
+`--phrase-file` and `--kit` imply `--forgotten`. Wrong recovery words change nothing, and the exit status is 2.
+`capsa recover` in your existing data directory also sets a new passphrase, if you give one that does not unlock the
+keys.
+
+The keychain, and a passphrase that capsa has saved for scheduled backups, keep working after a change. If the node gets
+the passphrase from a file of your own, a variable or a credential, the command warns you to update it.
+
+JSON: `passphrase` (whether the keys now have a passphrase)
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""`peers`: the nodes of the network."""
+"""`peers`: the nodes of the network.
+
+JSON: `nodes[{node, owner, zone, state, addresses, free, capacity, seen, away_until}]`. `away_until` is null unless the
+node has announced an absence.
+"""
 
 from __future__ import annotations
 

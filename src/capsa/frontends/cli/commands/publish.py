@@ -1,4 +1,11 @@
-"""`publish`: let all members read a folder, or list those that they can."""
+"""`publish`: let all members read a folder, or list those that they can.
+
+`ls`, `get`, `info` and `find --prefix` accept `@MEMBER/NAME/…` as a stored path. `ls @` lists all published folders,
+and `ls @MEMBER` lists the folders of one member. They exit with status 3 if there are none.
+
+JSON, also of `ls @`: a line for each folder, with `path, member, owner, name, key` (the folder's path in that member's
+catalog) and `published` (the time of its last change)
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,13 @@
-"""`put`: files, folders and stdin."""
+"""`put`: files, folders and stdin.
+
+A file whose content is already stored is reported as `unchanged`. If its modification time or permissions differ, it is
+also reported as `metadata_changed`, and `--new-version` stores that change. The exit status is 7 if different content
+is refused, or if `--snapshot` finds that a folder has become empty. It is 1 if the program of `--stdin-from` fails.
+Reading stdin needs `--as`.
+
+JSON: a line for each file, with `key, cap, size, blocks, new_bytes, unchanged, copies, retain_until` (or null) and
+`seconds`. [Folders](folders.md#output-and-exit-codes) lists the other kinds of lines.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,14 @@
-"""`recover`: a new device of an owner who has the recovery words and a contact card."""
+"""`recover`: a new device of an owner who has the recovery words and a contact card.
+
+With `--from`, the exit status is 5 if a file or snapshot cannot be restored. With `--replaces`, it is 7 if that
+computer still answers, or if another computer has already replaced it. The recovered data directory is kept in both
+cases. In an existing data directory, `--replaces` needs neither the recovery words nor a card. See also
+[Recovery](recovery.md).
+
+JSON: `owner, node, network, files, answered, warnings[], complete, missing[], damaged_snapshots[], replaced, backups`.
+`backups` has the form that [`resume`](#resume) lists. If you give neither the words nor a card, only `replaced` and
+`backups` are printed.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,9 @@
-"""`repair`: make missing copies now."""
+"""`repair`: make missing copies now.
+
+With `--release-unneeded`, the exit status is 6 unless all computers answer.
+
+JSON: the same fields as [`verify`](#verify)
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,9 @@
-"""`restart`: let the home's node start again."""
+"""`restart`: let the home's node start again.
+
+The exit status is 7 if there is neither a running node nor a service.
+
+JSON: `restarted`
+"""
 
 from __future__ import annotations
 

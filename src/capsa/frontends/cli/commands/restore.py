@@ -1,4 +1,48 @@
-"""`restore`: bring a folder or a file back as it was."""
+"""`restore`: bring a folder or a file back as it was.
+
+Exit statuses:
+
+- 1: A file could not be restored, or the backup has only an older or possibly inconsistent version of it, or no
+  version.
+- 6: The restore needs [holders that are offline](backups.md#when-holders-are-offline), and you did not give `--wait`.
+- 7: You did not confirm that files may be overwritten or deleted.
+
+`--dry-run` reports each file that would fail because of what is in its place, and exits with the status that follows
+from that. Files in a folder that it cannot open count as failures. It fetches no content and writes nothing, so it does
+not foresee lost blocks, a full disk, or missing rights to create a file or a device.
+
+JSON: a line for each file, as for `get -r`, and a line with `waiting_for[]` when the command begins to wait for
+computers. The last line is `restore{…}`, with these fields:
+
+- `key`, `path`, `snapshot`: The stored path, the destination, and the snapshot (null if the files do not come from a
+  single snapshot).
+- `files`, `size`: The number and size of all files.
+- `restored`, `unchanged`, `deleted`: The numbers of files that were written, were already on the disk, and were
+  deleted.
+- `renamed`: The number of files whose names had to be escaped on Windows.
+- `different[]`, `extra[]`: Files that differ on the disk, and local files that the backup does not have.
+- `failed`, `failure`: The number of files that failed, and the reason for the first one.
+- `saved`: The stored path under which overwritten and deleted files were saved.
+- `lacking`: Maps each attribute that could not be restored to a number of files.
+- `unread[]`, `changing[]`: Files that the backup could not read, and files that changed while it read them.
+- `covered[]`: If only some subfolders have a snapshot of that time, those subfolders.
+- `pinned[]`: Other snapshots that were pinned before a mass change.
+- `newer`: A newer snapshot that was not used, because it lacks the path or cannot be read.
+- `diverged[]`: Other computers' backups of the same folder that may have newer files, such as a [late
+  backup](recovery.md#late-backups).
+- `readable`: The newest snapshot that can be read completely, if the chosen one cannot.
+- `continued`: Whether this run continued an interrupted restore.
+- `unasked[]`: Members that this computer has never reached, and that may have a later backup.
+- `later`: The number of files of a watched folder that were stored after the snapshot, and are restored too.
+- `warnings[]`: A warning for each target with [corrected sectors](targets.md#corrected-sectors) that are not
+  acknowledged.
+- `would_restore`: With `--dry-run`, the number of files that would be written.
+- `keeps_destination`, `more_open[]`: Whether the destination existed and keeps its permissions, and the existing
+  folders that admit more users than in the backup.
+- `unmatched[]`: Patterns that matched nothing.
+- `left_out[]`, `left_out_count`: The first paths and the number of newer versions in a watched folder that no finished
+  run stored. They are not restored.
+"""
 
 from __future__ import annotations
 

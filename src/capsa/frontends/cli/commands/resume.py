@@ -1,4 +1,25 @@
-"""`resume`: restore a lost computer's folders, and take over their backups if this computer replaces it."""
+"""`resume`: restore a lost computer's folders, and take over their backups if this computer replaces it.
+
+`STORED_PATH --restore` also restores a folder of a computer that this one has not replaced. That resumes no schedule,
+so a script must give `--yes`, or else the exit status is 7.
+
+The exit status is 7 if files are missing from the local folder. If the node has no way to unlock the keys for scheduled
+backups, `resume` still takes over the schedule, but sets `locked` to true and exits with status 9 (or with status 1 if
+the restore was incomplete). Keys that are unlocked for less than a week count as locked here.
+
+JSON:
+
+- The list: `folders[{key, computer, device, folder, schedule, state, last, files, size, target, refusal, problem,
+  sentence, warning, doubt, restored}]`, `on_problem`, which maps each computer to the words of its command, and
+  `targets[{id, name, location, computer, state, sentence, advice}]`, which has the targets that only your other
+  computers use or used. `state` is `here`, `elsewhere`, `paused` or `stopped`.
+- With `--restore`, first: `key, folder, made, files, size, files_total, size_total, failed, notes[], unread[],
+  changing[], outdated, unfinished`.
+- With `STORED_PATH`, last: `key, folder, schedule, notes[], locked`. `schedule` is empty if the backup had no schedule.
+- With `--restore` alone: Those two lines for each folder that is restored or resumed, and `key, error` for each that
+  fails.
+- With `--dismiss`: `key, dismissed`.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,25 @@
-"""`revoke`: end the membership of a person, or the access of a device."""
+"""`revoke`: end the membership of a person, or the access of a device.
+
+The exit status is 7 if you are not permitted to revoke that member or computer. Repeating the command changes nothing.
+`--stolen` revokes immediately, and reports the losses afterwards. Otherwise, if some last copies cannot be fetched, the
+result depends on how you ran the command:
+
+- At a terminal: It exits with status 7, unless the question that you confirmed had already named that loss.
+- With `--yes`: It revokes, names the loss on stderr, and exits with status 0.
+- With `--if-safe`: It does not revoke, and exits with status 7.
+
+JSON:
+
+- `revoked`, `name`, `owner`, `device`: The id, name and owner of what was revoked, and whether it is a computer rather
+  than a member.
+- `changed`: Whether the command changed anything.
+- `members[]`, `devices[]`: The members and computers that are now excluded, in the form of `members`.
+- `inviters`: The other inviters through whom the owner remains a member.
+- `told`: The number of nodes that know of the revocation.
+- `loss`: The lost files in the form of `what-if`, or null.
+- `fetched`, `hindrance`: The bytes that were fetched, and the reason why not everything could be fetched.
+- `secret{number, taken, outdated}`: With `--stolen`: the new secret's state as in `rotate`, or null.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,10 @@
-"""`rm`: files leave the catalog, and their space is freed."""
+"""`rm`: files leave the catalog, and their space is freed.
+
+The command removes all versions of a file, unless you give `--version`, and names the snapshots that still contain the
+file. The exit status is 7 if a version is retained.
+
+JSON: a line for each file, with `key, released` (the number of removed versions; 0 with `--dry-run`), `versions, size`
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""`rotate`: a new secret of the network, and the end of the old one's time."""
+"""`rotate`: a new secret of the network, and the end of the old one's time.
+
+JSON: `number, taken` (how many other nodes adopted the secret immediately), `outdated[{node, owner, name}], finished`
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,16 @@
-"""`service`: have the operating system keep the node running."""
+"""`service`: have the operating system keep the node running.
+
+The exit status is 7 if no service manager is running, if the service file exists and was not written by capsa, or if
+`start` finds no installed service.
+
+JSON:
+
+- `install`: `installed, file`; with `--print`, `file, text`.
+- `status`: `installed, running, since` (null if unknown), `file`.
+- `start`: `started` (false if the service was already running).
+- `stop`: `stopped` (false if nothing was running).
+- `remove`: `removed` (false if no service was installed).
+"""
 
 from __future__ import annotations
 

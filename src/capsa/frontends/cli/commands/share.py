@@ -1,4 +1,7 @@
-"""`share`: the cap of a file or folder."""
+"""`share`: the cap of a file or folder.
+
+JSON: `key, cap`
+"""
 
 from __future__ import annotations
 

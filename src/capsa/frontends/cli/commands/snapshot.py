@@ -1,4 +1,16 @@
-"""`snapshot`: keep a folder as it is now."""
+"""`snapshot`: keep a folder as it is now.
+
+The command reads nothing from your disk. The exit status is 4 if some of the files lack copies, and 5 if some are known
+to be lost.
+
+JSON: `id, name, time, files, bytes, device, pinned, imported`, and these fields:
+
+- `prefix`, `folder`: The stored folder (empty for all files), and the local folder that was backed up (or null).
+- `partial`: Whether the backup could not read some files.
+- `complete`: Whether the snapshot is not partial, and has all its copies.
+- `unread[]`: The files that the backup could not read, or their folders if there are many.
+- `changing[]`: The files that changed while the backup read them.
+"""
 
 from __future__ import annotations
 

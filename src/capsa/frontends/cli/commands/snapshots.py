@@ -1,4 +1,13 @@
-"""`snapshots`: the days that one can go back to."""
+"""`snapshots`: the days that one can go back to.
+
+The oldest snapshot is listed first.
+
+As long as the network has no other node, a snapshot counts as complete once a [target](../guides/targets.md) on another
+disk has it.
+
+JSON: a line for each snapshot, with the fields of `snapshot`. If a part of the snapshot is on no computer,
+`unchecked[]` names the targets that may have it.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,48 @@
-"""`status`: how this node is."""
+"""`status`: how this node is.
+
+If this is the network's only computer, `status` and `doctor` leave out peers, addresses and whether the node runs,
+except for errors. They show everything with `--verbose` or `--json`, while an invite is valid, and if any of the
+[settings](settings.md) `peers`, `advertise`, `public_host`, `map_port`, `s3` and `dav` is in use.
+
+JSON: `node, owner, network, blocks, bytes, peers{alive, suspect, gone}, underreplicated, health, disk_failure, as_of`,
+and these fields:
+
+- `files{safety, sentence, advice}`: The health status. `safety` is `safe`, `empty`, `working`, `risk` or `lost`.
+- `version`: The version of capsa that the node is running.
+- `router{map_port, state, addresses[], host, sentence, advice}`: The state of [port
+  mapping](networking.md#port-mapping). `state` is `off`, `trying`, `open`, `failed` or `elsewhere`.
+- `reachable`: Whether other nodes can connect to this node: `yes`, `no` or `unknown`.
+- `bucket`: Null, or the usage of a [store in a bucket](../guides/bucket.md): `month, puts, gets, lists, deletes,
+  uploaded_bytes, downloaded_bytes, upkeep_requests, upkeep_bytes, budget_requests, budget_bytes, spool_bytes`, and its
+  approximate size in `bytes`. A failure of the bucket is reported in `disk_failure`.
+- `s3`, `dav`: The URLs of the running node's [S3](../guides/s3.md) and
+  [WebDAV](../guides/drives.md#serve-a-folder-over-webdav) servers, or null.
+- `targets`: The targets, in the form of [`target list`](#target).
+- `paused_until`: When the [manual pause](health.md#the-manual-pause) of outgoing copies ends, or null.
+- `pause_reason`: The cause of an [automatic pause](health.md#the-automatic-pause): `metered`, `battery`, or null.
+- `bin_days`: For how many days this computer keeps removed files.
+- `shortest_bin_days`: The lowest `bin_days` among the computers that hold your files, or null.
+- `left`: Whether this computer has left the network.
+- `offline[{node, name, seen, blocks, away_until}]`: The offline computers that hold copies of this computer's files.
+- `repair{bytes, seconds}`: The size of the missing copies that this node is sending, and the estimated time.
+- `missed`: The number of blocks that other nodes expect here, but that this node does not have.
+- `waits_for[{node, owner, name}]`: The nodes that must be upgraded before a newer data format can be used.
+- `distrusted[{node, owner, name}]`: The nodes whose copies are not counted, because they keep losing blocks.
+- `refusing[{node, owner, name}]`: The nodes that have no space for this computer's files.
+- `slowed[{owner, name, work}]`: The members who are [throttled](../design/security.md#a-member-who-floods) because they
+  cause too many requests, releases, sessions, records or heads.
+- `kept[{folder, key, last, due, failed, problem, slower}]`: This computer's scheduled backups. `slower` is the reason
+  why the changes of a watched folder are not stored immediately.
+- `targets_left_behind[{id, name, location, computer, state, sentence, advice}]`: The [targets of a lost
+  computer](targets.md#the-targets-of-a-lost-computer) that are no longer updated.
+- `backups[]`: The scheduled backups of your other computers, in the form of [`resume`](#resume). While the keys are
+  locked, they are shown as they were last seen.
+- `watched[{folder, slower, problem}]`: The folders of running `put --watch` commands. `problem` is the reason why a
+  folder is not being stored.
+- `drilled`: When a [drill](#drill) last passed, or null.
+- `copied{joining, joined}`: If [two copies of the data directory](recovery.md#a-damaged-data-directory) were in use:
+  whether their files still have to be merged, and when they were merged.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""`stop`: end the home's node."""
+"""`stop`: end the home's node.
+
+JSON: `stopped` (false if no node was running)
+"""
 
 from __future__ import annotations
 

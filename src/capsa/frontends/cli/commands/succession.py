@@ -1,4 +1,11 @@
-"""`succession`: who leads the network, who follows, and taking over."""
+"""`succession`: who leads the network, who follows, and taking over.
+
+The exit status is 7 if you are not permitted to do what you asked.
+
+JSON: `leader{owner, name}`, `follower{owner, name}` (or null), `witnesses[{owner, name, confirmed, able}]`, `needed`
+(the number of confirmations), `pending`, and `waits_for` (the members whose nodes are too old). A witness is `able` if
+they still have a computer.
+"""
 
 from __future__ import annotations
 

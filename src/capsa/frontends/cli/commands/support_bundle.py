@@ -1,4 +1,10 @@
-"""`support-bundle`: what a person who helps wants to know, in one file without secrets."""
+"""`support-bundle`: what a person who helps wants to know, in one file without secrets.
+
+The bundle is a ZIP file. A service's log may contain the output of commands that you have configured. Such lines lose
+every word of those commands, and all numbers of four or more digits.
+
+JSON: `path, files[{name, size}], left_out` (the names of the parts that were left out)
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,25 @@
-"""`target`: disks, shares, servers and buckets with a complete copy of this computer's files."""
+"""`target`: disks, shares, servers and buckets with a complete copy of this computer's files.
+
+`target add` exits with status 7 if the target belongs to somebody else, or is a clone of a connected target. Its
+`--parity` also applies to an existing target. `target sync --drop-removed` needs your keys. `target remove` first
+fetches the data that only this target holds, and keeps the target if that fails. `target import` exits with status 4 if
+blocks were left out because of the owner's quota, and 5 if the target has damaged files or lacks blocks.
+
+JSON:
+
+- `list`, `remove`: `id, name, location, updated, current, present, busy, overdue, same_disk, size, only_there,
+  bin_days, failure, sentence, may_lack_inherited, kind, condition, files, lacks[], parity, corrected_sectors,
+  objects_without_parity, parity_advice`. `kind` is `folder`, `s3`, `sftp`, `rclone` or `unknown`. `condition` is
+  `present`, `absent`, `unreadable`, `damaged` or `emptied`. `files` is the number of current files that the target has,
+  or null if they are not counted. `lacks[]` has the ids of the snapshots that the target lacks, or is null while the
+  keys are locked.
+- `add`, `sync`: `target{…}` for a new target, and then for each target `update{id, name, state, copied, repaired,
+  freed, failure, advice, same_disk, is_disk, elsewhere, may_lack_inherited, lacks_other_computers, warnings[],
+  corrected_sectors, parity_advice}`. Here, `corrected_sectors` counts only those that this update has found. `state` is
+  `current`, `absent` or `failed`.
+- `import`: `size` (the bytes that were imported), `left_out` (the number of blocks for which there was no space),
+  `unreadable` (the number of blocks that were damaged or missing on the target), `warnings`.
+"""
 
 from __future__ import annotations
 

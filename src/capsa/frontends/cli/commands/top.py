@@ -1,4 +1,10 @@
-"""`top`: the network and its transfers, live."""
+"""`top`: the network and its transfers, live.
+
+Without a terminal, the command prints the view once. The exit status is 7 if the node is not running.
+
+JSON: a line for each update, with `as_of, running, node, health, short[{durable, wanted, claims}], offline, files` (as
+in `status`), and `nodes[{node, state, received, sent, receiving_per_second, sending_per_second, copies, under_way}]`
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,10 @@
-"""`unlock`: the running node keeps the owner's opened keys for a while, and commands do not ask for the passphrase."""
+"""`unlock`: the running node keeps the owner's opened keys for a while, and commands do not ask for the passphrase.
+
+The keys stay unlocked for 30 days at most. The exit status is 7 if you give `--keychain` and there is no keychain, or
+if the node is not running and you give neither `--keychain` nor `--unattended`.
+
+JSON: `unlocked, until`
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""`unpublish`: let other members read a folder no longer."""
+"""`unpublish`: let other members read a folder no longer.
+
+JSON: `name`
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,11 @@
-"""`up`: the home's node, in the foreground."""
+"""`up`: the home's node, in the foreground.
+
+[Settings](settings.md#capsatoml) explains the options in full. On Windows, the node also shuts down cleanly on
+Ctrl-Break, on `taskkill` without `/F`, and at logoff or shutdown.
+
+JSON, in the first line: `event` (`ready`), `node, listen[], pid`, and the addresses `http, s3, dav` (each null if it is
+off)
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,24 @@
-"""`verify`: whether all copies are there and whole. `repair` says what it finds in the same way."""
+"""`verify`: whether all copies are there and whole. `repair` says what it finds in the same way.
+
+Without `STORED_PATH`, the command also checks the metadata, which is reported with a null `key`. A damaged snapshot
+causes exit status 5. Damaged blocks on a target are written again. Blocks that may exist only on a target that is not
+connected count neither as lost nor as intact.
+
+JSON: a line for each version that has missing or damaged copies, with `key, copies, blocks, missing, corrupt, lost`,
+and `snapshot` if the version was found in a snapshot. The last line is a summary:
+
+- `files`, `blocks`: The numbers of files and blocks that were checked.
+- `missing`, `corrupt`: The number of blocks with too few copies, and the number of damaged copies.
+- `repaired`, `lost`: The numbers of blocks that were repaired, and that no node has.
+- `damaged_snapshots`: The ids of damaged snapshots.
+- `renewed`, `released`, `unexplained`: The numbers of claims that `repair` renewed, released, and found without a file
+  or snapshot that explains them.
+- `unchecked`, `unchecked_targets[]`: The number of blocks that could not be checked, and the targets that were not
+  connected or failed. Both are left out if there are none.
+- `lost_catalogs[]`: The names of the revoked computers with an unacknowledged [lost
+  catalog](recovery.md#lost-catalogs), if there are any. The exit status is then 5.
+- `needs_target`: Present if the network has no other node and no target has everything. The exit status is then 4.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,10 @@
-"""`wait`: until all copies are there."""
+"""`wait`: until all copies are there.
+
+While it waits for a target, the command updates the targets that you plug in, and repeats a failed update each minute.
+
+JSON: a line for each file, with `key, copies`, and then a line with `short` (the number of files that still lack
+copies). When the command waits for a target, it prints only the last line.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""`web`: the page of a home in a browser, with its node or without, and even where no home is yet."""
+"""`web`: the page of a home in a browser, with its node or without, and even where no home is yet.
+
+JSON, in the first line: `url`, and with `--lan` also `until, fingerprint`. With `--token`, the only field is `token`.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,27 @@
-"""`what-if`: what would be lost with some nodes."""
+"""`what-if`: what would be lost with some nodes.
+
+For the files that another of your computers stored, the members have to prove every block, which takes as long as
+`verify`. The command also spends up to ten seconds on counting other members' last copies. The copies on
+[targets](../guides/targets.md) on other disks are counted too.
+
+JSON: `nodes[{node, owner, name, zone}], safe`, and these fields:
+
+- `files`: The number of current files.
+- `lost`, `one_copy`, `fewer`: How many current files would have no copy, one copy, and fewer copies than wanted (which
+  includes the files with one copy).
+- `targets`: The names of the independent targets whose copies were counted. A file on one computer and on such a target
+  is not in `one_copy`, but may be in `fewer`.
+- `older`, `in_snapshots`: How many older versions, and versions that are only in snapshots, would have no copy.
+- `unknown`, `silent`: The number of files and versions whose other copies are on computers that did not answer, and the
+  names of those computers.
+- `unlisted`: The number of your computers whose newest catalog cannot be read.
+- `names`: Up to eight stored paths of files that would or might be lost.
+- `fetchable`, `fetchable_size`: The number and size of the endangered files that can still be read now.
+- `others[{owner, name, size}]`: Other members' data that no other reachable computer has. Unless `others_counted` is
+  true, there may be more.
+- `metadata`: The number of blocks of the catalog or of snapshots that no other reachable node has.
+- `offloaded_short`: The number of offloaded files that want more copies than there would be other computers.
+"""
 
 from __future__ import annotations
 
