@@ -170,7 +170,7 @@ def test_each_command_has_a_section_with_its_options(name: str) -> None:
 def test_the_figures_of_the_readme_are_those_of_the_tables() -> None:
     text = (ROOT / "docs" / "reference" / "performance.md").read_text("utf-8")
     [(put, get)] = re.findall(r"^\| capsa (?:[^|]*\|){4} (\S+) \|[^|]*\| (\S+) ", text, re.MULTILINE)
-    features = (ROOT / "docs" / "reference" / "measurements.md").read_text("utf-8")
+    features = (ROOT / "benchmarks" / "results.md").read_text("utf-8")
     [idle] = re.findall(r"^\| memory of an idle node \| (\d+ MB)", features, re.MULTILINE)
     assert re.findall(r"[\d,]+ MB(?:/s)?", (ROOT / "README.md").read_text("utf-8")) == [
         f"{put} MB/s",

@@ -29,7 +29,7 @@ _FIRST = (
     *("guides/install", "guides/web-ui", "guides/tutorial", "guides/files", "guides/backup", "guides/upgrade"),
     *("guides/operate", "guides/networking", "guides/recover", "reference/http", "guides/s3", "guides/drives"),
 )
-GUIDES = (README, *sorted((ROOT / "docs" / "guides").glob("*.md")))
+GUIDES = (README, *sorted((ROOT / "docs" / "guides").glob("*.md")), ROOT / "docs" / "reference" / "new-keys.md")
 """The pages on which a test must run every example."""
 PAGES = tuple(
     dict.fromkeys([README, *(ROOT / "docs" / f"{name}.md" for name in _FIRST), *sorted((ROOT / "docs").rglob("*.md"))])
