@@ -1,4 +1,4 @@
-"""Keys for programs: what each may do, in which folder, and for how long."""
+"""Access keys for S3 and WebDAV clients: their permissions, their folder and their expiry."""
 
 from __future__ import annotations
 
@@ -16,11 +16,11 @@ from capsa.core.text.times import rfc3339
 from capsa.errors import RefusedError, UsageError
 
 _RESERVED: Final = (".capsa-", "@")
-"""How capsa's own entries begin, and the paths of what members publish."""
+"""The path prefixes that no access key may use: capsa's internal entries, and members' published folders."""
 
 
 class Right(StrEnum):
-    """What a program may do."""
+    """A permission that an access key can grant."""
 
     READ = "read"
     ADD = "add"
@@ -29,36 +29,37 @@ class Right(StrEnum):
 
 
 class DeniedError(RefusedError):
-    """A program's key does not allow this."""
+    """The access key does not permit the requested operation."""
 
 
 @dataclass(frozen=True, slots=True)
 class AccessKey:
-    """A key for one program. An empty `folder` stands for all.
-
-    It was `created` and `expires` at these Unix times (0: never). It retains files for `longest_lock` seconds at most.
-    """
+    """The credentials and permissions with which one program accesses the stored files."""
 
     name: str
     id: str
     secret: str = field(repr=False)
     folder: str
+    """The folder to which access is limited; empty for all of the owner's files."""
     rights: frozenset[Right]
     created: int = 0
+    """The Unix time at which the key was created."""
     expires: int = 0
+    """The Unix time at which the key expires; 0 for never."""
     longest_lock: int = 0
+    """The longest retention (object lock) that the key may set on a file, in seconds."""
 
     def check_valid(self, now: float) -> None:
-        """Raise `DeniedError` if it has expired."""
+        """Raise `DeniedError` if the access key has expired."""
         if 0 < self.expires <= now:
             raise DeniedError(f"The key {self.name} expired at {rfc3339(self.expires)}.", "Make a new one.")
 
     def may_write(self, now: float) -> bool:
-        """Whether it has a right other than to read, and has not expired."""
+        """Whether the access key is unexpired and permits more than reading."""
         return bool(self.rights - {Right.READ}) and not 0 < self.expires <= now
 
     def need(self, *rights: Right) -> None:
-        """Raise `DeniedError` unless it has all these rights."""
+        """Raise `DeniedError` unless the access key has all the given rights."""
         for right in rights:
             if right not in self.rights:
                 wanted = ",".join(one for one in Right if one in self.rights or one is right)
@@ -67,28 +68,31 @@ class AccessKey:
                 )
 
     def reaches(self, key: str) -> bool:
-        """Whether a key, or the beginning of keys, lies in its folder."""
+        """Whether a stored path or path prefix is inside the folder that this access key may use."""
         return key.startswith(self.folder + SEPARATOR) if self.folder else not is_reserved(key)
 
     def leads_to_folder(self, prefix: str) -> bool:
-        """Whether all keys in its folder begin so."""
+        """Whether every path in the access key's folder begins with the prefix, as with a parent folder."""
         return (self.folder and self.folder + SEPARATOR).startswith(prefix)
 
     def check_reach(self, key: str, *, as_folder: bool = False) -> None:
-        """Raise `DeniedError` unless a key lies in its folder or, `as_folder`, is that."""
+        """Raise `DeniedError` unless a stored path is inside the access key's folder.
+
+        If `as_folder` is true, the path of that folder itself is allowed too.
+        """
         if not (key and self.reaches(key + SEPARATOR if as_folder else key)):
             where = f"the folder {self.folder}" if self.folder else "your own files"
             raise DeniedError(f"The key {self.name} reaches only {where}.")
 
     def check_lock(self, until: float, now: float) -> None:
-        """Raise `DeniedError` unless it may retain a file until then."""
+        """Raise `DeniedError` unless the access key may protect a file from removal until the given Unix time."""
         self.need(Right.LOCK)
         if until > now + self.longest_lock + 1:  # the end of a retention is rounded up to a second
             raise DeniedError(f"The key {self.name} may lock files for {show_seconds(self.longest_lock)} at most.")
 
 
 class KeyFacts(Struct, frozen=True):
-    """A key without its secret, as programs see it; without a `folder` it reaches all."""
+    """An access key without its secret, for JSON output. `folder` is None if the key may use all folders."""
 
     name: str
     id: str
@@ -105,12 +109,12 @@ class KeyFacts(Struct, frozen=True):
 
 
 def is_reserved(key: str) -> bool:
-    """Whether no program may reach a key, whatever its folder is."""
+    """Whether a path is forbidden to all access keys: an internal entry, a published folder or a cap."""
     return key.startswith(_RESERVED) or looks_like_cap(key)
 
 
 def parse_rights(text: str) -> frozenset[Right]:
-    """Return the rights in a list such as `read,add`; `UsageError`."""
+    """Parse a list of rights such as `read,add`. Raises `UsageError` if it is empty or has an unknown word."""
     words = text.lower().replace(",", " ").replace(";", " ").split()
     if not words or not set(words) <= set(Right):
         raise UsageError(f"{text!r} is not a list of rights.", f"Give some of {','.join(Right)}.")

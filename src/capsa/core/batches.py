@@ -1,4 +1,4 @@
-"""Split things into batches, and pack blocks into a message: ids and sizes into its body, bytes behind it."""
+"""Split items into batches, and convert batches of blocks to and from the form that messages carry."""
 
 from __future__ import annotations
 
@@ -16,7 +16,10 @@ BlockBatch: TypeAlias = Sequence[tuple[BlockId, Buffer]]
 def batched(
     items: Iterable[T], count_max: float = inf, *, size_max: int = 0, size: Callable[[T], int] = lambda item: 0
 ) -> Iterator[list[T]]:
-    """Yield the items in order, at most `count_max` together, and `size_max` in size; a larger one goes alone."""
+    """Yield the items in order, in batches that are limited in count and in total size.
+
+    An item that is larger than `size_max` gets a batch of its own.
+    """
     batch: list[T] = []
     taken = 0
     for item in items:
@@ -30,7 +33,7 @@ def batched(
 
 
 def pack(batch: BlockBatch) -> tuple[tuple[BlockId, ...], tuple[int, ...], list[Buffer]]:
-    """Return ids, sizes and bytes, as messages carry them."""
+    """Split a batch of blocks into the ids and sizes for a message's body, and the data for its payload."""
     return tuple(block for block, _ in batch), tuple(len(data) for _, data in batch), [data for _, data in batch]
 
 
@@ -47,12 +50,15 @@ def unpack(ids: Sequence[bytes], sizes: Sequence[int], payload: memoryview) -> l
 
 
 BATCH_MAX: Final = 3
-"""As many blocks of the usual size as fit into a message."""
+"""The maximum number of blocks in one upload message, which is how many full-sized blocks fit into it."""
 BATCH_RATE: Final = 8_000_000
-"""Bytes a second for each block of a batch: a line of 100 Mbit/s carries single ones."""
+"""The upload speed, in bytes per second, that is required for each block in a batch.
+
+On a connection of 100 Mbit/s, blocks are therefore sent one at a time.
+"""
 MEASURED_SECONDS: Final = 1.0
 
 
 def batch_at(rate: float, batch_rate: int = BATCH_RATE) -> int:
-    """Return how many blocks to send together while `rate` bytes a second reach their holders: 1 to `BATCH_MAX`."""
+    """Return how many blocks to send in one message at an upload rate in bytes per second: 1 to `BATCH_MAX`."""
     return max(1, min(BATCH_MAX, int(rate / batch_rate)))

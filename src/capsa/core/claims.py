@@ -1,4 +1,4 @@
-"""Claims, releases and receipts: signed requests to keep blocks, their ends, and the holders' confirmations.
+"""Claims (signed requests to keep blocks), releases (which end claims), and holders' storage receipts.
 
 A stored version is one claim; its block ids travel in *parts*, each signed by the owner. A part may also carry many
 small claims. Holders keep parts and releases verbatim and pass them on, so that any holder can repair. The store
@@ -30,7 +30,7 @@ RELEASE_CLAIMS_MAX: Final = 1024
 COPIES_MAX: Final = 255
 RETAIN_UNTIL_MAX: Final = 2**63 - 1
 PAGE_MARK: Final = b"page"
-"""With this begin the ids of claims on catalog pages, which holders take beyond their limits."""
+"""The prefix of the ids of claims on catalog pages. Holders accept such claims even beyond their storage limits."""
 
 _COUNTER_SIZE: Final = 4
 _KIND_CLAIM: Final = "claim"
@@ -74,33 +74,32 @@ class _ReceiptBody(msgspec.Struct, frozen=True, array_like=True):
 
 
 class ClaimItem(Struct, frozen=True, gc=False):
-    """One claim's blocks within one part.
-
-    `copies` are wanted on nodes other than the claim's home; `retain_until` is Unix time in seconds, 0 for no
-    retention; `sizes` are block sizes in bytes, one for each id.
-    """
+    """The blocks of one claim that are listed in one signed claim part."""
 
     claim: ClaimId
     copies: int
+    """The number of copies that are wanted on nodes other than the owner's node."""
     retain_until: int
+    """The Unix time until which the blocks are protected from removal; 0 for no retention."""
     ids: tuple[BlockId, ...]
     sizes: tuple[int, ...]
+    """The size of each block in bytes, in the order of the ids."""
 
 
 @dataclass(frozen=True)
 class ClaimPart:
-    """An owner's signed request to keep the listed blocks.
-
-    `home` is the device that put them and is never a pick for them; `signed` are the verbatim bytes that are stored and
-    handed on, `digest` their BLAKE3-256.
-    """
+    """An owner's signed request to keep the listed blocks. A large claim has several parts."""
 
     owner: OwnerId
     home: NodeId
+    """The owner's node that stored the blocks. It is never chosen for one of their remote copies."""
     number: int
+    """The index of this part among the parts of its claim, from 0."""
     items: tuple[ClaimItem, ...]
     signed: bytes = field(repr=False)
+    """The signed encoding of the claim part, which is stored and forwarded verbatim."""
     digest: bytes
+    """The BLAKE3-256 hash of the signed encoding."""
 
     @classmethod
     def parse(cls, signed: Buffer, network: NetworkId) -> ClaimPart:
@@ -121,7 +120,7 @@ class ClaimPart:
 
     @cached_property
     def ids(self) -> tuple[BlockId, ...]:
-        """Return the id of every block, by the same index."""
+        """Return the id of every block in this claim part, in the same order as `blocks`."""
         return tuple([block for item in self.items for block in item.ids])
 
     @cached_property
@@ -131,23 +130,28 @@ class ClaimPart:
 
     @cached_property
     def shared(self) -> frozenset[BlockId]:
-        """Return the blocks that it names more than once, such as packs: other parts are likely to name them, too."""
+        """Return the blocks that this claim part lists more than once, such as packs.
+
+        Other parts probably list them too.
+        """
         return frozenset(block for block, times in Counter(self.ids).items() if times > 1)
 
     @property
     def is_of_pages(self) -> bool:
-        """Whether it claims nothing but catalog pages, by its owner's word."""
+        """Whether this claim part covers only catalog pages, according to the claim ids that its owner chose."""
         return all(is_page_claim(item.claim) and not item.retain_until for item in self.items)
 
 
 @dataclass(frozen=True, slots=True)
 class ReleaseNote:
-    """The end of claims, signed by their owner; it ends no other owner's. Fields as in `ClaimPart`."""
+    """An owner's signed notice that ends (unpins) some claims. It has no effect on other owners' claims."""
 
     owner: OwnerId
     claims: tuple[ClaimId, ...]
     signed: bytes = field(repr=False)
+    """The signed encoding of the release, which is stored and forwarded verbatim."""
     digest: bytes
+    """The BLAKE3-256 hash of the signed encoding."""
 
     @classmethod
     def parse(cls, signed: Buffer, network: NetworkId) -> ReleaseNote:
@@ -160,7 +164,10 @@ class ReleaseNote:
 
 
 def counted_claims(random: ClaimId) -> Iterator[ClaimId]:
-    """Yield ids that begin as a random one does. They compress in a catalog, and lie together in a holder's index."""
+    """Yield claim ids that consist of one random prefix and a counter.
+
+    Such ids compress well in a catalog, and are adjacent in a holder's index.
+    """
     for number in range(256**_COUNTER_SIZE):
         yield ClaimId(random[:-_COUNTER_SIZE] + number.to_bytes(_COUNTER_SIZE, "big"))
 
@@ -171,7 +178,7 @@ def page_claim(random: ClaimId) -> ClaimId:
 
 
 def is_page_claim(claim: bytes) -> bool:
-    """Whether a claim's id says that it is one on a catalog page."""
+    """Whether a claim id has the prefix that marks claims on catalog pages."""
     return claim.startswith(PAGE_MARK)
 
 
@@ -187,7 +194,10 @@ def make_part(key: SigningKey, network: NetworkId, home: NodeId, number: int, it
 
 
 def make_release(key: SigningKey, network: NetworkId, claims: Sequence[ClaimId]) -> ReleaseNote:
-    """Sign, with the owner's `key`, the end of 1 to `RELEASE_CLAIMS_MAX` claims; `FormatError` on other counts."""
+    """Sign a release of 1 to `RELEASE_CLAIMS_MAX` claims with the owner's key.
+
+    Raises `FormatError` for other counts.
+    """
     if not 1 <= len(claims) <= RELEASE_CLAIMS_MAX:
         raise FormatError(f"A release names {len(claims)} claims where 1 to {RELEASE_CLAIMS_MAX} are allowed.")
     signed = _seal(key, _KIND_RELEASE, network, _ReleaseBody(1, b"".join(claims)))
@@ -197,7 +207,9 @@ def make_release(key: SigningKey, network: NetworkId, claims: Sequence[ClaimId])
 def make_receipt(
     key: SigningKey, network: NetworkId, part_digest: bytes, ids: Sequence[BlockId], nonce: bytes
 ) -> bytes:
-    """Sign, with a holder's device `key`, that it durably holds the part and these of its blocks."""
+    """Sign a receipt with a holder's device key, confirming that it durably stores a claim part and the given
+    blocks.
+    """
     return _seal(key, _KIND_RECEIPT, network, _ReceiptBody(1, part_digest, ids_digest(ids), nonce))
 
 
@@ -228,7 +240,7 @@ def _open(signed: bytes, kind: str, network: NetworkId) -> Signed:
 
 
 def ids_digest(ids: Sequence[BlockId]) -> bytes:
-    """Return BLAKE3-256 of the joined ids, which names a list of blocks in receipts and in the home's journal."""
+    """Return the BLAKE3-256 hash that identifies a list of block ids in receipts and in the owner's journal."""
     return blake3(b"".join(ids)).digest()
 
 
@@ -239,7 +251,7 @@ def _unpack(packed: bytes, size: int) -> list[bytes]:
 
 
 def _item(body: _ItemBody) -> ClaimItem:
-    # Most files have one block, and this is called a million times for as many.
+    # A fast path: this runs once for each file, and most files have one block.
     ids = (BlockId(body.ids),) if len(body.ids) == ID_SIZE else tuple(map(BlockId, _unpack(body.ids, ID_SIZE)))
     if len(ids) != len(body.sizes):
         raise FormatError("A claim has no blocks, or not one size for each.")

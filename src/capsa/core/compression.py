@@ -1,7 +1,7 @@
-"""Compress bytes into one zstd frame, and decompress such a frame within a bound.
+"""Compress data into one zstd frame, and decompress a frame with a limit on the size of the result.
 
-Versions of zstd compress differently. So nothing may be derived from plain bytes that must be the same for equal
-compressed ones, such as a key.
+Different versions of zstd compress the same data differently. So a value that must correspond to the compressed bytes,
+such as an encryption key, must never be derived from the uncompressed bytes.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ QUICK_LEVEL: Final = 3
 THOROUGH_LEVEL: Final = 6
 """The slower zstd level. On source code, it takes three times as long as `QUICK_LEVEL`, and saves up to 9 %."""
 _WINDOW_LOG_MAX: Final = 21
-"""A frame may ask for a window of 2 MiB."""
+"""The base-2 logarithm of the largest zstd window that decompression accepts, which is 2 MiB."""
 _DECOMPRESSION: Final[dict[int, int]] = {zstd.DecompressionParameter.window_log_max: _WINDOW_LOG_MAX}
 _SAVED_PERCENT_MIN: Final = 3
 _SAMPLE_SIZE: Final = 4096
@@ -29,20 +29,20 @@ _SAMPLES: Final = 3
 
 
 class Compressor:
-    """Compresses many texts with the same memory; for one thread at a time."""
+    """A reusable zstd compressor that skips incompressible data. It is not thread-safe."""
 
     def __init__(self, level: int = QUICK_LEVEL) -> None:
         self._zstd = zstd.ZstdCompressor(level)
 
     def shrink(self, plain: Buffer) -> bytes | None:
-        """Return the frame of some bytes; None if it would save too little."""
+        """Compress data into one zstd frame; None if that would save too little."""
         if len(plain) > 4 * _SAMPLES * _SAMPLE_SIZE and not self.may_shrink(plain):
             return None
         frame = self._zstd.compress(plain, zstd.ZstdCompressor.FLUSH_FRAME)
         return frame if 100 * len(frame) <= (100 - _SAVED_PERCENT_MIN) * len(plain) else None
 
     def may_shrink(self, plain: Buffer) -> bool:
-        """Whether samples of some bytes shrink. They lie apart from the beginning, where media have their headers."""
+        """Whether data looks compressible, judged by samples. These avoid the start, where media files have headers."""
         step, view = len(plain) // (_SAMPLES + 1), memoryview(plain)
         size = min(step, _SAMPLE_SIZE)
         samples = b"".join(view[step * place :][:size] for place in range(1, _SAMPLES + 1))

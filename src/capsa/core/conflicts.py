@@ -1,4 +1,6 @@
-"""Find the versions of a key that were written without knowledge of each other. The order of versions stays as it is.
+"""Detect write conflicts: versions of a path that different computers wrote without knowing of each other.
+
+This does not change the order of the versions.
 
 A *tracked* write records which versions of other devices it has seen, in a note with a version vector. An
 acknowledgement is the same note without a write. A version that no note covers conflicts with a tracked current one.
@@ -21,18 +23,18 @@ from capsa.core.catalog.view import PathView
 from capsa.core.ids import NodeId
 
 _TRACKED: Final = 2**30
-"""The bit in the index of a dot that marks a tracked write."""
+"""The bit in an entry id's index which says that the writer recorded the other versions that it had seen."""
 _MARK: Final = 0xFE
-"""The first byte in each dot of a version vector. Notes of attributes have 0, and delete markers 0xFF."""
+"""The first byte of each dot in a catalog note that encodes a version vector. Attributes have 0, and markers 0xFF."""
 _WRITER_SIZE: Final = 23
 _FIELDS: Final = Layout(f">B{_WRITER_SIZE}sQ")
 
 Vector: TypeAlias = Mapping[bytes, int]
-"""A Lamport time for each device, by the beginning of its id."""
+"""A version vector: the highest Lamport time seen from each device, by a prefix of the device's id."""
 
 
 def as_tracked(dot: Dot) -> Dot:
-    """Return the dot for a write whose head also gets the `note_for_write`."""
+    """Flag an entry id as taking part in conflict detection. The same commit must include `note_for_write`."""
     return replace(dot, index=dot.index | _TRACKED)
 
 
@@ -42,7 +44,7 @@ def is_tracked(version: VersionEntry) -> bool:
 
 
 def conflicting_versions(view: PathView) -> list[VersionEntry]:
-    """Return the versions that the current one hides, although its writer had not seen them; the newest first.
+    """Return the versions that the current version superseded although its writer had not seen them, newest first.
 
     Only the newest version of each device counts, and not if it has the same content as the current one.
     """
@@ -62,7 +64,7 @@ def conflicting_versions(view: PathView) -> list[VersionEntry]:
 
 
 def note_for_write(view: PathView, device: NodeId) -> list[Dot]:
-    """Return the dots of the note that a device adds when it writes a key; none if it has seen nothing new.
+    """Encode the version vector that a device records when it writes a path; empty if it has seen nothing new.
 
     Removed versions are covered too, since they may be restored from the bin.
     """
@@ -71,7 +73,10 @@ def note_for_write(view: PathView, device: NodeId) -> list[Dot]:
 
 
 def note_for_acknowledgement(view: PathView) -> list[Dot]:
-    """Return the dots of the note that ends a conflict. It leaves out the current version, which may still lose."""
+    """Encode the version vector that resolves a path's conflict by marking the losing versions as seen.
+
+    It leaves out the current version, which may still lose against a version that arrives later.
+    """
     originals = _originals(view)
     return _note(view, (originals[one] for one in conflicting_versions(view)))
 
@@ -84,7 +89,7 @@ def _note(view: PathView, versions: Iterable[VersionEntry]) -> list[Dot]:
 
 
 def _seen(view: PathView) -> Vector:
-    """Return the union of the vectors in a key's notes."""
+    """Return the union of the version vectors that are recorded in a path's catalog notes."""
     vectors = (note.removes for note in view.notes if note.removes[0].device[0] == _MARK)
     return _highest(_FIELDS.unpack(dot.device)[1:] for dots in vectors for dot in dots)
 
@@ -100,7 +105,7 @@ def _writer(view: PathView, version: VersionEntry) -> bytes:
 
 
 def _originals(view: PathView) -> dict[VersionEntry, VersionEntry]:
-    """Return for each version the entry of its write.
+    """Map each version of a path to the catalog entry with which it was originally written.
 
     Compaction and a restore from the bin record a version again, maybe on another device. They keep its Lamport time.
     """

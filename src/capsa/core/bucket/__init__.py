@@ -1,8 +1,8 @@
-"""Formats and decisions of a store in a bucket. `capsa.stores.bucket` carries them out.
+"""The formats and pure decisions of a block store in an S3 bucket. `capsa.stores.bucket` does the I/O.
 
-`objects` is what lies there, `writers` decides which process may write, `budget` what scrubbing and compaction may
-cost. `network_state` has the members and heads, for a recovery from the bucket alone. `credential_files` reads access
-keys.
+`objects` defines the stored objects, `writers` decides which process may write, and `budget` limits the cost of
+scrubbing and compaction. `network_state` stores the members and catalog heads, for a recovery from the bucket alone.
+`credential_files` parses access keys.
 
 May use, of the packages beside it: `store`.
 """

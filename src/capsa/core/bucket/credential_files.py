@@ -56,7 +56,7 @@ def _field_of(label: str) -> str | None:
 
 
 def _fields(pairs: Iterable[tuple[str, object]]) -> KeyFields:
-    """Return the parts of a key among some labels and their values."""
+    """Pick the access key's id, secret and token out of (label, value) pairs."""
     return {field: value.strip() for label, value in pairs if isinstance(value, str) and (field := _field_of(label))}
 
 

@@ -1,7 +1,8 @@
-"""What a node keeps in its bucket besides the store, so that the bucket alone is enough to recover from.
+"""The encrypted copy of the network's state that a node stores in its bucket, for recovery from the bucket alone.
 
-The service must not read it, but any recovery kit of the network must, and a kit has the secret of the day when it was
-printed. So the content has a random key, which is encrypted once under each secret that the network has had.
+The storage provider must not be able to read it, but every recovery kit of the network must, and a kit contains the
+network secret of the day when it was printed. So the content has a random key, which is encrypted once under each
+secret that the network has had.
 """
 
 from __future__ import annotations
@@ -23,25 +24,28 @@ FOLDER: Final = "network"
 KEY_SIZE: Final = 32
 SIZE_MAX: Final = 64 * 1024 * 1024
 _NONCE: Final = bytes(12)
-"""Each key encrypts only one message."""
+"""The AES-GCM nonce. It can be constant because each key encrypts only one message."""
 _NAME: Final = re.compile(rf"{FOLDER}/v1-(\d{{10}})-([0-9a-f]{{32}})", re.ASCII)
 _Key = Annotated[bytes, Meta(min_length=KEY_SIZE + 16, max_length=KEY_SIZE + 16)]
 
 
 class NetworkState(Struct, frozen=True, array_like=True):
-    """The signed values that a node knows. None of them is a secret."""
+    """The signed membership statements, node records and catalog heads that a node knows. None is secret."""
 
     statements: tuple[bytes, ...]
     records: tuple[bytes, ...]
     heads: tuple[bytes, ...]
 
     def fingerprint(self, secrets: Iterable[bytes]) -> str:
-        """Return a hash of what is a reason for a new object. Node records change too often for that."""
+        """Return a hash that changes whenever the state must be uploaded again.
+
+        It leaves out the node records, because they change too often.
+        """
         return blake3(encode((sorted(secrets), sorted(self.statements), sorted(self.heads)))).hexdigest(16)
 
 
 class NetworkStateName(Struct, frozen=True, order=True):
-    """The name of an object. The one with the highest `number` is the newest."""
+    """The parsed name of a bucket object that contains a `NetworkState`. The newest has the highest number."""
 
     number: int
     fingerprint: str
@@ -57,19 +61,25 @@ class _Sealed(Struct, frozen=True, array_like=True):
 
 
 def parse_names(names: Iterable[str]) -> list[NetworkStateName]:
-    """Return the names of states, the oldest first. Other names are ignored."""
+    """Parse the object names that belong to saved network states, oldest first. Other names are ignored."""
     return sorted(NetworkStateName(int(match[1]), match[2]) for match in filter(None, map(_NAME.fullmatch, names)))
 
 
 def seal_network_state(state: NetworkState, secrets: Sequence[bytes], name: NetworkStateName, key: bytes) -> bytes:
-    """Return the bytes to store under a name; `key` is random, and used only once."""
+    """Encrypt a network state so that each of the network's secrets can decrypt it.
+
+    `key` must be random, and used only once. The result is bound to the object's name.
+    """
     salt, associated = blake3(key).digest(), str(name).encode()
     keys = tuple(_cipher(secret, salt).encrypt(_NONCE, key, None) for secret in secrets)
     return encode(_Sealed(salt, keys, AESGCM(key).encrypt(_NONCE, encode(state), associated)))
 
 
 def open_network_state(data: bytes, secrets: Sequence[bytes], name: NetworkStateName) -> NetworkState:
-    """Return a state. Raises `RefusedError` if no secret opens it, `IntegrityError` if it is damaged or renamed."""
+    """Decrypt a saved network state with any of the given network secrets.
+
+    Raises `RefusedError` if no secret fits, and `IntegrityError` if the object is damaged or was renamed.
+    """
     sealed = decode(_Sealed, data, size_max=SIZE_MAX, grows=True)
     for cipher in (_cipher(secret, sealed.salt) for secret in secrets):
         for encrypted in sealed.keys:

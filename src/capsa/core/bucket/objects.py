@@ -1,4 +1,6 @@
-"""The object format: a segment, and behind it a summary from which the index is rebuilt with one small request.
+"""The format of a bucket object: a segment of the block store, followed by a summary of its records.
+
+With the summary, the index can be rebuilt with one small request for each object.
 
 The summary repeats the segment's records without the payloads of blocks, and without padding. The segment's secret
 stays on the node: in an object it is all zeros. Equal names mean equal bytes, so a write may be repeated.
@@ -30,37 +32,41 @@ from capsa.core.store.segments import (
 from capsa.errors import FormatError
 
 OBJECTS: Final = "segments"
-"""Their folder, below the prefix."""
+"""The folder that contains the segment objects, below the bucket's prefix."""
 SEGMENT_SIZE: Final = 16 * 1024 * 1024
 SEGMENT_SIZE_MAX: Final = 256 * 1024 * 1024
-"""An object is in memory while it is written."""
+"""The maximum size of a segment in bytes. It is limited because an object is built in memory."""
 _NAME: Final = re.compile(rf"{OBJECTS}/(0\d{{9}})-([0-9a-f]{{16}})-(\d{{2,9}})-(\d{{1,9}})-([0-9a-f]{{32}})", re.ASCII)
 
 
 class ObjectName(Struct, frozen=True):
-    """A segment's `number`, the `node` that wrote it, its bytes and those of the summary, and the summary's hash."""
+    """The parsed name of a bucket object, which tells where the object's summary is and how to verify it."""
 
     number: int
     node: str
+    """The shortened id of the node that wrote the object."""
     segment_size: int
     summary_size: int
     digest: str
+    """The hash of the object's summary, in hexadecimal."""
 
     def __str__(self) -> str:
         return f"{OBJECTS}/{self.number:010}-{self.node}-{self.segment_size}-{self.summary_size}-{self.digest}"
 
     @property
     def size(self) -> int:
-        """Return the bytes of the whole object."""
+        """Return the size of the whole object in bytes."""
         return self.segment_size + self.summary_size
 
 
 class Record(Struct, frozen=True):
-    """A record whose header begins at `offset`. In a summary, the `payload` of a block is empty."""
+    """One record in a segment, such as a block or a claim part."""
 
     offset: int
+    """The position of the record's header in the segment."""
     header: RecordHeader
     payload: bytes
+    """The record's data. It is empty for a block record that was read from an object's summary."""
 
     @property
     def start(self) -> int:
@@ -81,21 +87,21 @@ class Record(Struct, frozen=True):
         return blake3(payload).digest() == self.header.id
 
     def summarised(self) -> Record:
-        """Return the record as a summary has it."""
+        """Return the record as an object's summary stores it, which is without the data if it is a block."""
         return Record(self.offset, self.header, b"") if self.is_block else self
 
 
 class PendingBlock(Struct, frozen=True):
-    """A block on its way into an object."""
+    """A block that is waiting to be written into a bucket object."""
 
     id: BlockId
     claim: ClaimId
-    """The claim under which it is pending until a claim part keeps it."""
+    """The claim for which the block is kept provisionally, until a signed claim part lists the block."""
     data: bytes
 
 
 def lay_out(blocks: Iterable[PendingBlock], now: int) -> list[Record]:
-    """Return the records of an object that has only these blocks, which arrive at a Unix time."""
+    """Return the records, with their offsets, for a new object with these blocks. `now` is their arrival time."""
     records, offset = list[Record](), SEGMENT_HEADER_SIZE
     for block in blocks:
         header = RecordHeader(RecordKind.BLOCK, len(block.data), block.id, block.claim, now)
@@ -105,17 +111,17 @@ def lay_out(blocks: Iterable[PendingBlock], now: int) -> list[Record]:
 
 
 def short_id(node: NodeId) -> str:
-    """Return a node's id as the names of objects have it."""
+    """Return the shortened hexadecimal node id that is used in object names."""
     return node[:8].hex()
 
 
 def public_header(number: int) -> SegmentHeader:
-    """Return the header that a segment has in an object."""
+    """Return the segment header for upload to a bucket, in which the segment's secret is replaced by zeros."""
     return SegmentHeader(number, bytes(SECRET_SIZE))
 
 
 def parse_name(text: str) -> ObjectName | None:
-    """Return what a name says; None if capsa gives no such name."""
+    """Parse the name of a segment object. Return None if capsa would not have written that name."""
     if not (match := _NAME.fullmatch(text)):
         return None
     name = ObjectName(int(match[1]), match[2], int(match[3]), int(match[4]), match[5])
@@ -162,7 +168,7 @@ def is_intact_object(name: ObjectName, data: bytes) -> bool:
 
 
 def salvage_records(name: ObjectName, data: bytes) -> tuple[list[Record], int]:
-    """Return the summary of the first records in a damaged object's bytes, and the offset at which they end.
+    """Recover the leading records of a damaged object. Return them without block data, and their end offset.
 
     Each header, and each payload except a block's, is stored twice: in the segment and in the summary. One intact copy
     is enough. The walk ends at a header that is damaged in both places. The payloads of blocks are not checked.
@@ -198,7 +204,7 @@ def record_cuts(records: Iterable[Record], start: int, stop: int) -> list[int]:
 
 
 def is_summary(name: ObjectName, data: Buffer) -> bool:
-    """Whether these bytes have the hash that the name gives."""
+    """Whether the data is the object's intact summary, according to the hash in the object's name."""
     return _digest(data) == name.digest
 
 

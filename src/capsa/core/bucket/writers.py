@@ -1,4 +1,4 @@
-"""Decide which process may write to a prefix. This needs neither conditional writes nor clocks.
+"""Elect the one process that may write to a bucket prefix, without conditional writes or clocks.
 
 A process announces itself with a marker, and deletes the markers that it found. A process that misses its marker lists
 all markers, and either stops or writes its own again. So a marker that returns belongs to a process that still runs.
@@ -15,16 +15,17 @@ from msgspec import Struct
 from capsa.errors import HomeError
 
 WRITERS: Final = "writers"
-"""The folder of markers, below the prefix."""
+"""The folder, below the bucket's prefix, with the marker objects by which writing processes announce themselves."""
 VERSION: Final = 1
 _VERSION: Final = re.compile(rf"{WRITERS}/v(\d{{1,9}})-", re.ASCII)
 _NAME: Final = re.compile(rf"{WRITERS}/v{VERSION}-(\d{{10}})-([0-9a-f]{{16}})-([0-9a-f]{{16}})", re.ASCII)
 
 
 class Writer(Struct, frozen=True, order=True):
-    """A `process` of a `node`. Its `epoch` is one more than the highest that it found when it started."""
+    """A process that has announced with a marker object that it writes to the bucket."""
 
     epoch: int
+    """One more than the highest epoch that the process found among the markers when it started."""
     node: str
     process: str
 
@@ -33,7 +34,7 @@ class Writer(Struct, frozen=True, order=True):
 
 
 def parse_writer(name: str) -> Writer | None:
-    """Return the writer of a marker; None for other names, and `HomeError` if a newer capsa wrote it."""
+    """Parse the name of a writer's marker object; None for other names. Raises `HomeError` for a newer format."""
     if (version := _VERSION.match(name)) and int(version[1]) > VERSION:
         raise HomeError("The bucket was written by a newer capsa.", "Update capsa on this computer.")
     match = _NAME.fullmatch(name)
@@ -41,13 +42,14 @@ def parse_writer(name: str) -> Writer | None:
 
 
 def ruling(writers: Iterable[Writer]) -> Writer | None:
-    """Return the writer whose node has the prefix: the latest, and of several that started at once the lowest."""
+    """Return the writer whose node owns the bucket prefix: the highest epoch wins, and the lowest id breaks ties."""
     return min(writers, key=lambda writer: (-writer.epoch, writer), default=None)
 
 
 def must_yield(own: Writer, other: Writer) -> bool:
-    """Whether a process stops for a marker that appeared after it started.
+    """Whether this process must stop writing to the bucket because another writer has appeared since it started.
 
-    Of two processes of one node, the earlier stays. Another node has a later epoch only if it replaces this one.
+    Of two processes of the same node, the earlier continues. Another node has a later epoch only if it replaces this
+    node.
     """
     return other < own if other.node == own.node else ruling((own, other)) == other

@@ -1,8 +1,10 @@
-"""The catalog: an owner's ordered map from keys to file versions, an immutable tree of pages for each device.
+"""The catalog: an owner's sorted map from paths to file versions, stored as one immutable B-tree for each device.
 
-`entries` has what a catalog holds, `pages` the nodes of its tree; `update` writes one tree, `scan` reads one, and
-`view` reads the union of all devices' trees, and `live` its current keys. Functions that need pages are `Steps`
-generators: they yield where a page is, are sent that page, and return their result.
+`entries` defines the entries, and `pages` the tree's nodes. `update` writes one tree, and `scan` reads one. `view`
+reads the union of all devices' trees, and `live` only the paths that currently exist.
+
+Nothing here does I/O. A function that needs pages is a `Steps` generator: it yields a reference to a page, is sent that
+page, and finally returns its result.
 
 May use, of the packages beside it: `files`, `members`, `text`.
 """

@@ -1,7 +1,8 @@
-"""Compare the two trees that a forked catalog has, and bring them together without losing an entry of either.
+"""Compare the two trees of a forked catalog, and merge them without losing an entry of either.
 
-Entries keep their names. Only where both sides gave one dot to different entries of a key, both get new dots, which
-follow from the entries: whoever brings the same two together, writes the same.
+Entries keep their ids (dots). Only if both branches gave the same dot to different entries of a path do both entries
+get new dots. These are derived from the entries' content, so every computer that merges the branches gets the same
+result.
 """
 
 from __future__ import annotations
@@ -32,9 +33,9 @@ _CONTEXT: Final = b"capsa/1 fork"
 
 
 def lacks(tree: PageRef | None, part: PageRef | None) -> Steps[int]:
-    """Return how many entries of the tree at `part` are not in the one at `tree`.
+    """Count the entries of one catalog tree (`part`) that are missing from another (`tree`).
 
-    Reads all pages of `part` that the other does not share, so what it counts can be read.
+    This reads all pages that the trees do not share, so the counted entries are known to be readable.
     """
     if part is None or (tree is not None and tree.id == part.id):
         return 0
@@ -54,7 +55,7 @@ def lacks(tree: PageRef | None, part: PageRef | None) -> Steps[int]:
 
 
 def _leaves_of(root: PageRef | None) -> Steps[set[bytes]]:
-    """Return the ids of all leaves, which their parents name: the leaves themselves are not read."""
+    """Return the ids of all leaf pages of a catalog tree. Only the inner pages are read."""
     found: set[bytes] = set()
     ahead: list[PageRef] = [] if root is None else [root]
     while ahead:
@@ -80,9 +81,11 @@ def missing_from(tree: PageRef | None, entries: Sequence[StoredEntry]) -> Steps[
 
 
 def reconcile(into: PageRef | None, source: PageRef | None, share: Iterable[StoredEntry]) -> Steps[list[StoredEntry]]:
-    """Return entries that bring a `share` of the tree at `source` into the one at `into`, where either may contradict.
+    """Return the entries to insert in order to merge a batch of entries from a forked catalog tree into another.
 
-    Raises `IntegrityError` if an entry of a later capsa is contradicted: it cannot be written under another dot.
+    `share` is the batch, taken from the tree `source`. Where the trees use the same dot (entry id) for different
+    entries, these get new dots. Raises `IntegrityError` if that affects an entry in a newer format, which cannot be
+    rewritten.
     """
     entries = {order_of(entry): entry for entry in share}
     if not entries:
@@ -107,10 +110,10 @@ def _entries_of(root: PageRef | None, key: str) -> Steps[list[StoredEntry]]:
 
 
 def separate(ours: Iterable[StoredEntry], theirs: Iterable[StoredEntry]) -> list[StoredEntry]:
-    """Return what to add to `ours`, so that the key has all that either side has; both are all entries of one key.
+    """Merge the entries that two branches of a fork have for one path, and return what our branch must add.
 
-    Entries that share a dot come again under new ones, and the old dot is removed. A removal counts only for the
-    version that its own side had under that dot.
+    Different entries with the same dot (entry id) are added again under new dots, and the old dot is removed. A removal
+    applies only to the version that its own branch had under that dot.
     """
     sides = [{entry.dot: entry for entry in side} for side in (ours, theirs)]
     shared = sorted(dot for dot in sides[0].keys() & sides[1].keys() if sides[0][dot] != sides[1][dot])
@@ -121,7 +124,8 @@ def separate(ours: Iterable[StoredEntry], theirs: Iterable[StoredEntry]) -> list
         for side in sides:
             moved = _moved(side[dot])
             added[moved.dot] = moved
-            if hiding.dot in side:  # it has removals of others, too, and its own were brought over before
+            # This branch was merged before. Its own removals were converted then, and it now has the other's too.
+            if hiding.dot in side:
                 continue
             if any(isinstance(one, RemovalEntry) and dot in one.removes for one in side.values()):
                 ended = _under_new_dot(RemovalEntry(moved.key, dot, moved.lamport, (moved.dot,)))
@@ -130,7 +134,10 @@ def separate(ours: Iterable[StoredEntry], theirs: Iterable[StoredEntry]) -> list
 
 
 def writer_of(version: VersionEntry, removals: Sequence[RemovalEntry]) -> NodeId:
-    """Return the device that stored a version, even if `separate` gave it a new dot, given its key's removals."""
+    """Return the device that originally stored a version, even if merging a fork has changed the version's dot.
+
+    `removals` are the removal entries of the version's path.
+    """
     for hiding in (one for one in removals if not one.lamport):
         original = replace(describe(version, b""), dot=hiding.removes[0])
         if _under_new_dot(original).dot == version.dot:

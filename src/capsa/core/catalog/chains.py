@@ -1,9 +1,10 @@
-"""Decide how a home goes on when its chain of heads has forked: under a new device key, with all that either side has.
+"""Recover from a fork in a computer's chain of catalog heads, by merging both branches under a new device id.
 
-Two copies of a home, or one that was put back from an old backup and signed heads while no member could be reached,
-continue one chain in two ways. Each home that finds this out takes a fresh *chain*: a device that runs no node. Its
-catalog takes in both sides (`capsa.client.commit.forks`). When that is safe on other nodes, the old chain is closed by
-two empty heads with the highest numbers. Their bytes are the same whoever signs them, so two copies may do so at once.
+A chain forks if a data directory was copied, or if it was restored from an old backup and signed heads while no member
+was reachable. Each computer that notices this starts a new *chain*, under the id of a device that runs no node. Its
+catalog merges both branches (`capsa.client.commit.forks`). When the result is safe on other nodes, the old chain is
+closed by two empty heads with the highest sequence numbers. Their bytes are the same whoever signs them, so two copies
+may do this at the same time.
 """
 
 from __future__ import annotations
@@ -24,19 +25,20 @@ from capsa.core.messages import Blob, Blobs, Count, Id, Ids, Message
 from capsa.core.signatures import encode_signed
 
 CLOSED: Final = 2**62
-"""Heads from this number on say that a chain has ended. Older nodes accept them as they do any others."""
+"""The lowest sequence number of a catalog head that closes its chain. Older nodes treat such a head as ordinary."""
 BRANCHES_MAX: Final = 16
-"""Heads beside the newest one that a home remembers of its chain."""
+"""The maximum number of branch tips that a computer remembers of its forked chain of catalog heads."""
 
 
 def new_chain(
     keys: OwnerKeys, network: NetworkId, home: NodeId, seed: bytes, created: int
 ) -> tuple[NodeId, tuple[bytes, ...]]:
-    """Return a new device that only heads name, and the statements that make it the owner's.
+    """Create a virtual device for a new chain of catalog heads. Return its id and the statements that certify it.
 
-    Its key, from the random `seed`, is needed for these alone: heads are signed by the owner. So nothing keeps it, and
-    nobody can run a node with it. It claims to read all formats, since nodes of capsa 0.1.0 wait for each device.
-    It names the computer that writes it, its `home`, and counts as revoked with that computer.
+    The device's key, made from the random `seed`, signs only these statements, because the owner signs the heads. So
+    the key is discarded, and nobody can run a node with it. The device claims to read all formats, since nodes of capsa
+    0.1.0 wait for each device. `home` is the computer that writes the chain; the device counts as revoked when that
+    computer is.
     """
     key = DeviceKey(seed)
     statements = (
@@ -47,16 +49,19 @@ def new_chain(
 
 
 def first_number(device: NodeId) -> int:
-    """Return the number that the heads of a new chain begin behind.
+    """Return the sequence number after which the catalog heads of a new chain start.
 
-    Entries are still named after the home's node, which has their files. Since each chain has numbers of its own, two
-    copies of a home never give one name twice again.
+    Entry ids still contain the id of the real node, which has their files. Since each chain has its own range of
+    numbers, two copies of a data directory no longer generate the same entry id.
     """
     return int.from_bytes(device[:6], "big")
 
 
 def closing_heads(keys: OwnerKeys, network: NetworkId, device: NodeId) -> tuple[Head, Head]:
-    """Sign the end of a chain. The second head names the first as complete, so that members forget all before."""
+    """Sign the two empty catalog heads that close a device's chain.
+
+    The second marks the first as fully replicated, so that members discard all earlier heads.
+    """
     first = _empty_head(keys, network, device, None)
     return first, _empty_head(keys, network, device, first)
 
@@ -79,30 +84,31 @@ def _empty_head(keys: OwnerKeys, network: NetworkId, device: NodeId, previous: H
 
 
 def is_closed(head: Head) -> bool:
-    """Whether a head ends its chain, or was signed after that by a capsa that does not know of such ends."""
+    """Whether a catalog head closes its chain, or was signed after the closing by an older capsa that ignores it."""
     return head.sequence >= CLOSED
 
 
 class OwnChain(Struct, frozen=True):
-    """The chain that a home signs, and what else was signed in its name.
-
-    `tip` is the head that this home signed last; `others` are heads of the chain that this home did not sign, as far as
-    it is not known that its catalog has all of theirs. `ended` are chains that it signed before, and that are not
-    closed yet; `left` their heads, whose entries it still takes over. Heads up to number `since` may be forgotten ones
-    of its own. `joined` is when it last closed a chain, in Unix seconds; 0 for never.
-    """
+    """The state of the chain of catalog heads that this computer writes, including branches that are not merged yet."""
 
     device: NodeId
     statements: tuple[bytes, ...] = ()
+    """The signed statements that certify the chain's device, if that is a virtual device created after a fork."""
     tip: Head | None = None
+    """The catalog head that this computer signed last."""
     others: tuple[Head, ...] = ()
+    """The heads of other branches of this chain, whose entries may still be missing from the local catalog."""
     ended: tuple[NodeId, ...] = ()
+    """The chains that this computer has abandoned after a fork, but not closed yet."""
     left: tuple[Head, ...] = ()
+    """The catalog heads of abandoned chains whose entries must still be merged."""
     since: int = 0
+    """The sequence number up to which an unknown head may be this computer's own, and so is no sign of a fork."""
     joined: int = 0
+    """The Unix time at which this computer last finished merging a fork; 0 for never."""
 
     def hear(self, heads: Iterable[Head]) -> OwnChain:
-        """Return the state after another node passed on heads that this home did not sign."""
+        """Return the state after receiving catalog heads that were signed elsewhere, which may reveal a fork."""
         news = [head for head in heads if not is_closed(head)]
         own = [head for head in news if head.device == self.device and head.sequence > self.since]
         left = [head for head in news if head.device in self.ended]
@@ -111,7 +117,10 @@ class OwnChain(Struct, frozen=True):
         return replace(self, others=tuple(others), left=_branch_heads((*self.left, *left)) if left else self.left)
 
     def publish(self, head: Head, has: Callable[[Head], bool]) -> OwnChain:
-        """Return the state after this home's next head, whose catalog `has` all of some other heads' catalogs."""
+        """Return the state after this computer has signed a new catalog head.
+
+        `has` tells whether the new catalog contains all entries of another head. Such heads are no longer tracked.
+        """
         before = (*self.others, *(() if self.tip is None else (self.tip,)))
         merged = [one for one in (*before, *self.left) if one.digest == head.previous or has(one)]
         done = {ref for one in merged for ref in (one.ref, one.complete)}
@@ -120,7 +129,9 @@ class OwnChain(Struct, frozen=True):
         return replace(self, tip=head, others=_branch_heads(others), left=tuple(left))
 
     def move(self, device: NodeId, statements: tuple[bytes, ...]) -> OwnChain:
-        """Return the state after this home took a new chain, since its own has forked."""
+        """Return the state after this computer has abandoned its forked chain for a new chain under the given device
+        id.
+        """
         tips = () if self.tip is None else (self.tip,)
         return OwnChain(
             device,
@@ -131,24 +142,24 @@ class OwnChain(Struct, frozen=True):
         )
 
     def close(self, devices: Collection[NodeId], now: int) -> OwnChain:
-        """Return the state after the ends of these chains were published."""
+        """Return the state after the closing heads of the given abandoned chains were published."""
         ended = tuple(device for device in self.ended if device not in devices)
         left = tuple(head for head in self.left if head.device not in devices)
         return replace(self, ended=ended, left=left, joined=now)
 
     @property
     def unsettled(self) -> bool:
-        """Whether there may be entries that this home's catalog lacks, or its old chain is still to be closed."""
+        """Whether a fork is unresolved: a branch may have unmerged entries, or an abandoned chain is not closed yet."""
         return bool(self.others or self.ended)
 
     @property
     def branches(self) -> tuple[Head, ...]:
-        """Return the heads whose catalogs may have entries that no newest head has."""
+        """Return the heads of all known branches, whose catalogs may have entries that the newest heads lack."""
         return (*(() if self.tip is None else (self.tip,)), *self.others, *self.left)
 
 
 def leaves(heads: Iterable[Head]) -> list[Head]:
-    """Return those heads that no other one builds on, the highest numbers first, at most `BRANCHES_MAX`."""
+    """Return the branch tips, which are the catalog heads without a child: newest first, at most `BRANCHES_MAX`."""
     known = {head.digest: head for head in heads}
     named = {head.previous for head in known.values()}
     tips = [head for digest, head in known.items() if digest not in named]
@@ -156,9 +167,10 @@ def leaves(heads: Iterable[Head]) -> list[Head]:
 
 
 def _branch_heads(heads: Sequence[Head]) -> tuple[Head, ...]:
-    """Return the `leaves`, then the complete heads that these name.
+    """Return the branch tips among the catalog heads, followed by their last fully replicated ancestors.
 
-    The pages of a leaf may have been on an overwritten disk alone, as when all holders were full.
+    The ancestors are a fallback: a tip's pages may have existed only on an overwritten disk, for example if all holders
+    were full.
     """
     tips = leaves(heads)
     named = {tip.complete for tip in tips}
@@ -166,34 +178,38 @@ def _branch_heads(heads: Sequence[Head]) -> tuple[Head, ...]:
 
 
 class TellChain(Message, frozen=True, array_like=True):
-    """Ask which chain this home signs. The reply is `ChainReply`."""
+    """Ask the local node which chain of catalog heads this computer writes. The reply is `ChainReply`."""
 
     code = 225
 
 
 class ChainReply(Message, frozen=True, array_like=True):
-    """The `device` whose heads this home signs, the chains that it has `ended`, and when it last joined two."""
+    """The reply to `TellChain`: the device id under which this computer signs its catalog heads."""
 
     code = 226
     device: Id
     ended: Ids = ()
+    """The chains that this computer has abandoned after a fork, but not closed yet."""
     joined: Count = 0
+    """The Unix time at which this computer last finished merging a fork; 0 for never."""
 
 
 class ChangeChain(Message, frozen=True, array_like=True):
-    """Sign the heads of a new `device` from now on, which these statements certify; or publish the ends of old chains.
+    """Tell the local node to switch to a new chain of catalog heads after a fork, or to close abandoned chains.
 
-    The command must hold the head lock. The reply is `Done`, once that is durable.
+    The sender must hold the head lock. The reply is `Done`, once the change is durable.
     """
 
     code = 227
     device: Annotated[bytes, Meta(max_length=32)] = b""
     statements: Annotated[tuple[Blob, ...], Meta(max_length=2)] = ()
+    """The signed statements that certify the new chain's device."""
     ends: Blobs = ()
+    """The signed catalog heads that close the abandoned chains."""
 
 
 class KeptChain(msgspec.Struct, frozen=True, array_like=True):
-    """An `OwnChain` as it lies in `state.db`."""
+    """The serialized form of `OwnChain`, as it is stored in `state.db`."""
 
     device: Id
     statements: tuple[bytes, ...]
@@ -206,7 +222,7 @@ class KeptChain(msgspec.Struct, frozen=True, array_like=True):
 
     @classmethod
     def of(cls, own: OwnChain) -> KeptChain:
-        """Return what is to be kept."""
+        """Convert a chain's state to the form in which it is stored."""
         return cls(
             own.device,
             own.statements,
@@ -219,7 +235,7 @@ class KeptChain(msgspec.Struct, frozen=True, array_like=True):
         )
 
     def open(self, network: NetworkId) -> OwnChain:
-        """Return what was kept; raises as `Head.parse`."""
+        """Convert the stored form back to an `OwnChain`. Raises the errors of `Head.parse`."""
         return OwnChain(
             NodeId(self.device),
             self.statements,

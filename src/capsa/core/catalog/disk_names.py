@@ -1,4 +1,4 @@
-"""The names that stored entries had on the disk, byte for byte, where their keys are normalized or shortened."""
+"""Recover the exact bytes of original file names whose stored paths were normalized or shortened."""
 
 from __future__ import annotations
 
@@ -14,7 +14,10 @@ from capsa.core.files.pages import Kind
 
 
 def exact_names(version: VersionEntry) -> list[bytes]:
-    """Return the names that the last part of a version's key stands for: one, or several if the key is shortened."""
+    """Return the original file name, as bytes, for the last component of a version's stored path.
+
+    The list has several names if that component is the abbreviation of an overlong path.
+    """
     part, stored = last_part(version.key), name_in(attributes_of(version))
     if stored and b"\0" not in stored and (is_shortened(part) or spell(stored) == part):  # else it was renamed since
         return stored.split(b"/")
@@ -29,13 +32,13 @@ def full_path(version: VersionEntry) -> str:
 
 
 def is_within(version: VersionEntry, keys: Container[str]) -> bool:
-    """Whether a version, or a folder that it lies in, has one of these keys."""
+    """Whether the version's path, or the path of one of its parent folders, is among the given paths."""
     key = full_path(version)
     return any(one in keys for one in (version.key, key, *folders_of(key)))
 
 
 class DiskNames:
-    """Finds the exact paths of versions. It must `learn` each folder before it is asked about the files in it."""
+    """Reconstructs the original on-disk paths of stored versions. Pass each folder to `learn` before its files."""
 
     def __init__(self) -> None:
         self._folders: dict[str, bytes] = {}
@@ -46,6 +49,6 @@ class DiskNames:
             self._folders[version.key] = exact_names(version)[0]
 
     def of(self, version: VersionEntry) -> list[bytes]:
-        """Return a name for each part of a version's `full_path`."""
+        """Return the components of a version's path, with the exact bytes that they had on the disk."""
         folders = (self._folders.get(key) or unspell(last_part(key)) for key in folders_of(version.key))
         return [*folders, *exact_names(version)]

@@ -1,6 +1,7 @@
-"""The entries of a catalog: versions of files, and removals that name them by dot. Entries are only ever added.
+"""The entries of a catalog: file versions, and removals (tombstones) that refer to versions by their ids.
 
-Entries of a later capsa keep their place in the order, and are written back byte for byte.
+Entries are only ever added. Entries in a newer format keep their place in the order, and are written back byte for
+byte.
 """
 
 from __future__ import annotations
@@ -31,7 +32,7 @@ from capsa.core.ids import CLAIM_ID_SIZE, ID_SIZE, ClaimId, NodeId
 from capsa.errors import FormatError
 
 REMOVES_MAX: Final = 256
-"""Dots in one removal; more versions take more removals."""
+"""The maximum number of versions that one removal entry can list."""
 
 T = TypeVar("T", bound=msgspec.Struct)
 Claim: TypeAlias = Annotated[ClaimId, Meta(min_length=CLAIM_ID_SIZE, max_length=CLAIM_ID_SIZE)]
@@ -41,7 +42,7 @@ Count: TypeAlias = Annotated[int, Meta(ge=0, le=2**63 - 1)]
 
 
 class Dot(msgspec.Struct, frozen=True, array_like=True, order=True, gc=False):
-    """The name of one added entry, never given twice: the device, the sequence number of its head, a running index."""
+    """The unique id of a catalog entry, as in a CRDT: the device, its head's sequence number, and a running index."""
 
     device: Device
     sequence: Count
@@ -49,33 +50,29 @@ class Dot(msgspec.Struct, frozen=True, array_like=True, order=True, gc=False):
 
 
 MOVED: Final = Dot(NodeId(bytes(ID_SIZE)), 0, 0)
-"""Names no entry. A removal that begins with it says that its versions live on under another key."""
+"""A sentinel entry id. A removal that lists it first says that its versions were moved to another path."""
 
 
 class Packing(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """Where the root page of a packed version lies: `stored` bytes at `offset`, in a pack of `pack_size` bytes.
-
-    All its pieces together have `size` bytes. If it is `movable`, it may be packed anew unasked; after that, `first` is
-    the claim that it had at first.
-    """
+    """The location of a packed file version's root page within its pack, and facts that compaction needs."""
 
     offset: WithinBlock
     stored: Annotated[int, Meta(ge=1, le=BLOCK_SIZE_MAX)]
+    """The length of the root page within the pack, in bytes."""
     pack_size: WithinBlock
     size: Size
+    """The total stored size of all the version's chunks and pages, in bytes."""
     movable: bool
+    """Whether compaction may move the version into other packs without being asked, which changes its cap."""
     first: Annotated[bytes, Meta(max_length=CLAIM_ID_SIZE)] = b""
+    """The version's original claim id, which remains its id after repacking; empty if it was never repacked."""
 
 
 class VersionEntry(msgspec.Struct, frozen=True, array_like=True, tag=1, gc=False):
-    """One stored version of a file.
-
-    `size` in bytes; `mtime_ns` in nanoseconds since 1970; `root` and `root_key` are its cap; `digest` is the BLAKE3
-    of the whole plaintext; `blocks`, `copies` (on nodes other than the home) and `retain_until` (Unix seconds, 0 for
-    none) are those of its claim. The representation leaves `root_key` out.
-    """
+    """The catalog entry for one stored version of a file. Its `repr` leaves out the decryption key."""
 
     key: str
+    """The file's stored path."""
     dot: Dot
     lamport: Count
     kind: Kind
@@ -83,12 +80,18 @@ class VersionEntry(msgspec.Struct, frozen=True, array_like=True, tag=1, gc=False
     media_type: Annotated[str, Meta(max_length=255)]
     mtime_ns: Annotated[int, Meta(ge=-(2**63), le=2**63 - 1)]
     root: Id
+    """The id of the block that contains the root page of the file's Merkle tree."""
     root_key: Key
+    """The key that decrypts the file's root page."""
     claim: Claim
     digest: Digest
+    """The BLAKE3 hash of the file's whole plaintext."""
     blocks: Count
+    """The number of blocks in the version's claim."""
     copies: Annotated[int, Meta(ge=0, le=255)]
+    """The number of remote copies that are wanted."""
     retain_until: Count
+    """The Unix time until which the version cannot be removed; 0 if it is not retained."""
 
     @property
     def cap(self) -> Cap:
@@ -99,27 +102,27 @@ class VersionEntry(msgspec.Struct, frozen=True, array_like=True, tag=1, gc=False
 
     @property
     def packing(self) -> Packing | None:
-        """Return its place within the block `root`, if that is a pack."""
+        """Return the location of the version's root page within its pack; None if the version is not packed."""
         return None
 
     @property
     def id(self) -> bytes:
-        """Return its permanent name: its first claim, which is never reused."""
+        """Return the version's permanent id, which is the id of its first claim and is never reused."""
         return (self.packing and self.packing.first) or self.claim
 
     @property
     def page_id(self) -> bytes:
-        """Return a name of its root page that is no secret; the id of a pack would name many."""
+        """Return a non-secret id of the version's root page, which is unique even if the page shares a pack."""
         return self.root if self.packing is None else blake3(self.root_key).digest()
 
     @property
     def is_folder_metadata(self) -> bool:
-        """Whether it stands for the time and the permissions of a folder that has files, and for no file."""
+        """Whether this entry only records the modification time and permissions of a non-empty folder."""
         return self.kind is Kind.FOLDER and self.media_type == MEDIA_TYPE_FOLDER_METADATA
 
     @property
     def is_snapshot(self) -> bool:
-        """Whether it stands for a snapshot, which is not listed among the files."""
+        """Whether this entry represents a snapshot. Such entries are not listed among the files."""
         return self.media_type == MEDIA_TYPE_SNAPSHOT and self.kind is Kind.FILE
 
     def __repr__(self) -> str:
@@ -127,7 +130,7 @@ class VersionEntry(msgspec.Struct, frozen=True, array_like=True, tag=1, gc=False
 
 
 class PackedVersion(VersionEntry, frozen=True, array_like=True, gc=False):
-    """A version that lies in packs. Only while it is decoded may `packing` be missing."""
+    """A file version whose content is stored in packs. `packing` is None only during decoding."""
 
     packing: Packing | None = None
 
@@ -136,17 +139,18 @@ FIELDS: Final = len(VersionEntry.__struct_fields__)
 
 
 def unless_packed(version: PackedVersion) -> VersionEntry:
-    """Return a version that was just decoded in the form that it was written in."""
+    """Convert a freshly decoded version to a plain `VersionEntry` if it turns out to have no pack location."""
     return version if version.packing else VersionEntry(*msgspec.structs.astuple(version)[:FIELDS])
 
 
 class RemovalEntry(msgspec.Struct, frozen=True, array_like=True, tag=2, gc=False):
-    """The end of some versions of one key: those that `removes` names, in ascending order, and no others."""
+    """A tombstone: a catalog entry that removes specific versions of one path."""
 
     key: str
     dot: Dot
     lamport: Count
     removes: Annotated[tuple[Dot, ...], Meta(min_length=1, max_length=REMOVES_MAX)]
+    """The ids of the removed entries, in ascending order."""
 
 
 Entry: TypeAlias = VersionEntry | RemovalEntry
@@ -154,7 +158,7 @@ Order: TypeAlias = tuple[str, Dot]
 
 
 class NewerEntry(msgspec.Struct, frozen=True, gc=False):
-    """An entry of a later capsa, as it was written: of another kind, or with further fields.
+    """A catalog entry of an unknown kind or with unknown fields, written by a newer capsa and preserved verbatim.
 
     `known` has the fields that this capsa understands, if any.
     """
@@ -169,7 +173,7 @@ class NewerEntry(msgspec.Struct, frozen=True, gc=False):
 
 
 StoredEntry: TypeAlias = Entry | NewerEntry
-"""Any entry that a page may hold. This capsa adds an `Entry` only."""
+"""Any entry that a catalog page may contain, including entries that only a newer capsa writes."""
 
 
 class _Named(msgspec.Struct, frozen=True, array_like=True):
@@ -199,7 +203,7 @@ def order_of(entry: StoredEntry) -> Order:
 
 
 def encode_entry(entry: StoredEntry) -> bytes:
-    """Return an entry as it lies in a page."""
+    """Encode an entry for a catalog page. An entry in a newer format keeps its original bytes."""
     return entry.written if isinstance(entry, NewerEntry) else encode(entry)
 
 
@@ -232,7 +236,7 @@ def _read_packed(written: bytes) -> VersionEntry | None:
 
 
 def _read(kind: type[T], written: bytes) -> T:
-    """Return what the first fields of an entry say; only the entry itself may have more, no dot within it."""
+    """Decode the leading fields of a catalog entry. Unknown fields may follow them, but not be nested in them."""
     value = decode(kind, written, size_max=len(written), grows=True)
     known = encode(value)
     if not written[_start(written) :].startswith(known[_start(known) :]):
@@ -246,16 +250,16 @@ def _start(written: bytes) -> int:
 
 
 def check_entry(entry: Entry) -> None:
-    """Raise `FormatError` unless key and media type are sound and the dots of a removal strictly ascend.
+    """Raise `FormatError` unless an entry's path and media type are valid, and a removal's dots strictly ascend.
 
-    The key may be in another normal form: that depends on the Unicode tables of the Python that stored it, and a
-    removal names it as it is stored.
+    The path's Unicode normal form is not checked. It depends on the Unicode tables of the Python that stored the path,
+    and a removal must use the path as it is stored.
     """
     check_entries((entry,))
 
 
 def check_new_entries(entries: Sequence[Entry]) -> None:
-    """Raise `FormatError` on an entry that no reader would take: also check the limits of all fields."""
+    """Validate entries before they are written, including the limits of all fields. Raises `FormatError`."""
     try:
         _ENTRIES.decode(msgspec.msgpack.encode(entries))
     except (ValueError, OverflowError) as error:  # msgspec's errors are `ValueError`s
@@ -264,7 +268,7 @@ def check_new_entries(entries: Sequence[Entry]) -> None:
 
 
 def check_entries(entries: Sequence[Entry]) -> None:
-    """Check many entries as `check_entry` does; neighbours have much in common."""
+    """Validate many entries like `check_entry`, checking each distinct path and media type only once."""
     if not all(map(is_sound, {entry.key for entry in entries})):
         raise FormatError("A catalog entry has an invalid path.")
     for media_type in {entry.media_type for entry in entries if isinstance(entry, VersionEntry)}:

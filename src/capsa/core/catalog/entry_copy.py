@@ -1,4 +1,4 @@
-"""Copy entries from another tree, a limited share at a time."""
+"""Copy the entries of one catalog tree into another, in batches of limited size."""
 
 from __future__ import annotations
 
@@ -13,21 +13,24 @@ from capsa.core.files.names import check_path
 from capsa.errors import UsageError
 
 LEAVES_AT_ONCE: Final = 128
-"""Leaves of at most 64 KiB in a head that only copies entries: a catalog of a million files takes some forty heads."""
+"""The maximum number of leaf pages in a catalog commit that only copies entries from another catalog.
+
+A leaf has at most 64 KiB. Copying a catalog of a million files takes about forty commits.
+"""
 
 
 class EntryShare(Struct, frozen=True):
-    """The next entries of another tree, and how many leaves it takes to read them and to write them."""
+    """A batch of entries to copy from another catalog tree, and its cost in leaf pages read or rewritten."""
 
     entries: tuple[StoredEntry, ...]
     leaves: int
 
 
 def next_share(into: PageRef | None, source: PageRef | None, taken: int, leaves_max: int) -> Steps[EntryShare]:
-    """Return the entries behind the first `taken` of the tree at `source`, to be added to the one at `into`.
+    """Return the next batch of entries to copy from one catalog tree (`source`) to another (`into`).
 
-    Reads at most `leaves_max` leaves of `source`, and returns entries for as many of `into`. Raises as
-    `Cursor.next_leaf`.
+    `taken` is the number of entries that were copied already. The batch touches at most `leaves_max` leaf pages of each
+    tree. Raises the errors of `Cursor.next_leaf`.
     """
     entries, read = yield from _read(source, taken, leaves_max)
     touched = end = 0
@@ -39,7 +42,10 @@ def next_share(into: PageRef | None, source: PageRef | None, taken: int, leaves_
 
 
 def can_be_taken(entry: StoredEntry) -> bool:
-    """Whether the first version of capsa reads an entry: in a page that is written anew, it would spoil the others."""
+    """Whether an entry can be copied into another catalog, which requires that capsa 0.1.0 can read it.
+
+    Any other entry would make its whole page unreadable for that release.
+    """
     try:
         return not isinstance(entry, NewerEntry) and check_path(entry.key) == entry.key
     except UsageError:  # it is too long in its normal form
@@ -47,7 +53,7 @@ def can_be_taken(entry: StoredEntry) -> bool:
 
 
 def _read(root: PageRef | None, skip: int, leaves_max: int) -> Steps[tuple[list[StoredEntry], int]]:
-    """Return the entries behind the first `skip` in the next leaves, and the number of leaves read."""
+    """Read up to `leaves_max` leaf pages, skipping the tree's first entries. Return the entries and the leaf count."""
     found: list[StoredEntry] = []
     leaves = 0
     ahead: list[Place | PageRef] = [] if root is None else [root]
@@ -66,7 +72,7 @@ def _read(root: PageRef | None, skip: int, leaves_max: int) -> Steps[tuple[list[
 
 
 def _end_of_leaf(root: PageRef, order: Order) -> Steps[Order | None]:
-    """Return the first place behind the leaf in which an entry belongs; None if that is the last leaf."""
+    """Return the exclusive upper bound of the leaf page in which a sort key belongs; None for the last leaf."""
     page, below = (yield from fetch_root(root)), None
     while isinstance(page, Inner):
         places = places_in(page, below)

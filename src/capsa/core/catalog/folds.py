@@ -1,7 +1,7 @@
-"""Decide how a device merges the catalogs of its owner's silent devices into its own.
+"""Decide which catalogs of the owner's inactive devices this device merges ("folds") into its own catalog.
 
-Entries keep their names, so the union of all catalogs stays the same, also for devices that go on reading both. This
-module chooses the catalogs, and which devices a head names; `capsa.core.catalog.entry_copy` reads the entries.
+Entries keep their ids, so the union of all catalogs stays the same, even for devices that go on reading both. This
+module also chooses the devices that a new head lists as seen. `capsa.core.catalog.entry_copy` reads the entries.
 """
 
 from __future__ import annotations
@@ -17,60 +17,71 @@ from capsa.core.catalog.heads import NO_HEAD, SEEN_MAX, Head
 from capsa.core.ids import NodeId
 
 SILENT_SECONDS: Final = 30 * 86400
-"""A device counts as silent after so long without a new head. If it signs one again, its catalog is read again."""
+"""The time without a new catalog head after which a device counts as inactive, and its catalog is merged.
+
+If the device signs another head, its catalog is read separately again.
+"""
 READ_MAX: Final = 64
-"""Catalogs of other devices that are read separately; beyond that, those of active devices are merged, too."""
+"""The maximum number of other devices' catalogs to read separately. Any more are merged, even if active."""
 LEAVES_MAX: Final = 8
-"""Leaves, of at most 64 KiB, that are read and written anew to merge catalogs with one head."""
+"""The maximum number of leaf pages (64 KiB each) that one commit reads and rewrites to merge other catalogs."""
 FOLDS_MAX: Final = 16
-"""Catalogs from which one head takes over entries."""
+"""The maximum number of other catalogs from which one commit merges entries."""
 KEPT_APART: Final = -1
 
 
 class Fold(msgspec.Struct, frozen=True, array_like=True):
-    """How many entries were copied, in order, from the catalog of another device's head (named by digest).
-
-    `KEPT_APART` if it must be read separately, since older devices could not read its entries in another catalog.
-    """
+    """The progress of merging another device's catalog into this device's catalog."""
 
     head: Digest
+    """The digest of the other device's catalog head."""
     entries: Annotated[int, Meta(ge=KEPT_APART, le=2**63 - 1)]
+    """The number of entries copied so far, in order.
+
+    It is `KEPT_APART` if the catalog must not be merged, because older devices could not read the result.
+    """
 
     @classmethod
     def giving_up(cls, head: Head) -> Fold:
-        """Return the note that what was left of a catalog is copied, and no member had the rest: one entry too many."""
+        """Return the progress record for a catalog that was merged only in part, because no member had the rest.
+
+        This is encoded as one more than the catalog's number of entries.
+        """
         return cls(head.digest, min(head.entries + 1, 2**63 - 1))
 
 
 class Folds(Struct, frozen=True):
-    """The parts of other catalogs that are in this device's own, as of its head with the digest `own`."""
+    """The progress of merging all other devices' catalogs into this device's catalog."""
 
     own: bytes = NO_HEAD
+    """The digest of this device's catalog head for which the merge progress is valid."""
     taken: Mapping[bytes, int] = msgspec.field(default_factory=dict)
+    """The number of entries merged from each other catalog, by the digest of its head."""
 
     def after(self, previous: bytes, own: bytes, news: Iterable[Fold]) -> Folds:
-        """Return the state after a new head.
+        """Return the merge progress after this device has signed a new catalog head.
 
-        Nothing of before if that head does not build on the one that this describes. This happens in a home that was
-        restored from an old copy, or whose copy signs heads, too: its tree may lack the merged entries.
+        Earlier progress is discarded if the new head does not build on the head for which it was recorded, since the
+        new tree may lack the merged entries. This happens if a data directory was copied, or restored from an old
+        backup.
         """
         before = self.taken if previous == self.own else {}
         return Folds(own, {**before, **{fold.head: fold.entries for fold in news}})
 
     def only(self, heads: Collection[bytes]) -> Folds:
-        """Return the same without what was taken from other heads than these: newer ones have taken their place."""
+        """Return the merge progress for the given head digests only, dropping heads that have been superseded."""
         return Folds(self.own, {head: entries for head, entries in self.taken.items() if head in heads})
 
     def whole(self, own: bytes, head: Head) -> bool:
-        """Whether all entries of another device's head are in the catalog of our own newest head."""
+        """Whether another device's catalog is completely merged into this device's head with the digest `own`."""
         return own == self.own and self.has(head)
 
     def has(self, head: Head) -> bool:
-        """Whether all entries of another head's catalog were taken over."""
+        """Whether all entries of another head's catalog have been merged."""
         return self.taken.get(head.digest) == head.entries
 
     def of(self, heads: Iterable[Head]) -> tuple[Fold, ...]:
-        """Return what is known of these heads."""
+        """Return the merge progress of each given catalog head for which any is recorded."""
         return tuple(Fold(head.digest, self.taken[head.digest]) for head in heads if head.digest in self.taken)
 
 
@@ -93,9 +104,10 @@ def choose(
 
 
 def seen_by(heads: Iterable[Head], own: NodeId) -> dict[NodeId, int]:
-    """Return which heads a new head says it has seen: the numbers of the others' heads, of the newest `SEEN_MAX`.
+    """Return the version vector for a new catalog head: the sequence numbers of the owner's other devices.
 
-    This prevents replays of old heads, which matter least for devices that were silent for long.
+    It prevents replays of old heads. Only the `SEEN_MAX` most recently active devices are listed, because replays
+    matter least for the others.
     """
     others = sorted((head for head in heads if head.device != own), key=lambda head: (head.created, head.device))
     return {head.device: head.sequence for head in others[-SEEN_MAX:]}

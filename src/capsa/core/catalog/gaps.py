@@ -1,4 +1,4 @@
-"""Read around pages of a catalog that cannot be had, and say so.
+"""Read a catalog although some of its pages are unavailable, and tell the user that the result is incomplete.
 
 Entries are only ever added, so any part of any tree of a device is a part of its newest catalog. A reader may therefore
 take the union of all that is left: it may lack versions and removals, but it has nothing that was not written.
@@ -32,27 +32,28 @@ class Gap(Struct, frozen=True):
 
     @property
     def called(self) -> str:
-        """Return what people know the computer by."""
+        """Return the computer's name for messages, or its shortened id if it has no name."""
         return self.name or format_id(self.device)[:_ID_SHOWN]
 
 
 def matters(*, revoked: bool, lost: bool, complete_missing: bool) -> bool:
-    """Whether missing pages of a device make a `Gap`, or are skipped by readers.
+    """Whether a device's missing catalog pages must be reported to the reader, rather than skipped silently.
 
-    Those of a revoked device are skipped, unless a head that had all its copies lacks pages, too, and they are not
-    known to be `lost`: then its holders are merely off, and an empty listing would be a lie. The health status
-    reports the lost ones (`capsa.core.health.lost_catalogs`).
+    They are always reported for a current device. For a revoked device, they are reported only if a fully replicated
+    head lacks pages too (`complete_missing`), and the pages are not known to be lost. Then the holders are merely
+    offline, and an empty listing would mislead. The health status reports lost pages
+    (`capsa.core.health.lost_catalogs`).
     """
     return not revoked or (complete_missing and not lost)
 
 
 def describe(gaps: Iterable[Gap]) -> str:
-    """Return a clause that names the computers."""
+    """Return a clause for a message that says which computers' catalogs cannot be read."""
     return f"the newest catalog from {join([gap.called for gap in gaps])} cannot be read"
 
 
 def remedy(gaps: Iterable[Gap]) -> Hint:
-    """Return what helps."""
+    """Return advice on what to do about other computers' catalogs that cannot be read."""
     if not (members := [gap for gap in gaps if not gap.revoked]):
         return "Try again when the computers with its copies are on."
     if_lost = (advise_if_lost(gap.device, gap.called if members[1:] else "it") for gap in members)
@@ -74,7 +75,7 @@ def advise_if_lost(device: bytes, name: str) -> Hint:
 def incomplete(
     gaps: Iterable[Gap], consequence: str = "The result may be incomplete or out of date"
 ) -> IncompleteError:
-    """Return the error that says what follows from these gaps."""
+    """Return the error that names the computers with unreadable catalogs, and states the consequence."""
     gaps = tuple(gaps)
     error = IncompleteError(f"{consequence}: {describe(gaps)}.", remedy(gaps))
     error.devices = tuple(format_id(gap.device) for gap in gaps)
@@ -82,9 +83,10 @@ def incomplete(
 
 
 def prune(root: PageRef, missing: Container[BlockId], made: MutableMapping[BlockId, Page]) -> Steps[PageRef | None]:
-    """Return the tree without the `missing` pages: `root` itself if it has none, None if nothing is left.
+    """Return the root of an in-memory version of a catalog tree that leaves out the missing pages.
 
-    Inner pages that lost children are put into `made`, under ids that no block has. No leaf is read but a root.
+    The result is `root` itself if no page is missing, and None if nothing is left. Inner pages that lost children are
+    added to `made`, under ids that no real block has. No leaf is read, unless it is the root.
     """
     if root.id in missing:
         return None

@@ -1,4 +1,4 @@
-"""Heads: a device's signed pointers to its newest catalog, and which of several heads counts.
+"""Catalog heads, which are the signed root pointers of a device's catalog, and the rules for choosing among them.
 
 The signer of a head is its owner. Callers check against the network's statements that the device belongs to that owner.
 The root page's key travels encrypted: its AEAD key is derived from the owner's catalog key and the root's id, and since
@@ -34,22 +34,25 @@ KIND_HEAD: Final = "head"
 VERSION: Final = 1
 SEEN_MAX: Final = 1024
 HEADS_KEPT_MAX: Final = 256
-"""Heads that a member keeps of one device, in case its home never names a complete one."""
+"""The maximum number of catalog heads kept for one device, in case none is ever marked as fully replicated."""
 HEADS_SIZE_MAX: Final = 16 * 1024 * 1024
-"""Bytes of heads that a member keeps of one owner: more than thirty devices have that never name a complete one."""
+"""The maximum total bytes of catalog heads that a node keeps for one owner.
+
+This is enough for thirty devices that never mark a head as fully replicated.
+"""
 NO_HEAD: Final = bytes(32)
-"""Stands for the digest of a previous head, if there is none."""
+"""The placeholder for the digest of the previous catalog head, if there is none."""
 
 _NONCE: Final = bytes(12)
 _SEALED_SIZE: Final = KEY_SIZE + TAG_SIZE
 
 SequenceNumber: TypeAlias = Annotated[int, Meta(ge=1, le=2**63 - 1)]
 Chain: TypeAlias = tuple[OwnerId, NodeId]
-"""The owner and device of a head. By the device alone, any owner could speak for another's."""
+"""The id of a sequence of catalog heads. It includes the owner, so that nobody can sign for another's device."""
 
 
 class HeadRef(msgspec.Struct, frozen=True, array_like=True):
-    """A head of the same device by name."""
+    """A reference to another catalog head of the same device."""
 
     sequence: SequenceNumber
     digest: Digest
@@ -83,26 +86,28 @@ class _Body(msgspec.Struct, frozen=True, array_like=True):
 
 @dataclass(frozen=True, slots=True)
 class Head:
-    """A signed pointer to a catalog.
-
-    `lamport` is the highest in the catalog or seen when it was made; `previous` the digest of the head it builds on, or
-    `NO_HEAD`; `entries` counts the catalog's; `complete` names the newest earlier head whose pages had all wanted
-    receipts; `created` is in Unix seconds. `signed` are the verbatim bytes that are kept and passed on, `digest` their
-    BLAKE3. `grown`: it has fields of a later version.
-    """
+    """A signed pointer to one state of a device's catalog, like a commit in Git."""
 
     owner: OwnerId
     device: NodeId
     sequence: int
     lamport: int
+    """The highest Lamport time that was in the catalog, or had been seen, when the head was signed."""
     previous: bytes
+    """The digest of the parent head, or `NO_HEAD`."""
     entries: int
+    """The number of entries in the catalog."""
     complete: HeadRef | None
+    """The newest earlier head that was fully replicated: all wanted holders had confirmed its pages."""
     seen: tuple[SeenHead, ...]
     created: int
+    """The Unix time at which the head was signed."""
     signed: bytes = field(repr=False)
+    """The signed encoding of the head, which is stored and forwarded verbatim."""
     digest: bytes
+    """The BLAKE3 hash of the head's signed encoding."""
     grown: bool
+    """Whether the head has additional fields from a newer version of capsa."""
     _root: _Root | None = field(repr=False)
 
     @classmethod
@@ -138,7 +143,7 @@ class Head:
 
     @property
     def root_id(self) -> BlockId | None:
-        """Return the block at which the catalog begins, which takes no keys to know; None if it is empty."""
+        """Return the block id of the catalog's root page, which is not encrypted; None if the catalog is empty."""
         return None if self._root is None else self._root.id
 
     @property
@@ -178,7 +183,10 @@ def make_head(
 
 
 def open_root(head: Head, keys: OwnerKeys) -> PageRef | None:
-    """Return where the owner's catalog begins; None if it is empty. `IntegrityError` if its key cannot be decrypted."""
+    """Decrypt a head's reference to the catalog's root page; None if the catalog is empty.
+
+    Raises `IntegrityError` if the owner's keys do not decrypt it.
+    """
     if head.owner != keys.owner:
         raise IntegrityError("This head belongs to another owner.")
     root = head._root
@@ -202,7 +210,10 @@ class Relation(StrEnum):
 
 
 def compare(one: Head, other: Head) -> Relation:
-    """Return what `one` is to `other`. A fork, the same sequence number on two different heads, is kept as evidence."""
+    """Return whether the first catalog head is the same as the second, newer, older, a fork or unrelated.
+
+    A fork is two different heads with the same sequence number. Both are kept as evidence.
+    """
     if one.chain != other.chain:
         return Relation.UNRELATED
     if one.sequence != other.sequence:
@@ -211,7 +222,7 @@ def compare(one: Head, other: Head) -> Relation:
 
 
 def newest(heads: Iterable[Head]) -> dict[Chain, Head]:
-    """Return each device's highest head; of a fork, the one with the greater digest, so that all choose alike."""
+    """Return each device's newest catalog head. In a fork the greater digest wins, so that all nodes agree."""
     best: dict[Chain, Head] = {}
     for head in heads:
         present = best.setdefault(head.chain, head)
@@ -221,16 +232,20 @@ def newest(heads: Iterable[Head]) -> dict[Chain, Head]:
 
 
 def forked(heads: Iterable[Head]) -> set[Chain]:
-    """Return the devices that signed several heads of one number: a home was copied, or restored from an old copy."""
+    """Return the chains that have two different catalog heads with the same sequence number.
+
+    This happens if a data directory was copied, or restored from an old backup.
+    """
     known: dict[tuple[Chain, int], Head] = {}
     pairs = ((known.setdefault((head.chain, head.sequence), head), head) for head in heads)
     return {head.chain for first, head in pairs if compare(first, head) is Relation.FORK}
 
 
 def keep(heads: Iterable[Head]) -> list[Head]:
-    """Return the heads that a member keeps, newest first for each device, back to the newest complete one.
+    """Select the catalog heads to keep: for each device, from the newest back to the last fully replicated head.
 
-    This includes both sides of a fork. Of more than `HEADS_KEPT_MAX` of a device, the newest and the complete one stay.
+    This includes both sides of a fork. If a device has more than `HEADS_KEPT_MAX`, only the newest heads and the fully
+    replicated head stay.
     """
     chains: dict[Chain, dict[bytes, Head]] = {}
     for head in heads:
@@ -246,9 +261,10 @@ def keep(heads: Iterable[Head]) -> list[Head]:
 
 
 def hold_to_room(heads: Sequence[Head]) -> tuple[list[Head], set[OwnerId]]:
-    """Return those of the heads in the order of `keep` for which their owners have room, and who has too little.
+    """Apply the size limit for each owner's catalog heads. Return the heads that fit, and the owners over the limit.
 
-    Of these, the newest and the complete head of each device go before others.
+    The heads of each device must be sorted newest first. Each device's newest head and its fully replicated head have
+    priority.
     """
     sizes = Counter[OwnerId]()
     for head in heads:
@@ -267,7 +283,8 @@ def hold_to_room(heads: Sequence[Head]) -> tuple[list[Head], set[OwnerId]]:
     left, full = dict.fromkeys(crowded, HEADS_SIZE_MAX), set[OwnerId]()
     for _, _, head in sorted(ranked, key=lambda one: one[:2]):
         left[head.owner] -= len(head.signed)
-        if left[head.owner] < 0:  # what follows goes, too, though it may be smaller: else the order of arrival matters
+        # Later heads are dropped too, even if smaller. Otherwise the result would depend on the order of arrival.
+        if left[head.owner] < 0:
             full.add(head.owner)
         elif head.owner not in full:
             stay.append(head)
@@ -275,7 +292,7 @@ def hold_to_room(heads: Sequence[Head]) -> tuple[list[Head], set[OwnerId]]:
 
 
 class Floors(Struct, frozen=True):
-    """The highest sequence number ever seen of each device; lower ones are refused as replayed."""
+    """Rollback protection: the highest sequence number seen of each device's catalog heads. Lower ones are refused."""
 
     sequences: Mapping[Chain, int] = msgspec.field(default_factory=dict)
 
@@ -289,7 +306,7 @@ class Floors(Struct, frozen=True):
             )
 
     def raised(self, heads: Iterable[Head]) -> Floors:
-        """Return the floors after seeing heads, and all that these heads have seen of their owner's other devices.
+        """Return the minimum sequence numbers, raised to those of the given heads and of the heads they list as seen.
 
         Store the result durably before using a head.
         """

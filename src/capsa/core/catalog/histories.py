@@ -1,4 +1,4 @@
-"""Decide what a put, or a program's write or deletion, does to the history of a key."""
+"""Decide how a put, or a write or deletion through S3 or WebDAV, changes the version history of a path."""
 
 from __future__ import annotations
 
@@ -19,62 +19,66 @@ from capsa.core.text.times import show_deadline
 from capsa.errors import RefusedError
 
 Layer: TypeAlias = VersionEntry | Marker
-"""One item in the history of a key."""
+"""One item in the history of a path: a file version or a delete marker."""
 
 
 class RetainedError(RefusedError):
-    """A version cannot be removed yet."""
+    """A version cannot be removed because its retention period (object lock) has not ended."""
 
     def __init__(self, key: str, until: int) -> None:
         super().__init__(f"{key} is retained until {show_deadline(until)}.", "Remove it after that time.")
 
 
 class Keeping(Enum):
-    """What stays of a key when it is written or deleted."""
+    """The policy for which earlier versions of a path are kept when the path is overwritten or deleted."""
 
     ALL = auto()
     UNREPLACEABLE = auto()
+    """Keep all versions except those that a client wrote while versioning was off."""
     NOTHING = auto()
-    """As `UNREPLACEABLE`, but a deletion removes all versions: none may come to light."""
+    """A deletion removes all versions, so that no older version reappears. Overwriting is as for `UNREPLACEABLE`."""
 
     @classmethod
     def of(cls, versioning: Versioning, *, may_destroy: bool) -> Keeping:
-        """Return what a program keeps in a folder with this setting."""
+        """Return the policy for a folder's versioning setting.
+
+        A client that may not destroy data keeps all versions.
+        """
         if not may_destroy or versioning is Versioning.ENABLED:
             return cls.ALL
         return cls.UNREPLACEABLE if versioning is Versioning.SUSPENDED else cls.NOTHING
 
 
 class Edit(Struct, frozen=True):
-    """What happens to a key besides a new version: some layers are `ended`, and a `marker` may be added.
-
-    A new version that `renews` one takes its place in the history, even if that is retained. Versions that go
-    `unlisted` were only steps on the way to the new one: no bin shows them. A version that is `superseded` has the
-    same bytes as the new one, and its claim ends when the new one has its copies. If the key `has_already` what the new
-    version would add, nothing changes.
-    """
+    """The changes to a path's existing history that accompany a write or a deletion."""
 
     ended: tuple[Layer, ...] = ()
+    """The versions and delete markers to remove."""
     marker: Marker | None = None
+    """The delete marker to add, if any."""
     renews: VersionEntry | None = None
+    """An existing version whose position in the history the new version takes, even if the old one is retained."""
     unlisted: bool = False
+    """Whether the removed versions are left out of the bin, because they were only intermediate states."""
     superseded: VersionEntry | None = None
+    """An existing version with the same content, whose claim is released once the new version has its copies."""
     has_already: VersionEntry | None = None
+    """An existing version that makes the write unnecessary. If this is set, nothing changes."""
 
 
 def history_of(view: PathView) -> list[Layer]:
-    """Return the versions and markers of a key, the newest first."""
+    """Return the versions and delete markers of a path, newest first."""
     layers: list[Layer] = [*view.versions, *view.markers]
     return sorted(layers, key=lambda one: (one.lamport, one.dot), reverse=True) if view.markers else layers
 
 
 def is_replaceable(layer: Layer) -> bool:
-    """Whether it was made without versioning."""
+    """Whether a version or delete marker was written while versioning was off, so that the next write replaces it."""
     return layer.replaceable if isinstance(layer, Marker) else labels_of(layer).replaceable
 
 
 def check_unretained(key: str, layers: tuple[Layer, ...], now: float) -> None:
-    """Raise `RetainedError` if one of these cannot be removed at Unix time `now`."""
+    """Raise `RetainedError` if any of the given versions is still protected from removal at the Unix time `now`."""
     if (until := max(map(_retained_until, layers), default=0)) > now:
         raise RetainedError(key, until)
 
@@ -88,11 +92,14 @@ def put(
     given_up: Container[ClaimId] = (),
     out_of_reach: Container[ClaimId] = (),
 ) -> Edit:
-    """Return what a put does to a key; `RefusedError` if that has other bytes, unless `further` versions may be added.
+    """Decide whether storing a file adds a version to its path, supersedes the current version, or changes nothing.
 
-    With `new_metadata`, another time or other permissions count as other bytes. The same bytes are stored again if they
-    get more copies or a longer retention, or if their claim was `given_up`; an offline node may still have those that
-    are `out_of_reach`. The metadata of a folder has no history: the new one supersedes the old one.
+    Raises `RefusedError` if the path has different content, unless `further` allows additional versions. If
+    `new_metadata` is true, a different time or different permissions count as different content.
+
+    Identical content is stored again if it gets more copies or a longer retention, or if its claim is in `given_up`.
+    `out_of_reach` are the claims whose data an offline node may still have. A folder's metadata has no history: the new
+    entry supersedes the old entry.
     """
     old = next(iter(view.metadata), None) if new.is_folder_metadata else view.current
     if old is None:
@@ -114,16 +121,16 @@ def put(
 
 
 def _would_end_cap(old: VersionEntry, new: VersionEntry) -> bool:
-    """Whether a version that replaced another with the same bytes would end a cap that may have been handed out.
+    """Whether replacing a version by one with the same content would invalidate a cap that may have been shared.
 
-    Packs do not converge: the same file may get another cap.
+    Packing is not deterministic, so the same file may get a different cap.
     """
     is_packed, is_movable = bool(old.packing or new.packing), old.packing is not None and old.packing.movable
     return old.kind is Kind.FILE and is_packed and not is_movable and old.cap != new.cap
 
 
 def exists_already(key: str) -> RefusedError:
-    """Return the error for a key that holds other bytes."""
+    """Return the error for a path that is already stored with different content."""
     return RefusedError(
         f"{key} is already stored with different content.",
         at_terminal("--new-version adds a version; --as stores it under another path."),
@@ -131,14 +138,17 @@ def exists_already(key: str) -> RefusedError:
 
 
 def overwrite(view: PathView, keeping: Keeping, now: float, *, folder: bool = False) -> Edit:
-    """Return what a new file or `folder` takes the place of: nothing retained, and nothing that a command stored."""
+    """Decide which earlier versions are removed when an S3 or WebDAV client overwrites a file or folder.
+
+    Retained versions, and versions that a capsa command stored, are always kept.
+    """
     if keeping is Keeping.ALL:
         return Edit()
     return Edit(tuple(one for one in _removable(view, now, folder=folder) if is_replaceable(one)))
 
 
 def delete(view: PathView, keeping: Keeping, marker: Marker, now: float) -> Edit:
-    """Return what deleting a key does. Whatever stays is hidden by the `marker`."""
+    """Decide which versions the deletion of a path removes, and whether the delete marker is added to hide the rest."""
     if keeping is not Keeping.NOTHING:
         return Edit(overwrite(view, keeping, now, folder=marker.on_folder).ended, marker)
     if view.current is None:  # what is hidden already was kept on purpose
@@ -148,16 +158,17 @@ def delete(view: PathView, keeping: Keeping, marker: Marker, now: float) -> Edit
 
 
 def current_without(view: PathView, ended: Collection[Layer]) -> VersionEntry | None:
-    """Return the version that a reader of a key gets once these layers are removed."""
+    """Return the version that would be current at a path if the given versions and delete markers were removed."""
     gone = {one.dot for one in ended}
     top = next((one for one in history_of(view) if one.dot not in gone), None)
     return None if isinstance(top, Marker) else top
 
 
 def place_of_renewal(view: PathView, version: VersionEntry, lamport: int) -> int:
-    """Return the Lamport time at which a version with a new dot keeps its place, in a head of this time.
+    """Return the Lamport time with which a version keeps its position in the history when it is recorded again.
 
-    The versions that one move carried have one time, and only their dots tell their order: `RefusedError`.
+    `lamport` is the time of the new commit. Versions that were moved together share one time, and only their entry ids
+    order them. Raises `RefusedError` for such a version, unless it is the current version.
     """
     if sum(one.lamport == version.lamport for one in history_of(view)) == 1:
         return version.lamport
@@ -167,7 +178,7 @@ def place_of_renewal(view: PathView, version: VersionEntry, lamport: int) -> int
 
 
 def _removable(view: PathView, now: float, *, folder: bool) -> list[Layer]:
-    """Return the layers of a key as a file, or as a folder, that are not retained."""
+    """Return a path's unretained versions and delete markers: those of a folder if `folder` is true, else of a file."""
     layers = (one for one in history_of(view) if _retained_until(one) <= now)
     return [one for one in layers if (one.on_folder if isinstance(one, Marker) else one.kind is Kind.FOLDER) == folder]
 

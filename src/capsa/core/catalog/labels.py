@@ -1,6 +1,7 @@
-"""Labels: what a program said of a version that it stored, and the sums of its bytes that it expects back.
+"""Labels: the S3 and WebDAV metadata of a file version, such as its headers, checksums and properties.
 
-They lie in the version's note, in place of attributes (`capsa.core.catalog.notes`), and so go wherever it goes.
+They are stored in the version's catalog note, in place of file attributes (`capsa.core.catalog.notes`), and so are
+copied and moved with the version.
 """
 
 from __future__ import annotations
@@ -24,7 +25,7 @@ _TAG: Final = -1
 
 
 class Versioning(IntEnum):
-    """Whether programs keep the history of the files in a folder."""
+    """The S3 versioning state of a top-level folder, which decides whether overwritten files are kept."""
 
     UNSET = 0
     ENABLED = 1
@@ -32,7 +33,7 @@ class Versioning(IntEnum):
 
 
 class FolderRules(Struct, frozen=True, array_like=True, gc=False):
-    """The settings of a top-level folder. In a `lockable` one, new versions are retained for `days` or `years`."""
+    """The S3 bucket settings of a top-level folder: versioning, object lock and the default retention period."""
 
     versioning: Versioning = Versioning.UNSET
     lockable: bool = False
@@ -46,7 +47,7 @@ class FolderRules(Struct, frozen=True, array_like=True, gc=False):
 
 
 class Checksum(Struct, frozen=True, array_like=True, gc=False):
-    """A checksum of all bytes; a `composite` one is that of the checksums of their parts."""
+    """The S3 checksum of an object. If `composite` is true, it is computed over the checksums of the upload's parts."""
 
     algorithm: str
     value: bytes
@@ -54,40 +55,46 @@ class Checksum(Struct, frozen=True, array_like=True, gc=False):
 
 
 class Filing(Struct, frozen=True, array_like=True, gc=False):
-    """What WebDAV records with a version of a file or a folder. Grows."""
+    """The WebDAV metadata of a version of a file or folder. Later releases may append fields."""
 
     stored: int
     """The Unix time at which the version was stored."""
     properties: tuple[tuple[str, str], ...] = ()
     """The name and the XML of each property that a client has set."""
     name_form: bytes | None = None
-    """The file's name as the client sent it, if the key has it in another Unicode form; otherwise empty.
+    """The file's name as the client sent it, if the stored path uses another Unicode form; otherwise empty.
 
     None if the version was stored by a release that did not record this.
     """
 
 
 class Labels(Struct, frozen=True, array_like=True, gc=False, tag=_TAG):
-    """The labels of a version. Grows; the tag stands where attributes have their mode.
+    """The metadata of a file version that was stored through S3 or WebDAV.
 
-    `md5` is that of its bytes or, if it came in `parts`, that of their MD5s; `sizes` are runs of equal parts, each a
-    size and a count, and `upload` is the end of their upload's id. `headers` are names and values, as they are to
-    be given back. A `replaceable` version was stored without versioning: the next such one takes its place. `renewal`
-    is a claim that retains it for longer, and the id that it had before. `rules` are those of a top-level folder.
-    Only a version that came by WebDAV has a `filing`.
+    Later releases may append fields. The tag is at the position where `Attributes` have their mode, which tells the two
+    apart.
     """
 
     md5: bytes = b""
+    """The MD5 of the content or, for a multipart upload, the MD5 of the parts' MD5s."""
     replaceable: bool = False
+    """Whether the version was stored while versioning was off, so that the next such version replaces it."""
     checksum: Checksum | None = None
     headers: tuple[tuple[str, str], ...] = ()
+    """The names and values of the HTTP headers to return with the object."""
     parts: int = 0
+    """The number of parts, if the version came from a multipart upload."""
     sizes: tuple[tuple[int, int], ...] = ()
+    """The sizes of a multipart upload's parts, run-length encoded as (size, count)."""
     upload: bytes = b""
+    """The last bytes of the multipart upload's id."""
     may_be_private: bool = False
     renewal: tuple[bytes, bytes] | None = None
+    """If the version's retention was extended: the id of the new claim, and the version's earlier id."""
     rules: FolderRules | None = None
+    """The S3 bucket settings, if this entry is a top-level folder."""
     filing: Filing | None = None
+    """The WebDAV metadata; None unless the version was stored through WebDAV."""
 
 
 NO_LABELS: Final = Labels(may_be_private=True)
@@ -95,7 +102,7 @@ _DECODER: Final = msgspec.msgpack.Decoder(Labels)
 
 
 def labels_of(version: VersionEntry) -> Labels:
-    """Return the labels of a version; `NO_LABELS` if it has none that can be read."""
+    """Return a version's S3 and WebDAV metadata; `NO_LABELS` if it has none that can be read."""
     if not (encoded := attributes_of(version)):
         return NO_LABELS
     try:
@@ -105,7 +112,7 @@ def labels_of(version: VersionEntry) -> Labels:
 
 
 def with_labels(version: VersionEntry, labels: Labels) -> VersionEntry:
-    """Return a version that has these labels in place of its attributes; `UsageError` if they are too long."""
+    """Return the version with S3 or WebDAV metadata in place of its attributes. Raises `UsageError` if too large."""
     fields = [_TAG, *astuple(labels)]
     if labels.filing is None:  # the last field: without it, the labels of S3 keep the bytes of their vectors
         fields.pop()
@@ -126,17 +133,20 @@ def listed_name(version: VersionEntry) -> bytes:
 
 
 def with_name_form(version: VersionEntry, name_form: bytes | None) -> VersionEntry:
-    """Return a version with this `Filing.name_form`. It stays unchanged for None, or if it has no filing."""
+    """Return the version with the Unicode spelling of its name that a WebDAV client sent.
+
+    The version is unchanged if `name_form` is None, or if it has no WebDAV metadata.
+    """
     if name_form is None or (labels := labels_of(version)).filing is None:
         return version
     return with_labels(version, replace(labels, filing=replace(labels.filing, name_form=name_form)))
 
 
 def lasting_id(version: VersionEntry, labels: Labels) -> bytes:
-    """Return the id under which programs know a version: it stays when its retention is made longer."""
+    """Return the version id that S3 clients see, which stays the same when the retention is extended."""
     return labels.renewal[1] if labels.renewal and labels.renewal[0] == version.claim else version.id
 
 
 def without_rules(version: VersionEntry) -> VersionEntry:
-    """Return a version as it is copied: the settings of a folder stay with that."""
+    """Return the version without any S3 bucket settings, which must not be copied along with a folder."""
     return describe(version, b"") if labels_of(version).rules else version

@@ -1,7 +1,9 @@
-"""A version keeps its identity when it is recorded again under a new dot: in other packs, or with more copies.
+"""Track the identity of a file version that is recorded again under a new entry id, after repacking or with more
+copies.
 
-A removal names dots, and a computer that is offline knows only the old one. So the removal or move of an entry also
-ends its successors. Restoring a file, moving it back or storing it again replaces no entry, and so is no successor.
+A removal lists entry ids (dots), and an offline computer knows only the old id. So removing or moving an entry also
+removes the entries that have replaced it, its *successors*. Restoring a file, moving it back or storing it again
+replaces no entry, and so creates no successor.
 """
 
 from __future__ import annotations
@@ -15,12 +17,15 @@ from capsa.core.catalog.entries import Dot, RemovalEntry, VersionEntry
 
 
 class Lineage:
-    """Which entries of one key replaced which: one head removed an entry, and added another with the same content."""
+    """The graph of which catalog entries of one path replaced which others.
+
+    An entry replaces another if one commit removed the old entry and added the new entry with the same content.
+    """
 
     def __init__(self, versions: Collection[VersionEntry], removals: Collection[RemovalEntry]) -> None:
         self._successors: defaultdict[Dot, list[VersionEntry]] = defaultdict(list)
         self._ended: defaultdict[Dot, list[Dot]] = defaultdict(list)
-        """By the dot of a removal: the entries that it ended without replacing them."""
+        """The ids of the entries that each removal removed without a replacement, by the id of the removal."""
         if _has_forked(versions, removals):
             return
         by_dot = {one.dot: one for one in versions if not one.is_snapshot}
@@ -45,17 +50,20 @@ class Lineage:
         return found
 
     def ended(self) -> set[Dot]:
-        """Return the entries that were removed or moved to another key, rather than replaced."""
+        """Return the ids of the entries that were removed or moved to another path, rather than replaced."""
         return {dot for dots in self._ended.values() for dot in dots}
 
     def extend(self, removal: RemovalEntry) -> RemovalEntry:
-        """Return a removal that also names the successors of the entries that it ended."""
+        """Return the removal, extended to all later replacements of the entries that it removes."""
         successors = self.successors(self._ended.get(removal.dot, ()))
         return replace(removal, removes=tuple(sorted({*removal.removes, *successors}))) if successors else removal
 
 
 def _is_successor(new: VersionEntry, old: VersionEntry, removal: RemovalEntry) -> bool:
-    """Whether an entry is the same version as the one that it replaced. A longer retention outlasts a removal."""
+    """Whether a replacement entry is the same version as the old entry, so that removing the old removes both.
+
+    A replacement with a longer retention does not count, because it must survive the removal.
+    """
     has_more_copies = new.lamport == removal.lamport and new.mtime_ns == old.mtime_ns and new.copies > old.copies
     return (new.id == old.id or has_more_copies) and new.retain_until <= old.retain_until
 

@@ -1,8 +1,8 @@
-"""Read the keys that have a current version, and skip the pages that are known to have none.
+"""List the paths that currently exist, skipping catalog pages that are known to contain only deleted paths.
 
-A page is *spent* once all its keys were found removed or hidden. It stays so: pages never change, and whatever shows a
-key again is a new entry, which lies in a new page. So the index of spent pages is a set of ids, and is never out of
-date. A spent page may still remove versions in other pages: it only tells which keys need no look.
+A page is *spent* once all its paths were found removed or hidden. It stays spent, because pages never change, and a
+path can reappear only through a new entry in a new page. So the set of spent page ids is never out of date. A spent
+page may still remove versions in other pages: it only tells which paths need not be looked up.
 """
 
 from __future__ import annotations
@@ -18,14 +18,14 @@ from capsa.core.files.names import SEPARATOR
 from capsa.core.ids import BlockId
 
 _PASSED_FEW: Final = 8
-"""So many keys are read sooner than the next page that is not spent is found."""
+"""The number of consecutive deleted paths after which skipping whole pages is faster than reading on."""
 
 
 class LiveCursor:
-    """A place among the keys of a range that have a current version."""
+    """A cursor over the paths in a range that have a current version, in the union of several catalogs."""
 
     def __init__(self, roots: Iterable[PageRef | None], keys: PathRange, spent: set[BlockId] | None = None) -> None:
-        """Skip the pages in `spent`, and add those that are found to be."""
+        """Create the cursor. `spent` is a cache of the pages with only deleted paths, which it skips and adds to."""
         self._roots = tuple(roots)
         self._keys = keys
         self._spent = spent
@@ -33,7 +33,7 @@ class LiveCursor:
         self._scout: UnionCursor | None = None
 
     def skip_to(self, key: str) -> None:
-        """Leave out the keys before this one."""
+        """Advance the cursor past all paths that sort before the given path."""
         self._cursor.skip_to(key)
 
     def next_path(self) -> Steps[PathView | None]:
@@ -66,7 +66,10 @@ class LiveCursor:
 
 
 def _note_spent(root: PageRef, dead: PathRange, spent: set[BlockId]) -> Steps[None]:
-    """Add the pages that lie within a range without current versions: also those below others, which are replaced."""
+    """Add to `spent` the catalog pages that are entirely within a range of deleted paths.
+
+    Pages of all levels are added, because a later commit may replace a parent but keep its children.
+    """
     ahead: list[Place | PageRef] = [root]
     while ahead:
         page, below = yield from fetch_at(ahead.pop())
@@ -78,7 +81,7 @@ def _note_spent(root: PageRef, dead: PathRange, spent: set[BlockId]) -> Steps[No
 
 
 class Siblings:
-    """Completes a key: lists those that begin with `prefix`, and those beyond a further slash as their folder, once.
+    """Lists the completions of a path prefix: the matching files, and each matching folder once.
 
     Folders are skipped, not read: the cost depends on the length of the answer, not on the catalog's.
     """
@@ -88,7 +91,10 @@ class Siblings:
         self._cursor = LiveCursor(roots, PathRange.under(prefix))
 
     def next_name(self) -> Steps[str | None]:
-        """Return the next key or, ending in a slash, folder; None at the end. Raises as `Cursor.next_leaf`."""
+        """Return the next file's path, or a folder's path with a trailing slash; None at the end.
+
+        Raises the errors of `Cursor.next_leaf`.
+        """
         if (view := (yield from self._cursor.next_path())) is None:
             return None
         name, slash, _ = view.key[len(self._prefix) :].partition(SEPARATOR)

@@ -1,4 +1,4 @@
-"""Look up many keys in a tree by one walk, which reads each page at most once, and only if needed."""
+"""Look up many paths in the catalogs in one pass, which reads each needed page only once."""
 
 from __future__ import annotations
 
@@ -23,7 +23,9 @@ class PathStatus(Struct, frozen=True):
 
     view: PathView
     above: str | None = None
+    """An ancestor of this path that is stored as a file or link rather than as a folder, if any."""
     below: str | None = None
+    """Any stored path below this path. It is not searched for if this path is a file or link."""
 
     @property
     def current(self) -> VersionEntry | None:
@@ -34,12 +36,17 @@ class PathStatus(Struct, frozen=True):
         return self.view.metadata
 
     def clash(self, kind: Kind) -> str | None:
-        """Return a key that prevents adding one of this kind, or None. Only folders can hold keys."""
+        """Return a stored path that prevents storing this kind of entry here, as a file cannot also be a folder; or
+        None.
+        """
         return self.above if self.above is not None or kind is Kind.FOLDER else self.below
 
 
 def survey(roots: Iterable[PageRef | None], keys: Iterable[str]) -> Steps[dict[str, PathStatus]]:
-    """Return the status of each key in the union of several trees. Raises as `Cursor.next_leaf`."""
+    """Look up the history and the file-versus-folder conflicts of each path, in the union of several catalog trees.
+
+    Raises the errors of `Cursor.next_leaf`.
+    """
     asked = set(keys)
     folders = {folder for key in asked for folder in folders_of(key)}
     ahead = _Ahead(roots, asked | folders)
@@ -75,7 +82,7 @@ def _first_of(key: str, folders: set[str]) -> str | None:
 
 
 class _Ahead:
-    """A cursor over the union that only moves forward, and remembers the key that it has reached."""
+    """A forward-only cursor over the union of the catalogs, with one path of lookahead."""
 
     def __init__(self, roots: Iterable[PageRef | None], wanted: Container[str]) -> None:
         self._wanted = wanted
@@ -83,18 +90,22 @@ class _Ahead:
         self._view: PathView | None = None
         self._has_ended = False
         self._passed: dict[str, PathView] = {}
-        """The `wanted` keys that the cursor has passed, since they have no current version."""
+        """The histories of requested paths that the cursor has already passed because they have no current version."""
 
     def is_beyond(self, place: str) -> bool:
-        """Whether it is known without reading that nothing is stored at a place, as for most keys of a first backup."""
+        """Whether the cursor's position proves that nothing is stored at a path, as for most paths of a first
+        backup.
+        """
         if place in self._passed:
             return False
         return self._has_ended if self._view is None else self._view.key[: len(place)] > place
 
     def first_in(self, keys: PathRange) -> Steps[PathView | None]:
-        """Return the first key of a range that has a current version, or its lowest if that has any entries.
+        """Return the history of the first existing path in a range, or of the range's lower bound if that has any
+        entries.
 
-        The range must not begin lower than in earlier calls. Nothing is read beyond it, however many keys were removed.
+        The range must not begin lower than in earlier calls. Nothing is read beyond the range, however many paths were
+        removed.
         """
         if keys.low in self._passed:
             return self._passed.pop(keys.low)

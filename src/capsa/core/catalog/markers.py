@@ -1,6 +1,7 @@
-"""Delete markers: they hide a key, and release nothing. A later version, or their own removal, shows it again.
+"""Delete markers, as in S3: they hide a path, but keep its versions and free no space.
 
-A marker is a removal whose one dot names no entry, as a note is: earlier releases keep it, and go on listing the key.
+The path reappears when it gets a later version, or when the marker is removed. A marker is encoded as a removal whose
+only dot refers to no entry. So earlier releases preserve it, and go on listing the path.
 """
 
 from __future__ import annotations
@@ -14,12 +15,12 @@ from capsa.core.catalog.entries import Dot, RemovalEntry
 from capsa.core.ids import NodeId
 
 _MARK: Final = 0xFF
-"""The first dot of a note begins with a zero."""
+"""The first byte of an encoded delete marker. It distinguishes markers from notes, which begin with zero."""
 _FIELDS: Final = Layout(">B16sq??5x")
 
 
 class Marker(Struct, frozen=True, gc=False):
-    """A marker, made at `mtime_ns`; `replaceable` as in `Labels`. It may have been set `on_folder`."""
+    """A delete marker, which hides a path without removing its versions."""
 
     key: str
     dot: Dot
@@ -27,16 +28,18 @@ class Marker(Struct, frozen=True, gc=False):
     id: bytes
     mtime_ns: int
     replaceable: bool = False
+    """Whether the marker was written while versioning was off, so that the next write replaces it."""
     on_folder: bool = False
+    """Whether the marker deletes a folder rather than a file."""
 
     def as_entry(self) -> RemovalEntry:
-        """Return it as it lies in a page."""
+        """Encode the delete marker as the removal entry that the catalog stores."""
         fields = _FIELDS.pack(_MARK, self.id, self.mtime_ns, self.replaceable, self.on_folder)
         return RemovalEntry(self.key, self.dot, self.lamport, (Dot(NodeId(fields), 0, 0),))
 
 
 def marker_in(removal: RemovalEntry) -> Marker | None:
-    """Return the marker that a removal stands for, if it does."""
+    """Decode the delete marker in a removal entry; None if the entry is not a delete marker."""
     first = removal.removes[0]
     if first.sequence or first.index or first.device[0] != _MARK:
         return None

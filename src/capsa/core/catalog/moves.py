@@ -1,4 +1,4 @@
-"""Decide what a copy or a move does with each key, and what the catalog notes of it."""
+"""Plan the copy or move of stored files path by path, and record renames in the catalog."""
 
 from __future__ import annotations
 
@@ -21,47 +21,49 @@ from capsa.core.text.times import show_deadline
 from capsa.errors import RefusedError, UsageError
 
 RENAMES_MAX: Final = REMOVES_MAX
-"""Earlier root pages that a version keeps: as many as one note lists."""
+"""How often a version can be renamed. Each rename adds a former root page to one catalog note of limited size."""
 _OTHER_NAME: Final = "Choose another name."
 
 Identity: TypeAlias = tuple[str, Dot, bytes, bytes]
 
 
 class Route(Struct, frozen=True):
-    """A copy or a `move` of the key `source`, with all that lies under it, to the key `target`.
-
-    With `new_version`, a file becomes the newest version of a key that holds other bytes. With `merge`, the target may
-    be a folder that exists. `version` is the one to copy of a single file, by default the current one. If it
-    `needs_holder`, nothing changes unless another node has the first head and its files. If it `replaces` the target,
-    that head also takes away all that the target holds.
-    """
+    """A request to copy or move a stored path, with everything below it, to another path."""
 
     source: str
     target: str
     move: bool
     new_version: bool = False
+    """Whether a file may become the newest version of a destination that has different content."""
     merge: bool = False
+    """Whether the destination may be an existing folder."""
     version: VersionEntry | None = None
+    """The version to copy, if the source is a single file; None for the current version."""
     needs_holder: bool = False
+    """Whether to change nothing unless another node has stored the first catalog commit and its files."""
     replaces: bool = False
+    """Whether the first catalog commit also removes everything that is at the destination."""
     name_form: bytes | None = None
-    """The `Filing.name_form` of the versions that arrive at the key `target`; None leaves it unchanged."""
+    """The Unicode spelling of the destination's name that a WebDAV client sent; None leaves it unchanged."""
 
     @property
     def done(self) -> str:
-        """Return the word for what happens to files."""
+        """Return "moved" or "copied", for use in messages."""
         return "moved" if self.move else "copied"
 
     def target_of(self, key: str) -> str:
-        """Return where a key of the source goes."""
+        """Return the destination path for a path at or below the source."""
         return self.target + key[len(self.source) :]
 
     def is_source(self, key: str) -> bool:
-        """Whether a key is the source, or lies under it."""
+        """Whether a path is the source itself or is below the source."""
         return not self.source or key == self.source or key.startswith(self.source + SEPARATOR)
 
     def check(self) -> None:
-        """Raise `UsageError` if the target is the source or lies in it; an older version may become the newest."""
+        """Raise `UsageError` if the destination is the source or is inside the source.
+
+        As an exception, an older version may be copied onto its own path, to become the newest.
+        """
         if self.target == self.source and (self.version is None or not self.new_version):
             raise UsageError(f"{self.source or 'Everything'} cannot be {self.done} onto itself.", _OTHER_NAME)
         if self.target != self.source and self.is_source(self.target):
@@ -69,29 +71,29 @@ class Route(Struct, frozen=True):
 
 
 class Step(Struct, frozen=True):
-    """What happens to one key.
-
-    The versions in `carried` are added at `target`, the oldest first, and those in `ended` leave `source`. `there` is
-    the target's version if it makes a copy unnecessary.
-    """
+    """The catalog changes that copy or move one path."""
 
     source: str
     target: str
     carried: tuple[VersionEntry, ...]
+    """The versions to add at the destination, oldest first."""
     ended: tuple[VersionEntry, ...]
+    """The versions to remove from the source."""
     there: VersionEntry | None = None
+    """The destination's current version, if it is equivalent to the source and so makes the copy unnecessary."""
 
 
 def copied_version(route: Route, view: PathView) -> VersionEntry:
-    """Return the version that a copy takes of a key that has one."""
+    """Return the version to copy from a path: the requested version, or else the newest."""
     return route.version or view.versions[0]
 
 
 def plan_step(route: Route, view: PathView, target: PathStatus, now: float, *, less_private: bool = False) -> Step:
-    """Return what to do with a key at Unix time `now`, given the status of the key that it goes to.
+    """Plan the copy or move of one path, given its history and the status of its destination.
 
-    If the version there is `less_private` than the source, it does not do for a copy, even with the same bytes.
-    Raises `RefusedError` if that would end a retention, hide other bytes, or make a file a folder.
+    `less_private` says that the destination's version is less private than the source, and so cannot stand in for the
+    copy even if its content is the same. Raises `RefusedError` if the step would remove a retained version, hide
+    different content, or turn a file into a folder.
     """
     key = route.target_of(view.key)
     versions = view.versions if route.move else view.versions[:1]
@@ -116,7 +118,7 @@ def plan_step(route: Route, view: PathView, target: PathStatus, now: float, *, l
 def _check(
     route: Route, versions: Sequence[VersionEntry], key: str, target: PathStatus, now: float
 ) -> VersionEntry | None:
-    """Raise as `plan_step`; return the target's version if it is as good as a copy."""
+    """Raise `RefusedError` if a path cannot be copied or moved. Return any equivalent version at the destination."""
     newest, current = versions[0], target.current
     cannot = f"{newest.key} cannot be {route.done}"
     until = max(version.retain_until for version in versions)
@@ -147,21 +149,21 @@ def _is_folder(current: VersionEntry | None) -> bool:
 
 
 def removals_of(step: Step) -> list[tuple[Dot, ...]]:
-    """Return the dots of the removals that end a step's versions as moved."""
+    """Return the lists of entry ids for the removal entries that mark a step's source versions as moved."""
     return [(MOVED, *dots) for dots in batched(sorted({one.dot for one in step.ended}), REMOVES_MAX - 1)]
 
 
 def note_of(root: BlockId, formers: Iterable[BlockId]) -> tuple[Dot, ...]:
-    """Return the dots of the removal that notes which root pages a version had under earlier names.
+    """Encode the root pages that a version had before it was renamed, as the dots of a removal entry.
 
-    Any device that moves it again finds them there, and claims them, so that their caps stay valid. The dots name no
-    entry. The note is a removal because capsa 0.1.0 refuses further kinds of entries, and further fields.
+    A device that moves the version again finds these pages there and claims them, so that their caps stay valid. The
+    dots refer to no entry. A removal is used because capsa 0.1.0 rejects new kinds of entries and new fields.
     """
     return tuple(sorted(Dot(NodeId(former), 0, _tag(root)) for former in formers))
 
 
 def former_roots(view: PathView, version: VersionEntry) -> list[BlockId]:
-    """Return the root pages that notes at a key list for one of its versions."""
+    """Return the root pages that a version had under its earlier names, as recorded in its path's history."""
     mark = 0, _tag(version.root)
     dots = (dot for removal in view.removals for dot in removal.removes if dot != MOVED)
     return sorted({BlockId(dot.device) for dot in dots if (dot.sequence, dot.index) == mark})
@@ -173,9 +175,10 @@ def is_shared(view: PathView, version: VersionEntry) -> bool:
 
 
 def displaced_shares(view: PathView) -> dict[VersionEntry, VersionEntry]:
-    """Return the entries whose caps were shared while another computer gave them a successor in other packs.
+    """Find the versions whose caps were shared while another computer was repacking them.
 
-    Each maps to its last successor, which is stored or was moved to another key. A removal rightly ends the cap.
+    Each maps to its latest replacement, which is still stored or was moved to another path. Removed files are left out,
+    because a removal is supposed to invalidate the cap.
     """
     shared = shared_roots(view.removals)
     if not (candidates := {one.cap: one for one in view.removed if one.root in shared}):
@@ -190,13 +193,19 @@ def displaced_shares(view: PathView) -> dict[VersionEntry, VersionEntry]:
 
 
 def can_be_renewed(view: PathView, version: VersionEntry) -> bool:
-    """Whether a version can get another cap and dot: not if it is shared, or the dot tells its place in the history."""
+    """Whether a version can be recorded again with a new cap and entry id, as repacking requires.
+
+    It cannot if its cap was shared, or if only its entry id determines its position in the history.
+    """
     beside = view.metadata if version.is_folder_metadata else view.versions
     return sum(one.lamport == version.lamport for one in beside) == 1 and not is_shared(view, version)
 
 
 def identity_of(version: VersionEntry) -> Identity:
-    """Return what a version has in common with its entries in snapshots. After a fork, a dot may name two."""
+    """Return the tuple by which a catalog version is matched with its entries in snapshots.
+
+    The dot alone is not enough, because after a fork two versions may have the same dot.
+    """
     return version.key, version.dot, version.root, version.root_key
 
 

@@ -1,7 +1,8 @@
-"""Read a catalog in the order of exact names (`capsa.core.files.exact_names`), which S3 promises.
+"""List a catalog in the byte order of exact object names (`capsa.core.files.exact_names`), as S3 requires.
 
-That differs from the order of keys in two ways. The folder `a` is called `a/`, and so comes behind `a.txt`. And spelled
-parts are stored behind all other parts that begin with the same ASCII: each such range is read by a cursor of its own.
+This differs from the order of stored paths in two ways. The folder `a` is listed as `a/`, and so comes after `a.txt`.
+And escaped path components are stored after all other components with the same ASCII prefix, so each such range is read
+by its own cursor.
 """
 
 from __future__ import annotations
@@ -22,7 +23,7 @@ from capsa.core.files.filenames import SPELT_FIRST
 from capsa.core.files.names import SEPARATOR
 
 _BEYOND_ASCII: Final = re.compile(r"[^\x00-\x7f][^/]*")
-"""The rest of a part, from its first character that is not ASCII."""
+"""Matches the rest of a path component, from its first non-ASCII character."""
 
 
 class PathCursor(Protocol):
@@ -34,21 +35,21 @@ class PathCursor(Protocol):
 
 
 Endings: TypeAlias = Callable[[PathView], Iterable[str]]
-"""Says under which names a key is listed: by nothing as a file, by a slash as a folder."""
+"""A function that returns the suffixes with which to list a path: "" as a file, "/" as a folder, or both."""
 
 
 class _Stream(Struct):
-    """A cursor whose keys below `high` are in the order of their names."""
+    """One input of the merge: a cursor whose paths, up to the bound `high`, are already in S3's listing order."""
 
     cursor: PathCursor
     high: str | None
 
 
 class NameCursor:
-    """A place among the names that begin with a prefix."""
+    """A cursor over the S3 object names that begin with a prefix, in S3's listing order."""
 
     def __init__(self, open_cursor: Callable[[PathRange], PathCursor], endings: Endings, prefix: str, low: str) -> None:
-        """Begin at the name `low`."""
+        """Create a cursor whose first name is not lower than `low`."""
         self._open_cursor = open_cursor
         self._endings = endings
         self._prefix = prefix
@@ -58,7 +59,7 @@ class NameCursor:
         self._begin(max(low, prefix))
 
     def skip_to(self, low: str) -> None:
-        """Leave out the names before this one."""
+        """Advance the cursor past all names that sort before the given name."""
         if self._forks or not low.isascii() or _folders_behind(low):
             self._begin(low)
             return
@@ -67,7 +68,7 @@ class NameCursor:
             stream.cursor.skip_to(low)
 
     def next_name(self) -> Steps[tuple[str, PathView] | None]:
-        """Return the next name, and its key; None at the end. Raises as `Cursor.next_leaf`."""
+        """Return the next object name with its history; None at the end. Raises the errors of `Cursor.next_leaf`."""
         while True:
             while self._unread:
                 yield from self._read(self._unread.pop())
@@ -87,7 +88,7 @@ class NameCursor:
         self._unread = [_Stream(self._open_cursor(keys), keys.high) for keys in ranges]
 
     def _ranges_from(self, low: str) -> Iterator[PathRange]:
-        """Yield the ranges of keys whose names are not lower than this."""
+        """Yield the ranges of stored paths whose object names sort at or after `low`."""
         done, high = "", self._high
         *folders, last = low.split(SEPARATOR)
         for part, slash in (*((folder, SEPARATOR) for folder in folders), (last, "")):
@@ -104,7 +105,7 @@ class NameCursor:
         yield PathRange(done, high)
 
     def _read(self, stream: _Stream) -> Steps[None]:
-        """Put the next key of a stream into the heap; the stream goes on when its place there is reached."""
+        """Push a stream's next path onto the merge heap. The stream is read again when that path is popped."""
         while (view := (yield from stream.cursor.next_path())) is not None:
             if stream.high is not None and view.key >= stream.high:
                 return
@@ -119,7 +120,7 @@ class NameCursor:
             return
 
     def _fork(self, stream: _Stream, key: str) -> None:
-        """Hand the spelled parts that may come before this key to streams of their own."""
+        """Open separate streams for the escaped paths that are stored after this path but may be listed before it."""
         for found in _BEYOND_ASCII.finditer(key):
             fork = key[: found.start()] + SPELT_FIRST
             if key < fork and fork not in self._forks and (stream.high is None or fork < stream.high):
@@ -129,12 +130,12 @@ class NameCursor:
 
 
 def _folders_behind(low: str) -> list[str]:
-    """Return the names that are lower than this one, but not with a slash behind them."""
+    """Return the prefixes of a name that sort before it as files, but not as folders with a trailing slash."""
     return [low[:end] for end in range(1, len(low)) if low[end] < SEPARATOR or low[end:] == SEPARATOR]
 
 
 def _spelt(part: str) -> str:
-    """Return where a part would lie among the spelled ones; as a bound, it may have control characters."""
+    """Escape the non-ASCII bytes of a path component for use as a range bound. Control characters are left alone."""
     return "".join(
         chr(byte if byte < 0x80 else ord(SPELT_FIRST) + byte) for byte in part.encode(errors="surrogatepass")
     )

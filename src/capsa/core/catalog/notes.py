@@ -1,8 +1,9 @@
-"""Notes: how the attributes of a version lie in a catalog, where every release keeps them and none is disturbed.
+"""Notes: catalog entries that attach attributes to a file version in a way that older releases preserve and ignore.
 
-Capsa 0.1.0 refuses further fields and new kinds of entries. So a note is a removal whose dots name no entry, and carry
-bytes. It holds for the versions of its key with a certain root page; a later one takes its place, so that a new owner
-costs no new claim. In memory, a version and its note are one `DescribedVersion`.
+Capsa 0.1.0 rejects new fields and new kinds of entries. So a note is encoded as a removal whose dots carry data instead
+of referring to entries. It applies to the versions of its path that have a certain root page. A later note overrides
+it, so that a change of the file's owner needs no new claim. In memory, a version and its note are one
+`DescribedVersion`.
 """
 
 from __future__ import annotations
@@ -18,12 +19,12 @@ from capsa.core.ids import ID_SIZE, ClaimId, NodeId
 from capsa.errors import FormatError
 
 _MARK_SIZE: Final = 4
-"""Bytes of the root's id, or of the key of a packed one, by which a note names its versions."""
+"""The length of the tag that links a note to its versions: a prefix of the root page's id, or its key if packed."""
 _START: Final = _MARK_SIZE + 2
 _CARRIED: Final = ID_SIZE - 1
-"""Bytes in a dot, behind the one that keeps the dots in order."""
+"""The number of data bytes that each dot of a note carries, after one byte that keeps the dots in order."""
 _NOTES: Final = 2**31
-"""Added to the index of a dot, it names that version's note."""
+"""The bit that is set in the index of a version's dot (entry id) to form the id of that version's note."""
 
 
 class DescribedVersion(VersionEntry, frozen=True, array_like=True, gc=False):
@@ -41,12 +42,12 @@ def describe(version: VersionEntry, attributes: bytes) -> VersionEntry:
 
 
 def with_packing(version: VersionEntry, packing: Packing | None) -> VersionEntry:
-    """Return a version that has this place in its root's block."""
+    """Return a copy of the version with the given pack location."""
     return _with(version, attributes_of(version), packing)
 
 
 def as_another(version: VersionEntry, key: str, claim: ClaimId, retain_until: int) -> VersionEntry:
-    """Return a new version, with an id of its own, that has the same bytes in the same place."""
+    """Return a copy of a version with a new path, claim and id, which refers to the same stored content."""
     if version.packing and version.packing.first:
         version = with_packing(version, replace(version.packing, first=b""))
     return replace(version, key=key, claim=claim, retain_until=retain_until)
@@ -77,12 +78,15 @@ def read_attributes(version: VersionEntry) -> Attributes | None:
 
 
 def note_on(version: VersionEntry, dot: Dot, lamport: int) -> RemovalEntry:
-    """Return the note with a version's attributes, named after a dot that may name another entry."""
+    """Return the catalog note that stores a version's attributes. Its id is derived from `dot`, which may be in use."""
     return make_note(version.key, _mark(version), attributes_of(version), dot, lamport)
 
 
 def make_note(key: str, mark: bytes, content: bytes, dot: Dot, lamport: int) -> RemovalEntry:
-    """Return a note that carries bytes; the four of its `mark` say what it holds for."""
+    """Encode arbitrary bytes as a catalog note, which is a removal entry that removes nothing.
+
+    `mark` is a tag of four bytes that tells what the note applies to.
+    """
     data = mark + len(content).to_bytes(2, "big") + content
     pieces = (data[start : start + _CARRIED].ljust(_CARRIED, b"\0") for start in range(0, len(data), _CARRIED))
     dots = tuple(Dot(NodeId(bytes((place,)) + piece), 0, 0) for place, piece in enumerate(pieces))
@@ -90,26 +94,26 @@ def make_note(key: str, mark: bytes, content: bytes, dot: Dot, lamport: int) -> 
 
 
 def as_entries(version: VersionEntry) -> tuple[VersionEntry] | tuple[VersionEntry, RemovalEntry]:
-    """Return a version as it lies in a page, with its note if it has attributes."""
+    """Return the entries that the catalog stores for a version: the version, and a note if it has attributes."""
     if not isinstance(version, DescribedVersion):
         return (version,)
     return describe(version, b""), note_on(version, version.dot, version.lamport)
 
 
 def is_note(removal: RemovalEntry) -> bool:
-    """Whether a removal is a note or a marker, and removes nothing."""
+    """Whether a removal entry only encodes metadata (a note or a delete marker), and removes nothing."""
     first = removal.removes[0]
     return not first.sequence and not first.index and first != MOVED
 
 
 def with_note(version: VersionEntry, note: RemovalEntry) -> VersionEntry | None:
-    """Return a version with the attributes in a note; None if that does not hold for it."""
+    """Return the version with the attributes from a catalog note; None if the note belongs to another version."""
     attributes = data_in(note, _mark(version))
     return None if attributes is None else describe(version, attributes)
 
 
 def data_in(note: RemovalEntry, mark: bytes) -> bytes | None:
-    """Return the bytes that a note carries; None if it has another mark."""
+    """Decode the data in a catalog note; None if the note's tag differs from `mark`."""
     dots = note.removes
     if not dots[0].device.startswith(b"\0" + mark):
         return None
@@ -118,7 +122,7 @@ def data_in(note: RemovalEntry, mark: bytes) -> bytes | None:
 
 
 def with_notes(versions: Iterable[VersionEntry], notes: Sequence[RemovalEntry]) -> Iterator[VersionEntry]:
-    """Yield versions of a key, each with the attributes in the first of some notes that holds for it."""
+    """Yield the versions of a path, each with the attributes from the first catalog note that applies to it."""
     first = {note.removes[0].device[: 1 + _MARK_SIZE]: note for note in reversed(notes)}
     for version in versions:
         note = first.get(b"\0" + _mark(version))
@@ -126,13 +130,16 @@ def with_notes(versions: Iterable[VersionEntry], notes: Sequence[RemovalEntry]) 
 
 
 def shared_roots(removals: Iterable[RemovalEntry]) -> set[bytes]:
-    """Return the packs with root pages of a key whose caps were handed out: each is noted as its own former root."""
+    """Return the ids of the packs with the root pages of those versions of a path whose caps were shared.
+
+    Sharing is recorded by a note that lists the pack as its own former root.
+    """
     dots = (dot for removal in removals for dot in removal.removes if not dot.sequence and dot != MOVED)
     return {dot.device for dot in dots if dot.index == int.from_bytes(dot.device[:_MARK_SIZE], "big")}
 
 
 def unless_shared(version: VersionEntry, shared: Container[bytes]) -> VersionEntry:
-    """Return a version, which is not movable if its root is among the `shared` ones."""
+    """Return the version, marked as not repackable if its root block is among those whose caps were shared."""
     if version.packing is None or version.root not in shared:
         return version
     return with_packing(version, replace(version.packing, movable=False))

@@ -1,6 +1,7 @@
-"""Decide which earlier heads a holder keeps, and which it hands out: they open catalogs whose pages are in its bin.
+"""Decide which superseded catalog heads a holder keeps and returns, so that earlier catalogs can be read from its bin.
 
-Only the time of arrival counts, by the holder's clock. A head's number and time are its signer's, who may be a thief.
+Only the time of arrival counts, by the holder's clock. A head's own number and time come from its signer, who may have
+stolen the keys.
 """
 
 from __future__ import annotations
@@ -15,21 +16,25 @@ from capsa.core.ids import NodeId
 from capsa.core.messages import LIST_MAX
 
 OLD_HEADS_SIZE_MAX: Final = 16 * 1024 * 1024
-"""Bytes that are kept of one owner. Beyond them new heads are left out, so that a flood pushes out no old one."""
+"""The maximum bytes of old catalog heads kept for one owner. New heads are then dropped, so a flood evicts nothing."""
 CHARGE_MIN: Final = 1024
-"""What the smallest head counts for, which bounds their number."""
+"""The minimum number of bytes that a catalog head counts towards the size limit, which bounds the number of heads."""
 TOLD_MAX: Final = 8
-"""Heads of one device in an answer: the pages of the newest may not have left its computer."""
+"""The maximum number of one device's catalog heads in a reply.
+
+Several are sent because the pages of the newest head may never have left its computer.
+"""
 _ANSWER_SIZE_MAX: Final = 512 * 1024
 _STEPS: Final = ((3600, 1), (86400, 60), (30 * 86400, 3600), (math.inf, 86400))
-"""Up to each age, the seconds of which the last head is kept."""
+"""The thinning schedule as (age, interval) in seconds: up to that age, one catalog head is kept for each interval."""
 
 
 def thin(arrivals: Sequence[int], *, now: float, ripe: float) -> list[int]:
-    """Return which heads of one device go, given the ascending Unix times at which they arrived.
+    """Select the old catalog heads of one device to delete. Heads are given and returned as ascending arrival times.
 
-    The newest stays. Another goes if it was replaced at `ripe` or before, since the bin has given up its pages, or if
-    the next one came in the same minute, hour or day, depending on its age.
+    The newest head stays. Another head is deleted if it was superseded at or before the Unix time `ripe`, since the bin
+    no longer has its pages. It is also deleted if the next head arrived in the same minute, hour or day, depending on
+    its age.
     """
 
     def goes(arrived: int, replaced: int) -> bool:
@@ -40,7 +45,7 @@ def thin(arrivals: Sequence[int], *, now: float, ripe: float) -> list[int]:
 
 
 def by_device(heads: Iterable[Head]) -> list[list[Head]]:
-    """Return the highest few heads of each device, the highest first."""
+    """Group catalog heads by device, keeping the newest `TOLD_MAX` of each, newest first."""
     chains: dict[Chain, list[Head]] = {}
     for head in sorted(set(heads), key=lambda head: (head.sequence, head.digest), reverse=True):
         chains.setdefault(head.chain, []).append(head)
@@ -50,10 +55,12 @@ def by_device(heads: Iterable[Head]) -> list[list[Head]]:
 def find_forgotten(
     old: Sequence[Head], current: Iterable[Head], added: Mapping[NodeId, int], *, before: float, ripe: float
 ) -> list[NodeId]:
-    """Return the devices that have changed their catalog since a Unix time, and whose earlier one is not in `old`.
+    """Return the devices whose catalog as of the Unix time `before` has since changed and is missing from the old
+    heads.
 
-    A device without an old head may have stored nothing until then. That is ruled out if another old head has seen one
-    of its heads. It is unknown if the device was `added` before that time, and the heads of that time are `ripe`.
+    A device without an old head may simply have stored nothing until then. That is ruled out if another old head has
+    seen one of its heads. It is also not assumed if the device was added earlier and the heads of that time have
+    expired. `added` has the time at which each device was added, and `ripe` is the time up to which heads have expired.
     """
     known = {head.device for head in old}
     expected = {seen.device for head in old for seen in head.seen}
@@ -63,7 +70,7 @@ def find_forgotten(
 
 
 def find_replaced(old: Iterable[Head], later: Iterable[Head]) -> list[Head]:
-    """Return each device's highest `old` head, if one of the `later` heads of that device is higher."""
+    """Return each device's newest catalog head in `old`, if a head in `later` has superseded it."""
     sequences = {heads[0].device: heads[0].sequence for heads in by_device(later)}
     return [heads[0] for heads in by_device(old) if sequences.get(heads[0].device, 0) > heads[0].sequence]
 

@@ -1,9 +1,8 @@
-"""The nodes of a catalog's tree, and their one encoding.
+"""Catalog pages, which are the nodes of a catalog's B-tree, and their canonical encoding.
 
-Pages are framed, padded and sealed as a file's pages are (`capsa.core.files.pages`), under a label of their own. A leaf
-holds entries; an inner page holds children, each with its first entry's place in the order, where it is and how to
-open it, its claim, and how many entries lie below. A *compact* page is compressed before that, and small: a change
-costs little.
+They are framed, padded and encrypted like a file's pages (`capsa.core.files.pages`), under their own label. A leaf
+contains entries. An inner page lists its children, each with its first sort key, block id, decryption key, claim and
+number of entries. A *compact* page is small and compressed, so that a change uploads little.
 """
 
 from __future__ import annotations
@@ -40,17 +39,20 @@ from capsa.errors import FormatError
 
 VERSION: Final = 1
 PAGE_SIZE_MAX: Final = 64 * 1024
-"""Bytes of a page's plaintext; a writer may make smaller ones."""
+"""The maximum size of a catalog page's plaintext, in bytes."""
 COMPACT_SIZE: Final = 12 * 1024
-"""What compact pages aim at, before they are compressed."""
+"""The target size of a compact catalog page before compression, in bytes."""
 HEIGHT_MAX: Final = 8
-"""Levels above the leaves. A million entries need two."""
+"""The maximum number of levels above the leaves of a catalog tree. A million entries need two."""
 
 _ENTRIES_OF: Final = attrgetter("entries")
 
 T = TypeVar("T")
 Steps: TypeAlias = "Generator[PageRef, Page, T]"
-"""Yields where a page is, is sent that page (`open_page`, which the driver may remember), returns a `T`."""
+"""A generator that reads a catalog without doing I/O: it yields page references, is sent the pages, and returns a `T`.
+
+The driver decrypts each page with `open_page`, and may cache it.
+"""
 
 
 class PageRef(msgspec.Struct, frozen=True, array_like=True, gc=False):
@@ -68,7 +70,7 @@ class PageRef(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 class Child(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """A page as its parent knows it: the key and dot of its first entry, and the number of entries below."""
+    """An inner page's pointer to a subtree, with the path and dot of its first entry, and its number of entries."""
 
     key: str
     dot: Dot
@@ -81,7 +83,7 @@ class Child(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 class Leaf(Struct, frozen=True):
-    """The lowest level: entries, one at least, strictly ascending."""
+    """A leaf page of the catalog tree: one or more entries in strictly ascending order."""
 
     items: tuple[StoredEntry, ...]
 
@@ -99,7 +101,7 @@ class Leaf(Struct, frozen=True):
 
 
 class Inner(msgspec.Struct, frozen=True, array_like=True, tag=2):
-    """A level above: children of height - 1, strictly ascending."""
+    """An inner page of the catalog tree: pointers to the pages one level below, in strictly ascending order."""
 
     height: Annotated[int, Meta(ge=1, le=HEIGHT_MAX)]
     items: Annotated[tuple[Child, ...], Meta(min_length=2)]
@@ -120,13 +122,13 @@ Version: TypeAlias = Annotated[int, Meta(ge=VERSION, le=VERSION)]
 
 
 class _KnownLeaf(msgspec.Struct, frozen=True, array_like=True, tag=1):
-    """A leaf without entries of later versions, as nearly all are."""
+    """The encoded form of a leaf page whose entries this release fully understands, which is the usual case."""
 
     items: Annotated[tuple[PackedVersion | RemovalEntry, ...], Meta(min_length=1)]
 
 
 class _AnyLeaf(msgspec.Struct, frozen=True, array_like=True, tag=1):
-    """A leaf whose entries are decoded one by one."""
+    """The encoded form of a leaf page whose entries may be in a newer format, and so are decoded one by one."""
 
     items: Annotated[tuple[msgspec.Raw, ...], Meta(min_length=1)]
 
@@ -139,7 +141,7 @@ class _Frame(msgspec.Struct, frozen=True, array_like=True):
 
 
 class _AnyFrame(msgspec.Struct, frozen=True, array_like=True):
-    """A frame around a leaf with entries of any version."""
+    """The format version together with a leaf page whose entries may be in a newer format."""
 
     version: Version
     page: _AnyLeaf
@@ -150,7 +152,7 @@ _DECODER: Final = msgspec.msgpack.Decoder(_Frame)
 
 @dataclass(frozen=True, slots=True)
 class NewPage:
-    """A sealed page, to be stored under a claim of its own."""
+    """A newly encrypted catalog page, to be stored as a block under its own claim."""
 
     id: BlockId
     block: bytes = field(repr=False)
@@ -163,7 +165,7 @@ def page_size(items_size: int) -> int:
 
 
 def parse_page(padded: Buffer) -> Page:
-    """Return the page in an unsealed block; `FormatError` if `seal_page` would not have sealed exactly this."""
+    """Parse a decrypted, padded catalog page. Raises `FormatError` unless its encoding is valid and canonical."""
     return _parse(bytes(unframe(padded, PAGE_SIZE_MAX)))
 
 
@@ -176,7 +178,7 @@ def _parse(encoded: bytes) -> Page:
 
 
 def _parse_known(encoded: bytes) -> Page | None:
-    """Parse a page that has nothing of later versions; None for any other."""
+    """Parse a catalog page on the fast path; None if it is malformed or contains anything from a newer release."""
     try:
         page: Page | _KnownLeaf = _DECODER.decode(encoded).page
         if isinstance(page, _KnownLeaf):
@@ -189,7 +191,7 @@ def _parse_known(encoded: bytes) -> Page | None:
 
 
 def _parse_any(encoded: bytes) -> Leaf:
-    """Parse a leaf that has entries of later versions."""
+    """Parse a leaf page entry by entry, preserving the entries that a newer release wrote."""
     try:
         written = decode(_AnyFrame, encoded, size_max=PAGE_SIZE_MAX).page.items
     except FormatError:
@@ -209,7 +211,7 @@ def _encode_known(page: Page) -> bytes:
 
 
 def seal_page(page: Page, secret: bytes, claim: ClaimId, compressor: Compressor | None = None) -> tuple[Child, NewPage]:
-    """Seal a page, with a `compressor` as a compact one; return it as its parent refers to it, and its block.
+    """Encrypt a catalog page, compressed if a compressor is given. Return the parent's pointer to it, and its block.
 
     `secret` is the owner's convergence key.
     """
@@ -239,29 +241,33 @@ def fetch_root(ref: PageRef) -> Steps[Page]:
 
 
 class Place(Struct, frozen=True):
-    """A child, with what its ancestors say of it: its height, and the place that its entries stay below."""
+    """The position of a page in a catalog tree: its parent's pointer to it, its height and its upper bound."""
 
     child: Child
     height: int
     below: Order | None
+    """The exclusive upper bound of the sort keys in the page's subtree; None for the rightmost subtree."""
 
 
 def places_in(parent: Inner, below: Order | None, start: int = 0, end: int | None = None) -> list[Place]:
-    """Return the children of an inner page that itself stays `below`, or those from `start` up to `end`."""
+    """Return an inner page's children, or a slice of them, each with its height and upper bound.
+
+    `below` is the exclusive upper bound of the parent's sort keys.
+    """
     children, height = parent.items, parent.height - 1
     bounds = [(child.key, child.dot) for child in children[start + 1 : None if end is None else end + 1]]
     return [Place(child, height, bound) for child, bound in zip(children[start:end], (*bounds, below), strict=False)]
 
 
 def fetch_at(place: Place | PageRef) -> Steps[tuple[Page, Order | None]]:
-    """Return a root or the page at a place, and the place that its entries stay below. Raises as `fetch`."""
+    """Read a root or child page, and return it with the upper bound of its sort keys. Raises the errors of `fetch`."""
     if isinstance(place, Place):
         return (yield from fetch(place)), place.below
     return (yield from fetch_root(place)), None
 
 
 def fetch(place: Place) -> Steps[Page]:
-    """Return the page at a place. Raises as `fetch_root`, and `FormatError` if its parent describes another page."""
+    """Read a child page of a catalog tree. Raises `FormatError` if it does not match what its parent says about it."""
     page = yield from fetch_root(place.child.page)
     last = order_of(page.items[-1]) if isinstance(page, Leaf) else page.items[-1].first
     described = (place.height, place.child.first, place.child.entries)

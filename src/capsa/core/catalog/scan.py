@@ -1,4 +1,4 @@
-"""Read a range of keys from one tree, leaf by leaf, without touching pages outside the range."""
+"""Read a range of paths from one catalog tree, leaf by leaf, without touching pages outside the range."""
 
 from __future__ import annotations
 
@@ -22,47 +22,56 @@ class PathRange(Struct, frozen=True):
 
     low: str = ""
     high: str | None = None
+    """The exclusive upper bound of the range; None if it has none."""
 
     @classmethod
     def only(cls, key: str) -> PathRange:
-        """Return the range of one key. No key comes between it and the same with a NUL: none has control characters."""
+        """Return the range that contains exactly one path. This relies on paths having no control characters."""
         return cls(key, key + "\0")
 
     @classmethod
     def under(cls, prefix: str) -> PathRange:
-        """Return the range of keys that begin with a text: `photos/` is a folder, `photos` also finds `photos2/a`."""
+        """Return the range of paths with a prefix: `photos/` selects a folder, while `photos` also finds
+        `photos2/a`.
+        """
         stem = prefix.rstrip(_CHARACTER_LAST)
         return cls(prefix, stem[:-1] + chr(ord(stem[-1]) + 1) if stem else None)
 
     @classmethod
     def of_folder(cls, key: str) -> list[PathRange]:
-        """Return the ranges of a key and of all below it, as other keys lie between; everything for an empty key."""
+        """Return the ranges that cover a folder's own path and everything below it. An empty path covers everything.
+
+        Two ranges are needed because other paths, such as `a.txt`, sort between `a` and `a/`.
+        """
         return [cls.only(key), cls.under(key + SEPARATOR)] if key else [cls()]
 
     def after(self, key: str) -> PathRange:
-        """Return the part of this range behind `key`, to continue an earlier reading."""
+        """Return the part of this range that follows the given path, to continue an earlier listing."""
         return PathRange(max(self.low, key + "\0"), self.high)
 
     def common(self, other: PathRange) -> PathRange | None:
-        """Return the keys that are in both ranges; None if there can be none."""
+        """Return the intersection of two ranges; None if it is empty."""
         highs = [high for high in (self.high, other.high) if high is not None]
         low, high = max(self.low, other.low), min(highs, default=None)
         return None if high is not None and low >= high else PathRange(low, high)
 
     def may_reach(self, place: Place) -> bool:
-        """Whether the page at a place may have keys of this range."""
+        """Whether a subtree of the catalog may contain paths of this range."""
         starts_in_time = self.high is None or place.child.key < self.high
         return starts_in_time and (place.below is None or place.below[0] >= self.low)
 
     def places_in(self, parent: Inner, below: Order | None) -> list[Place]:
-        """Return those children of an inner page, which itself stays `below`, that may have keys of this range."""
+        """Return the children of an inner page that may contain paths of this range.
+
+        `below` is the page's upper bound.
+        """
         start = max(0, bisect_left(parent.items, self.low, key=_PATH) - 1)
         end = len(parent.items) if self.high is None else bisect_left(parent.items, self.high, key=_PATH)
         places = places_in(parent, below, start, end)
         return places if places and self.may_reach(places[0]) else places[1:]
 
     def entries_in(self, leaf: Leaf) -> tuple[StoredEntry, ...]:
-        """Return the entries of a leaf that lie in this range."""
+        """Return the entries of a leaf page whose paths are in this range."""
         end = None if self.high is None else bisect_left(leaf.items, self.high, key=_PATH)
         return leaf.items[bisect_left(leaf.items, self.low, key=_PATH) : end]
 
@@ -71,10 +80,10 @@ class PathRange(Struct, frozen=True):
 
 
 class Cursor:
-    """A place in the tree at `root` (None when empty), moving through a range of keys in order."""
+    """A cursor that reads the entries in a range of paths from one catalog tree, in order."""
 
     def __init__(self, root: PageRef | None, keys: PathRange, without: Container[bytes] = ()) -> None:
-        """Leave out the pages whose ids are in `without`, with all below them."""
+        """Create the cursor. `root` is None for an empty tree, and `without` has the page ids of subtrees to skip."""
         self._keys = keys
         self._without = without
         self._ahead: list[Place | PageRef] = [] if root is None else [root]  # the next one last
@@ -96,14 +105,14 @@ class Cursor:
         return ()
 
     def skip_to(self, key: str) -> None:
-        """Leave out what lies before `key`, as far as no leaf has it already."""
+        """Advance the cursor past all unread entries that sort before the given path."""
         self._keys = PathRange(max(self._keys.low, key), self._keys.high)
         while self._ahead and isinstance(place := self._ahead[-1], Place) and not self._keys.may_reach(place):
             self._ahead.pop()
 
 
 def count_entries(root: PageRef | None, keys: PathRange) -> Steps[int]:
-    """Return how many entries of a tree lie in a range; reads only the pages at its ends."""
+    """Count a catalog tree's entries in a range of paths. Only the pages at the range's ends are read."""
     count, ahead = 0, list[Place | PageRef]([] if root is None else [root])
     while ahead:
         page, below = yield from fetch_at(ahead.pop())
@@ -125,22 +134,22 @@ class PathRanges:
         in_order = sorted(ranges, key=lambda one: one.low)
         self._lows = [keys.low for keys in in_order]
         self._highs = list(accumulate((keys.high for keys in in_order), _later))
-        """How far each range reaches, or any before it."""
+        """The running maximum of the ranges' upper bounds, with the ranges sorted by their lower bounds."""
 
     def within(self, keys: PathRange) -> bool:
-        """Whether any lie in this range."""
+        """Whether any range of this set overlaps the given range."""
         place = len(self._lows) if keys.high is None else bisect_left(self._lows, keys.high)
         return place > 0 and ((high := self._highs[place - 1]) is None or high > keys.low)
 
     def inside(self, span: PathRange) -> list[PathRange]:
-        """Return their parts that lie in a range, in order, and joined where they overlap."""
+        """Return this set's ranges clipped to the given range, sorted, and merged where they overlap."""
         first = max(0, bisect_right(self._lows, span.low) - 1)
         end = len(self._lows) if span.high is None else bisect_left(self._lows, span.high)
         joined = _joined(self._lows[first:end], self._highs[first:end])
         return [both for keys in joined if (both := keys.common(span))]
 
     def ranges(self) -> list[PathRange]:
-        """Return them in order, joined where they overlap."""
+        """Return this set's ranges, sorted, and merged where they overlap."""
         return _joined(self._lows, self._highs)
 
 

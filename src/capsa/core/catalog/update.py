@@ -41,7 +41,7 @@ from capsa.core.ids import ClaimId
 from capsa.errors import IntegrityError
 
 PAGE_SIZE_MIN: Final = 1024
-"""Smaller pages could not hold two children with keys of moderate length."""
+"""The lowest allowed limit for a catalog page's size. A smaller page could not list two children with usual paths."""
 
 _INNER_ITEMS_MIN: Final = 2
 
@@ -49,18 +49,17 @@ Item = TypeVar("Item", bound=StoredEntry | Child)
 
 
 class Update(Struct, frozen=True):
-    """The result of an insertion.
-
-    `pages` are to be stored, children before their parents; `replaced` are pages of the old tree that the new one does
-    not need, whose claims may be released once the new pages are safe. `entries` counts the new tree's.
-    `opened` are the new pages as they will be read.
-    """
+    """The result of inserting entries into a catalog tree: the new root, and the pages that changed."""
 
     root: PageRef | None
     entries: int
+    """The number of entries in the new tree."""
     pages: tuple[NewPage, ...]
+    """The new encrypted pages to store, children before their parents."""
     replaced: tuple[PageRef, ...]
+    """The old pages that the new tree does not use. Their claims may be released once the new pages are safe."""
     opened: tuple[Page, ...] = ()
+    """The new pages in decrypted form, as a reader will get them."""
 
 
 def insert(
@@ -73,13 +72,14 @@ def insert(
     page_size_max: int = PAGE_SIZE_MAX,
     compact: bool = False,
 ) -> Steps[Update]:
-    """Add entries, in any order, to the tree at `root` (None when empty); each page is asked for at most once.
+    """Insert entries, in any order, into a copy-on-write catalog tree. Each page is requested at most once.
 
-    `taken` are entries of other trees, which are taken over as they are. Entries that are there already are left out,
-    so a repeat changes nothing. `secret` is the owner's convergence key; `new_claim` gives each new page a claim id of
-    its own; pages aim at `page_size_max` bytes, unless they are `compact`. Raises `IntegrityError` if a dot under the
-    same key names something else already, or if a page is not what it should be; `FormatError` on an entry that no
-    reader would take.
+    `root` is None for an empty tree. `taken` are entries from other trees, which are copied unchanged. Existing entries
+    are skipped, so a repeat changes nothing. `secret` is the owner's convergence key, and `new_claim` generates a claim
+    id for each new page. If `compact` is true, pages are small and compressed, and `page_size_max` is ignored.
+
+    Raises `IntegrityError` if a different entry has the same path and dot, or if a page is invalid. Raises
+    `FormatError` for an entry that readers would reject.
     """
     assert PAGE_SIZE_MIN <= page_size_max <= PAGE_SIZE_MAX
     writer = _Writer(secret, new_claim, COMPACT_SIZE if compact else page_size_max, Compressor() if compact else None)
@@ -98,7 +98,7 @@ def insert(
 
 
 class _Writer:
-    """One insertion: the pages that it wrote, and those that they replace."""
+    """Carries out one insertion into a catalog tree, and collects the new pages and the replaced pages."""
 
     def __init__(
         self, secret: bytes, new_claim: Callable[[], ClaimId], page_size_max: int, compressor: Compressor | None
@@ -114,7 +114,7 @@ class _Writer:
     def insert_into(
         self, page: Page, known_as: Child, below: Order | None, added: Sequence[StoredEntry]
     ) -> Steps[list[Child]]:
-        """Return the page itself if nothing is new, else the one or more pages of its height that replace it."""
+        """Insert entries into a subtree. Return the pages that replace its top page, or that page if nothing is new."""
         if isinstance(page, Leaf):
             merged = _merge(page.items, added)
             if len(merged) == len(page.items):
@@ -158,7 +158,7 @@ class _Writer:
 
 
 def _merge(present: Sequence[StoredEntry], added: Sequence[StoredEntry]) -> list[StoredEntry]:
-    """Return both in order, without repeats; those that are `present` are in order."""
+    """Merge new entries into a sorted list, dropping duplicates. Raises `IntegrityError` if two entries clash."""
     merged, start = list[StoredEntry](), 0
     for entry in sorted(added, key=order_of):
         end = bisect_right(present, order := order_of(entry), lo=start, key=order_of)
@@ -172,7 +172,10 @@ def _merge(present: Sequence[StoredEntry], added: Sequence[StoredEntry]) -> list
 
 
 def _shares(places: Sequence[Place], added: Sequence[StoredEntry]) -> Iterator[Sequence[StoredEntry]]:
-    """Yield the entries that belong at each place; what lies before the first place belongs there too."""
+    """Distribute sorted entries among child pages, yielding one slice for each.
+
+    The first also gets all lower entries.
+    """
     start = 0
     for place in places[1:]:
         end = bisect_left(added, place.child.first, lo=start, key=order_of)
@@ -182,7 +185,7 @@ def _shares(places: Sequence[Place], added: Sequence[StoredEntry]) -> Iterator[S
 
 
 def _groups(items: Sequence[Item], size_max: int, items_min: int) -> Iterator[Sequence[Item]]:
-    """Cut items into pages: one if they fit, else even ones about three quarters full, with room for later entries.
+    """Split items into pages: one page if they fit, or else equal pages that are about three quarters full.
 
     No item of this version needs more than a quarter of a page of full size. If a later version's does, a page ends
     before it, so that none exceeds full size. Pages with a smaller `size_max` may exceed that by one item, and by

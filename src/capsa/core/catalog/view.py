@@ -1,8 +1,8 @@
 """The catalog that an owner sees: the union of all devices' catalogs.
 
-A version is visible if any catalog has it and none has a removal that names it, or an entry that it succeeds
-(`capsa.core.catalog.lineage`). The current one of a key has the highest (Lamport time, dot), unless a marker's is
-higher. The union does not depend on the order of the catalogs, nor on how often one is given.
+A version is visible if any catalog contains it, and no catalog removes it or an entry that it has replaced
+(`capsa.core.catalog.lineage`). A path's current version has the highest (Lamport time, dot), unless a delete marker is
+higher still. The union does not depend on the order of the catalogs, or on duplicates.
 """
 
 from __future__ import annotations
@@ -40,14 +40,17 @@ class PathView(Struct, frozen=True):
     snapshots: tuple[VersionEntry, ...] = ()
     markers: tuple[Marker, ...] = ()
     implicitly_removed: tuple[VersionEntry, ...] = ()
-    """Removed successors that no stored removal names yet, although `removals` do. Their claims are not released."""
+    """The versions that count as removed only because an entry that they replaced was removed.
+
+    No stored removal lists them yet, although `removals` does. Their claims are not released.
+    """
     removed_snapshots: tuple[VersionEntry, ...] = ()
     notes: tuple[RemovalEntry, ...] = ()
     """The notes as they are stored, unless the key has only one version and its attributes."""
 
     @classmethod
     def of(cls, key: str, entries: Iterable[StoredEntry]) -> PathView:
-        """Return the view of a key, given its entries in all catalogs, in any order and with any repeats."""
+        """Build a path's history from its entries in all catalogs, which may be in any order and have duplicates."""
         entries = tuple(entries)
         if (only := _only_version(entries)) is not None:  # as nearly all keys have it
             if only.is_folder_metadata:
@@ -98,12 +101,12 @@ class PathView(Struct, frozen=True):
 
     @property
     def readable(self) -> tuple[VersionEntry, ...]:
-        """Return all that can be fetched: the versions, and of a folder's metadata the newest."""
+        """Return the entries whose content can be fetched: all versions, and the newest folder metadata."""
         return (*self.versions, *self.metadata[:1])
 
     @property
     def current(self) -> VersionEntry | None:
-        """Return the version that a reader of the key gets; None if all were removed, or the key is hidden."""
+        """Return the path's current version; None if all versions were removed, or a delete marker hides the path."""
         if not self.versions:
             return None
         newest, marker = self.versions[0], self.markers and self.markers[0]
@@ -111,16 +114,16 @@ class PathView(Struct, frozen=True):
 
     @property
     def hidden(self) -> VersionEntry | None:
-        """Return the version that would be current without a marker, if one hides the key."""
+        """Return the newest version if a delete marker hides the path; otherwise None."""
         return self.versions[0] if self.versions and self.current is None else None
 
     def has_moved(self, version: VersionEntry) -> bool:
-        """Whether a removed version went to another key, and so is not in the bin."""
+        """Whether a removed version was moved to another path, and so is not in the bin."""
         return any(one.removes[0] == MOVED and version.dot in one.removes for one in self.removals)
 
 
 def _only_version(entries: tuple[StoredEntry, ...]) -> VersionEntry | None:
-    """Return the one version in a key's entries, if they have nothing else but the note that was written with it."""
+    """Return a path's version if its entries are just that version and its attribute note; otherwise None."""
     if not 0 < len(entries) <= 2 or not isinstance(first := entries[0], VersionEntry):
         return None
     if len(entries) == 1:
@@ -136,7 +139,7 @@ def _age(entry: Entry) -> tuple[int, Dot, bytes]:
 
 
 class UnionCursor:
-    """A place in the union of several trees, moving through a range of keys in order."""
+    """A cursor that reads a range of paths, in order, from the union of several catalog trees."""
 
     def __init__(
         self,
@@ -147,7 +150,7 @@ class UnionCursor:
         self._sources = [_Source(cursor(root, keys)) for root in roots]
 
     def skip_to(self, key: str) -> None:
-        """Leave out the keys before this one."""
+        """Advance the cursor past all paths that sort before the given path."""
         for source in self._sources:
             source.skip_to(key)
 
@@ -157,7 +160,7 @@ class UnionCursor:
         return found and PathView.of(*found)
 
     def next_entries(self) -> Steps[tuple[str, list[StoredEntry]] | None]:
-        """Return the next key with its entries in all trees, as `next_path` finds them."""
+        """Return the next path with its raw entries from all trees; None at the end."""
         for source in self._sources:
             if not source.ahead:
                 yield from source.fill()
@@ -199,7 +202,10 @@ class _Source:
 
 
 def look_up(roots: Iterable[PageRef | None], key: str) -> Steps[PathView]:
-    """Return the view of one key over several trees, maybe without versions. Raises as `Cursor.next_leaf`."""
+    """Return one path's history, possibly empty, from several catalog trees.
+
+    Raises the errors of `Cursor.next_leaf`.
+    """
     keys, entries = PathRange.only(key), list[StoredEntry]()
     ahead: list[Place | PageRef] = [root for root in roots if root is not None]
     while ahead:
@@ -212,7 +218,7 @@ def look_up(roots: Iterable[PageRef | None], key: str) -> Steps[PathView]:
 
 
 def look_up_all(roots: Iterable[PageRef | None], keys: Iterable[str]) -> Steps[dict[str, PathView]]:
-    """Return the views of many keys, in one walk over several trees. Raises as `Cursor.next_leaf`."""
+    """Return many paths' histories in one pass over several catalog trees. Raises the errors of `Cursor.next_leaf`."""
     cursor = UnionCursor(roots, PathRange())
     found: PathView | None = None
     ended = False

@@ -1,4 +1,4 @@
-"""Messages between a home's commands and its node, over `control.sock`. `commands` has the table of all.
+"""The messages between capsa's commands and the local node, over `control.sock`. `commands` lists them all.
 
 docs/specifications/control-socket.md documents each message.
 

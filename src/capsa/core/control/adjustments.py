@@ -1,4 +1,4 @@
-"""Messages from a home's commands that change its running node: the router, addresses of members, limits, a pause."""
+"""Control messages that reconfigure the running node: port forwarding, members' addresses, limits and pausing."""
 
 from __future__ import annotations
 
@@ -12,16 +12,17 @@ from capsa.core.messages import Count, Message, Text
 from capsa.core.pause import PauseReason
 
 HOST_LENGTH_MAX: Final = 240
-"""With a scheme and a port, it fits an address."""
+"""The maximum length of a host name, chosen so that it fits into an address with a scheme and a port."""
 PAUSE_SECONDS_MAX: Final = 24 * 3600
 _CONTACTS_MAX: Final = 16
 Percent: TypeAlias = Annotated[int, Meta(ge=0, le=100)]
 
 
 class SetRouter(Message, frozen=True, array_like=True):
-    """Allow the present router or none, or set the host name; None changes nothing. Begins a new attempt.
+    """Turn port forwarding on the current router on or off, or set the node's public host name.
 
-    The reply is `RouterSet`, at once.
+    A field that is None changes nothing. The node starts a new attempt to map its port, and replies with `RouterSet` at
+    once.
     """
 
     code = 260
@@ -30,21 +31,28 @@ class SetRouter(Message, frozen=True, array_like=True):
 
 
 class RouterSet(Message, frozen=True, array_like=True):
-    """The identity of the allowed router, for the command to store; empty if there is none."""
+    """The reply to `SetRouter`: the identity of the router that may forward the port, or empty.
+
+    The sender stores it.
+    """
 
     code = 261
     allowed: Text
 
 
 class TellRouter(Message, frozen=True, array_like=True):
-    """Ask what the router does; with `wait`, give an attempt some seconds to end. The reply is `RouterReport`."""
+    """Ask the local node for the state of port forwarding. The reply is `RouterReport`."""
 
     code = 262
     wait: bool = False
+    """Whether to wait a few seconds for a running port mapping attempt to finish."""
 
 
 class RouterReport(Message, frozen=True, array_like=True):
-    """The node's outer addresses and host name, and the `WORDS` of `capsa.core.peers.port_mapping`."""
+    """The node's public addresses and host name, and the state of port forwarding with an explanation and advice.
+
+    The texts come from `capsa.core.peers.port_mapping`.
+    """
 
     code = 263
     addresses: Annotated[tuple[Address, ...], Meta(max_length=ADDRESSES_MAX)]
@@ -55,7 +63,7 @@ class RouterReport(Message, frozen=True, array_like=True):
 
 
 class DialContacts(Message, frozen=True, array_like=True):
-    """Dial the nodes on a card, and remember their addresses. The reply is `ContactsDialled`."""
+    """Tell the local node to dial the nodes on a contact card and remember them. The reply is `ContactsDialled`."""
 
     code = 264
     contacts: Annotated[tuple[ContactLine, ...], Meta(max_length=_CONTACTS_MAX)]
@@ -69,24 +77,25 @@ class ContactsDialled(Message, frozen=True, array_like=True):
 
 
 class Adjust(Message, frozen=True, array_like=True):
-    """Change the bytes kept for others, the bytes sent a second (0: any), or the pause (0: none); None changes nothing.
-
-    A pause of 0 also overrides an automatic pause, whose rules are the last two fields. The reply is `Adjusted`.
-    """
+    """Change the running node's limits, or pause it. A field that is None changes nothing. The reply is `Adjusted`."""
 
     code = 266
     capacity: Count | None = None
+    """The maximum number of bytes to store for other members."""
     limit_upload: Count | None = None
+    """The upload limit in bytes per second; 0 for no limit."""
     pause_seconds: Annotated[float, Meta(ge=0, le=PAUSE_SECONDS_MAX)] | None = None
+    """How long to pause the node. The value 0 resumes, and also overrides an automatic pause."""
     pause_on_metered: bool | None = None
     pause_on_battery: Percent | None = None
 
 
 class Adjusted(Message, frozen=True, array_like=True):
-    """The Unix time at which the owner's pause ends, or 0; the reason for an automatic pause, and its rules."""
+    """The reply to `Adjust`: whether and why the node is paused, and its rules for pausing automatically."""
 
     code = 267
     paused_until: Count
+    """The Unix time at which a manual pause ends; 0 if there is none."""
     pause_reason: PauseReason | None = None
     pause_on_metered: bool = False
     pause_on_battery: Percent = 0

@@ -1,4 +1,4 @@
-"""Messages to the home's node about the owner's catalogs: ask all members, gather pages, and find earlier heads."""
+"""Control messages about the owner's catalogs: synchronize with all members, fetch pages, and find earlier heads."""
 
 from __future__ import annotations
 
@@ -12,49 +12,51 @@ from capsa.core.messages import Blob, Blobs, Claims16, Count, Id, Ids, Indexes, 
 
 
 class HearAll(Message, frozen=True, array_like=True):
-    """Ask every member that can be reached for all it knows of the network. The reply is `HeardAll`.
-
-    With `after`, no member is asked again: the reply continues behind that device.
-    """
+    """Tell the local node to fetch the network's state from every reachable member. The reply is `HeardAll`."""
 
     code = 150
     after: Blob = b""
+    """A pagination cursor. If it is set, no member is asked again, and the reply continues after this device."""
 
 
 class DeviceHeads(msgspec.Struct, frozen=True, array_like=True):
-    """The newest known head of one device, and the earlier one that it names as complete, or nothing."""
+    """A device's newest known catalog head, and its last fully replicated head (empty if there is none)."""
 
     newest: Blob
     complete: Blob
 
 
 class DeviceBehind(msgspec.Struct, frozen=True, array_like=True):
-    """A device whose head of this number was seen by another device of its owner, and is unknown here."""
+    """A device with a catalog head that the local node lacks, although another of the owner's devices has seen it."""
 
     device: Id
     sequence: Count
 
 
 class HeardAll(Message, frozen=True, array_like=True):
-    """The owners that answered, how many others there are, and what is known of the devices of the home's owner.
+    """The reply to `HearAll`: which members answered, and the catalog heads of the owner's devices.
 
-    The `heads` come as those of `HeadsReply`.
+    The heads are paginated as in `HeadsReply`.
     """
 
     code = 151
     answered: Ids
     others: Count
+    """The number of other members in the network."""
     heads: Annotated[tuple[DeviceHeads, ...], Meta(max_length=1024)]
     behind: Annotated[tuple[DeviceBehind, ...], Meta(max_length=1024)]
     last: Blob = b""
     computers: Count = 0
     """How many of the owner's other computers answered."""
     silent: NamedNodes = ()
-    """The owner's other computers that did not."""
+    """The owner's other computers that did not answer."""
 
 
 class FallBack(Message, frozen=True, array_like=True):
-    """Sent by `recover` of version 0.2, and without effect: each reader falls back by itself. The reply is `Done`."""
+    """An obsolete request to use an older catalog head, which `recover` of version 0.2 sends. The reply is `Done`.
+
+    It has no effect, because each reader now falls back by itself.
+    """
 
     code = 152
     newest: Id
@@ -62,14 +64,14 @@ class FallBack(Message, frozen=True, array_like=True):
 
 
 class Gather(Message, frozen=True, array_like=True):
-    """Fetch those of these small blocks that the home lacks, and keep them for a while. The reply is `Gathered`."""
+    """Tell the local node to fetch and cache any of these small blocks that it lacks. The reply is `Gathered`."""
 
     code = 185
     ids: Ids
 
 
 class Gathered(Message, frozen=True, array_like=True):
-    """The blocks that no node gave; they are `lost` if all nodes answered."""
+    """The reply to `Gather`: the blocks that no node provided. `lost` is true if all nodes answered."""
 
     code = 186
     missing: Ids
@@ -77,34 +79,37 @@ class Gathered(Message, frozen=True, array_like=True):
 
 
 class TellDevice(Message, frozen=True, array_like=True):
-    """Ask about a device that signed heads for the home's owner. The reply is `DeviceReport`."""
+    """Ask the local node about one of the owner's devices and its catalog heads. The reply is `DeviceReport`."""
 
     code = 187
     device: Id
 
 
 class DeviceReport(Message, frozen=True, array_like=True):
-    """A device's `name`, if known; whether it is a chain of this home's `own`, or `revoked`.
-
-    `earlier` are its heads before the newest, newest first; if they are too many, the complete one is among them.
-    `merged` are the digests of those whose entries are in this home's catalog. `given_up`: no member had the missing
-    pages of its newest one. `newest_merged`: its newest one is in this home's catalog, so any listed head is a branch.
-    """
+    """The reply to `TellDevice`: the state of one of the owner's devices, and its earlier catalog heads."""
 
     code = 188
     name: Text
     own: bool
+    """Whether the device is one under whose id this computer itself writes, or wrote, its catalog."""
     revoked: bool
     earlier: Blobs
+    """The device's catalog heads before the newest, newest first. A truncated list keeps the fully replicated head."""
     merged: Ids = ()
+    """The digests of the earlier heads whose entries are merged into this computer's catalog."""
     given_up: bool = False
+    """Whether no member had the missing pages of the device's newest catalog."""
     newest_merged: bool = False
+    """Whether the device's newest catalog is merged into this computer's.
+
+    Any listed head is then a branch of a fork.
+    """
     acknowledged: bool = False
     """Whether the owner has accepted the loss of its newest catalog, so that readers wait for no offline member."""
 
 
 class FindReleased(Message, frozen=True, array_like=True):
-    """Ask which of these claims the home's owner released, on any device. The reply is `ReleasedFound`.
+    """Ask the local node which of these claims the owner has released, on any device. The reply is `ReleasedFound`.
 
     With `everywhere`, the other nodes are asked for their releases first.
     """
