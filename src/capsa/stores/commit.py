@@ -26,52 +26,54 @@ _IDS_MAX: Final = 1024
 
 
 class PutBlocks(Struct, frozen=True):
-    """Keep blocks, pending under a claim."""
+    """A request to store blocks, which are pending for a claim until its signed claim part arrives."""
 
     claim: ClaimId
     blocks: Sequence[tuple[BlockId, Buffer]]
 
     @property
     def size(self) -> int:
-        """Bytes that this weighs in a batch."""
+        """Return the number of bytes that this request counts towards the size limit of a batch."""
         return sum(len(data) for _, data in self.blocks)
 
 
 class KeepSigned(Struct, frozen=True):
-    """Keep a claim part or a release verbatim."""
+    """A request to store a signed claim part or release, byte for byte."""
 
     value: ClaimPart | ReleaseNote
 
     @property
     def size(self) -> int:
-        """Bytes that this weighs in a batch."""
+        """Return the number of bytes that this request counts towards the size limit of a batch."""
         return len(self.value.signed)
 
 
 class DropBlocks(Struct, frozen=True):
-    """Lay blocks into the bin (`RecordKind.BIN`) or forget them (`DISCARD`), which nothing keeps at `now`."""
+    """A request to move unclaimed blocks to the bin, or to delete them."""
 
     kind: RecordKind
+    """`RecordKind.BIN` to move the blocks to the bin, or `RecordKind.DISCARD` to delete them."""
     blocks: Sequence[BlockId]
     now: float
+    """The Unix time at which no claim may protect any of the blocks. Otherwise, the request is refused."""
 
     @property
     def size(self) -> int:
-        """Bytes that this weighs in a batch."""
+        """Return the number of bytes that this request counts towards the size limit of a batch."""
         return 32 * len(self.blocks)
 
 
 class AbandonBlocks(Struct, frozen=True):
-    """Blocks are pending under these claims no more, and are forgotten where nothing else ever kept them."""
+    """A request to clean up after abandoned uploads, by deleting the blocks that only their claims protected."""
 
     claims: Sequence[ClaimId]
     blocks: Sequence[BlockId]
     forgotten: dict[BlockId, int] = field(default_factory=dict)
-    """Filled in: what is forgotten, with sizes in bytes."""
+    """The result, which the committer fills in: the deleted blocks, with their sizes in bytes."""
 
     @property
     def size(self) -> int:
-        """Bytes that this weighs in a batch."""
+        """Return the number of bytes that this request counts towards the size limit of a batch."""
         return 32 * len(self.blocks)
 
 
@@ -79,16 +81,16 @@ Request: TypeAlias = PutBlocks | KeepSigned | DropBlocks | AbandonBlocks
 
 
 class _Batch(Struct):
-    """The records that requests come down to, and what of them is new to the index within the batch.
-
-    An id says nothing without its kind: anybody may put a block whose bytes are those of a claim part.
-    """
+    """The log records that a batch of requests has produced so far."""
 
     came: int
+    """The Unix time that is written into the records' headers."""
     records: list[tuple[RecordHeader, Buffer]] = field(default_factory=list)
     values: list[Value] = field(default_factory=list)
     ids: set[tuple[RecordKind, bytes]] = field(default_factory=set)
+    """The kind and id of each record. The id alone is ambiguous, because a block may have the bytes of a claim part."""
     held: set[tuple[ClaimId, BlockId]] = field(default_factory=set)
+    """The pairs of a claim and a block that this batch already records as pending."""
 
     def add(self, kind: RecordKind, identifier: bytes, payload: Buffer, value: Value, claim: bytes = NO_CLAIM) -> None:
         self.records.append((RecordHeader(kind, len(payload), identifier, claim, self.came), payload))
@@ -101,7 +103,7 @@ class _Batch(Struct):
 
 
 def still_claimed(kept: int) -> RefusedError:
-    """Why blocks are not dropped of which something keeps so many."""
+    """Return the error that refuses a deletion. `kept` is the number of blocks that are still claimed."""
     return RefusedError(f"{kept} of these blocks are still claimed.", "Release their claims first.")
 
 
@@ -110,7 +112,7 @@ def _is_binning(request: Request) -> bool:
 
 
 def id_lists(blocks: Sequence[BlockId]) -> Iterator[tuple[bytes, bytes, tuple[BlockId, ...]]]:
-    """Block ids as payloads of records that list them: for each its id, its bytes, and the ids in it."""
+    """Pack block ids into record payloads, and yield each payload's hash, its bytes, and the ids that it contains."""
     for some in batched(blocks, _IDS_MAX):
         packed = b"".join(some)
         yield blake3(packed).digest(), packed, tuple(some)
@@ -127,11 +129,13 @@ class Committer:
         self._reserve = reserve
 
     def commit(self, requests: Sequence[Request]) -> list[CapsaError | None]:
-        """Carry requests out, in order and durably; for each, None or why it was not done.
+        """Execute requests in order and durably, and return for each one its error, or None if it succeeded.
 
-        Where the disk cannot take all, each put is tried by itself, and before them the others, if need be with the
-        reserve's room, so that claims and releases go on. Laying into the bin takes room, and frees none for days: on
-        a disk that is all but full it would be in the way of whatever does.
+        If the batch does not fit on the disk, it is split up. The requests other than puts run first, and may use the
+        reserved space, so that claims and releases keep working. Then each put is tried on its own.
+
+        Moving blocks to the bin is refused on a nearly full disk. It frees nothing for days, and would use up the space
+        that deletions need.
         """
         if any(_is_binning(request) for request in requests) and self._reserve.is_scarce():
             return [NoSpaceError("The disk is full.", "Empty the bin, or free some space on it.")] * len(requests)
@@ -146,7 +150,7 @@ class Committer:
         except NoSpaceError as error:
             if len(requests) == 1:
                 return [error]
-            # What is too large for the room that is left takes none from its neighbours.
+            # Each put is tried alone, so that one which does not fit cannot make the other requests fail.
             puts = [request for request in requests if isinstance(request, PutBlocks)]
             alone: list[Sequence[Request]] = [[request] for request in (puts if others and puts else requests)]
             groups = [others, *alone] if others and puts else alone
@@ -178,7 +182,7 @@ class Committer:
         return outcomes
 
     def _relied_on(self, requests: Sequence[Request]) -> dict[int, int]:
-        """Return the extents of what requests name, and need not write since the index has it."""
+        """Return the segments that already store data of these requests, each with the offset where that data ends."""
         blocks: list[BlockId] = []
         places: list[Place | None] = []
         for request in requests:

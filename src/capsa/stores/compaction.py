@@ -1,8 +1,10 @@
-"""Compaction: free the disk space of deleted records, one segment after the other.
+"""Compaction: free the disk space of deleted records, one segment at a time.
 
-What still counts in a segment is read piece by piece on the care lane, and carried over on the disk lane, between the
-batches of puts and claims; then its file is removed. A crash at any point leaves a store that opens with the same
-content: what was carried is durable before the index points there, and the index before the file goes.
+A segment's live records are read in batches on the care lane. They are appended to the log on the disk lane, between
+other writes. Then the segment's file is removed.
+
+A crash at any point loses nothing. The copies are durable before the index points to them, and the index is durable
+before the old file is removed.
 """
 
 from __future__ import annotations
@@ -38,24 +40,30 @@ from capsa.stores.scan import headers
 from capsa.stores.tables.queries import Place, SegmentLoad
 
 CARE_RATE: Final = 32 * 1024 * 1024
-"""Bytes a second that compaction reads and writes, unless told otherwise."""
+"""The default limit on the bytes per second that compaction copies."""
 PIECE_SIZE: Final = 8 * 1024 * 1024
-"""Bytes of payloads that are read, and carried over, at a time."""
+"""The number of payload bytes that compaction copies in one batch."""
 PIECE_RECORDS: Final = 4096
-"""Records that are at most, as others who write wait so long."""
+"""The maximum number of records that compaction copies in one batch, during which other writes have to wait."""
 _CLAIMS_SIZE: Final = 512 * 1024
-"""Bytes of claim parts that are judged at a time. Those that keep nothing are dropped together, and with them the rows
-of some fifteen thousand blocks, which share pages of the index then; one part's lie on pages of their own each."""
+"""The number of bytes of claim parts that compaction handles in one batch.
+
+The obsolete parts of a batch are dropped together with the index rows of up to about fifteen thousand blocks. That many
+rows share database pages, whereas the rows of a single part are each on a different page.
+"""
 _SORTED_BLOCKS: Final = 16 * 1024
-"""Blocks that are put into the order of the disk at a time. They are found in the order in which they came first, which
-is nearly the same."""
+"""The number of blocks that compaction sorts by their offset at a time.
+
+The index returns blocks in the order of their first arrival, which is nearly their order on the disk.
+"""
 _SURVEYED_SIZE: Final = 16 * 1024 * 1024
+"""The maximum number of bytes of a segment whose record headers one job scans."""
 _SURVEYED_RECORDS: Final = 16 * 1024
-"""Bytes, and records, that are looked through at a time."""
+"""The maximum number of record headers that one job scans."""
 _AGAIN_SECONDS: Final = 24 * 3600
-"""When a segment is looked at again that turned out not to be worth it, or that holds something damaged."""
+"""The delay before a segment is considered again that was not worth compacting, or contains damage."""
 _PERSIST_ATTEMPTS: Final = 60
-"""How often, once a second, the index is asked to persist, which it cannot while a reader uses an older state."""
+"""How often a checkpoint of the index is tried, once a second. It fails while a reader uses an older snapshot."""
 
 _log = logging.getLogger(__name__)
 
@@ -72,7 +80,10 @@ class Compaction:
         segment_size: int,
         rate: int,
     ) -> None:
-        """`readers` are all that may have a segment open; the one of the care lane reads what is carried over."""
+        """Set up compaction at no more than `rate` bytes per second.
+
+        `readers` must include every reader that may have a segment open. The care lane's reader reads the records.
+        """
         self._readers = readers
         self._reader = readers[Lane.CARE]
         self._carrier = carrier
@@ -83,9 +94,10 @@ class Compaction:
         self._passed_over: dict[int, float] = {}
 
     async def step(self) -> int:
-        """Compact the segment that is most worth it; the bytes given back, 0 if there was none or no room for it.
+        """Compact the most worthwhile segment, and return the number of bytes freed.
 
-        `DiskError` if the store is read-only. If cancelled, what was carried over stays so; a repeat goes on.
+        Returns 0 if no segment is worth it, or if the disk has no space for the copy. Raises `DiskError` if the store
+        is read-only. After a cancellation, the next call continues with the records that were not copied yet.
         """
         async with self._turn:
             loads, room = await self._workers.run(Lane.CARE, self._loads)
@@ -104,7 +116,10 @@ class Compaction:
             return 0
 
     async def seal_above(self, size: int) -> None:
-        """Seal the current segment if over `size` bytes of it are live: with them it would not be worth compacting."""
+        """Close the active segment to further writes if it has more than `size` live bytes.
+
+        Short-lived blocks then go into a new segment, which is cheap to compact once they are deleted.
+        """
         async with self._turn:
             loads, _ = await self._workers.run(Lane.CARE, self._loads)
             if any(not load.sealed and load.live > size for load in loads):
@@ -125,7 +140,8 @@ class Compaction:
         if not state.sealed:
             await self._workers.run(Lane.DISK, self._carrier.seal)
             state = await self._workers.run(Lane.DISK, self._carrier.state, load.number)
-            if state is None or not state.sealed:  # not the one that is written to: its end could not be read
+            # A segment that is still unsealed is not the active one, but one whose end could not be read.
+            if state is None or not state.sealed:
                 self._pass_over(load.number)
                 return 0
             await self._survey(survey, state)
@@ -163,7 +179,8 @@ class Compaction:
                 break
             await asyncio.sleep(1)
         else:
-            return 0  # a reader does not end; a repeat continues here
+            # A long read blocks the checkpoint. The next step continues here.
+            return 0
         removing = asyncio.ensure_future(self._workers.run(Lane.DISK, self._carrier.remove, state.number))
         try:
             await wait_uncancelled(removing)
@@ -181,19 +198,19 @@ class Compaction:
 
 
 class Spots:
-    """Where records lie in a segment: twelve bytes each, as there may be many thousands."""
+    """A compact list of record locations in one segment. Each takes twelve bytes, as there may be many thousands."""
 
     def __init__(self) -> None:
         self._offsets = array("q")
         self._lengths = array("I")
 
     def add(self, offset: int, length: int) -> None:
-        """A record with its payload at `offset`."""
+        """Append the offset and length of a record's payload."""
         self._offsets.append(offset)
         self._lengths.append(length)
 
     def sort(self) -> None:
-        """Put them into the order of the disk."""
+        """Sort the locations by their offset in the segment."""
         offsets, lengths = self._offsets, self._lengths
         if any(map(gt, offsets, islice(offsets, 1, None))):
             order = sorted(range(len(offsets)), key=offsets.__getitem__)
@@ -201,7 +218,7 @@ class Spots:
             self._lengths = array("I", map(lengths.__getitem__, order))
 
     def pieces(self, segment: int, size: int) -> Iterator[list[Place]]:
-        """Their places, in order, about `size` bytes and at most `PIECE_RECORDS` at a time."""
+        """Yield the locations in order, in batches of about `size` bytes and at most `PIECE_RECORDS` records."""
         piece: list[Place] = []
         rest = size
         for offset, length in zip(self._offsets, self._lengths, strict=True):
@@ -215,32 +232,38 @@ class Spots:
 
 
 class Survey(Struct):
-    """What was found in a segment up to `position` besides blocks: claim parts, and releases and lists of block ids.
+    """The live records other than blocks that a scan of a segment has found so far.
 
-    Those that do not count are left out; they will never count again. `weight` are the bytes that the lists come to
-    if they are carried over, which are not among the segment's load.
+    Dead records are left out, because they never become live again.
     """
 
     position: int = SEGMENT_HEADER_SIZE
+    """The offset up to which the segment has been scanned."""
     weight: int = 0
+    """The bytes that the lists of block ids take when they are copied. `SegmentLoad.live` does not include them."""
     claims: Spots = field(default_factory=Spots)
+    """The locations of the claim parts."""
     others: Spots = field(default_factory=Spots)
+    """The locations of the releases and the lists of block ids."""
 
 
 class Piece(Struct, frozen=True):
-    """Some of a segment's records: those that are intact, and those that are damaged."""
+    """One batch of records that compaction has read, divided into intact and damaged ones."""
 
     records: list[IntactRecord]
     damaged: list[Damaged]
 
     @property
     def size(self) -> int:
-        """Bytes that were read of payloads."""
+        """Return the total size of the intact payloads in bytes."""
         return sum(len(record.payload) for record in self.records)
 
 
 def look_through(reader: SegmentReader, segment: SegmentState, survey: Survey) -> None:
-    """Go on with a survey for a while; `OSError` if the segment's headers cannot be read. Runs on the care lane."""
+    """Scan the next part of a segment, and add its live records other than blocks to `survey`.
+
+    Runs on the care lane. Raises `OSError` if the record headers cannot be read.
+    """
     signed: list[tuple[RecordKind, bytes, Place]] = []
     try:
         file = reader.file(segment.number)
@@ -270,15 +293,18 @@ def look_through(reader: SegmentReader, segment: SegmentState, survey: Survey) -
 
 
 def _weight(reader: SegmentReader, header: RecordHeader, place: Place) -> int:
-    """The bytes of what counts in a list of block ids; 0 if nothing does, or it is damaged."""
+    """Return the size of a record of block ids with only its live entries; 0 if it has none, or is damaged."""
     payload = reader.verified(place, header.id)
     counting = counting_list(reader.index, IntactRecord(header, payload, place)) if payload is not None else ()
     return record_size(ID_SIZE * len(counting)) if counting else 0
 
 
 def blocks_of(reader: SegmentReader, segment: SegmentState, behind: int) -> tuple[Spots, int | None]:
-    """Blocks that count in a segment, of those numbered above `behind`, in the order of the disk; and the number to go
-    on behind, if there may be more. Runs on the care lane."""
+    """Return the locations of the next batch of a segment's live blocks, sorted by offset, and a cursor.
+
+    Pass 0 as `behind` for the first batch, and then the returned cursor, which is None at the end. Runs on the care
+    lane.
+    """
     spots = Spots()
     rows = reader.index.lying(segment.number, behind, _SORTED_BLOCKS)
     for _, offset, length in rows:
@@ -289,10 +315,10 @@ def blocks_of(reader: SegmentReader, segment: SegmentState, behind: int) -> tupl
 
 
 def read_piece(reader: SegmentReader, segment: SegmentState, places: Sequence[Place]) -> Piece:
-    """Read the records with their payloads at these places of a segment; `OSError` if a header cannot be read.
+    """Read and verify the records at the given locations of a segment. Runs on the care lane.
 
-    Runs on the care lane. Where there is no genuine header, nothing is read: the segment stays until scrubbing has
-    written the block again.
+    A record with an invalid header is skipped, so the segment stays until a scrub has rewritten that record. Raises
+    `OSError` if a header cannot be read.
     """
     piece = Piece([], [])
     for place, (head, payload) in zip(places, read_records(reader, places), strict=True):
@@ -310,7 +336,7 @@ def read_piece(reader: SegmentReader, segment: SegmentState, places: Sequence[Pl
 
 
 def _header(reader: SegmentReader, segment: SegmentState, place: Place, read: bytes) -> RecordHeader | None:
-    """The header in front of a payload, from what was read of it or else what is read once more."""
+    """Decode a record's header from the bytes in `read`. If they are invalid, read it once more from the file."""
     header, offset = SegmentHeader(segment.number, segment.secret), place.offset - RECORD_HEADER_SIZE
     if (record := decode_record_header(header, offset, read)) is not None or offset < 0:
         return record

@@ -41,7 +41,7 @@ from capsa.shell import worded
 from capsa.stores.ownership import create_file, make_folder, write_unsynced
 
 OVERSTRAINED: Final = frozenset({errno.EMFILE, errno.ENFILE, errno.ENOMEM, errno.ESTALE, errno.EBUSY})
-"""Errors that say nothing about the stored data: a resource is short, the disk was moved, or a program holds a file."""
+"""The errno values that do not indicate damage: a resource is exhausted, the disk was moved, or a file is in use."""
 OVERSTRAINED_HINT: Final = worded(
     "Close other programs on this computer, or raise its limit of open files ('ulimit -n').",
     on_windows="Close other programs on this computer.",
@@ -56,7 +56,7 @@ _PAGES_BEFORE_CHECKPOINT: Final = 1000
 
 
 def hint_of(error: OSError) -> str:
-    """What to do about an error that says nothing about what lies on the disk."""
+    """Return advice for the user on an OS error that does not indicate damage, such as too many open files."""
     return {errno.ESTALE: _STALE_HINT, errno.EBUSY: HELD_HINT}.get(error.errno or 0, OVERSTRAINED_HINT)
 
 
@@ -73,19 +73,19 @@ class ReadableFile(Protocol):
     """An open file for reading only."""
 
     def read(self, offset: int, size: int) -> bytes:
-        """Up to `size` bytes from `offset`; fewer only at the end of the file."""
+        """Read up to `size` bytes from `offset`. Fewer are returned only at the end of the file."""
         ...
 
     def size(self) -> int:
-        """The file's size in bytes."""
+        """Return the file's size in bytes."""
         ...
 
 
 class DiskFile(ReadableFile, Protocol):
-    """An open file; used by one lane only."""
+    """A file that is open for reading and writing. Only one worker thread may use it."""
 
     def read_once(self, offset: int, size: int) -> bytes:
-        """As `read`, for synced bytes that are seldom read again soon."""
+        """Read synced bytes that will not be needed again soon, bypassing the system's page cache if possible."""
         ...
 
     def write(self, offset: int, buffers: Sequence[Buffer]) -> None:
@@ -97,11 +97,11 @@ class DiskFile(ReadableFile, Protocol):
         ...
 
     def allocate(self, size: int) -> None:
-        """Make the file at least `size` bytes long, with zeros and with room on the disk for them; `ENOSPC`."""
+        """Extend the file with zeros to at least `size` bytes, and allocate their disk space. May raise `ENOSPC`."""
         ...
 
     def forget(self, start: int, stop: int) -> None:
-        """Let the memory that caches these synced bytes go; they stay on the disk. A hint, which cannot fail."""
+        """Ask the system to drop a synced byte range from its page cache. This is only a hint, and cannot fail."""
         ...
 
     def truncate(self, size: int) -> None:
@@ -109,43 +109,45 @@ class DiskFile(ReadableFile, Protocol):
         ...
 
     def close(self) -> None:
-        """Let go, without syncing. A repeat does nothing."""
+        """Close the file without syncing it. Closing it again does nothing."""
         ...
 
 
 class FileStatus(Struct, frozen=True):
-    """What a name leads to: an `identity` that no other file has while this one is open, its size in bytes, and
-    when it was `modified`, in nanoseconds. None where the disk does not tell."""
+    """The metadata by which a store notices that a file was replaced. Fields that the disk cannot report are None."""
 
     identity: Hashable
+    """A value, such as the device and inode number, that no other file has while this file is open."""
     size: int | None
     modified: int | None = None
+    """The modification time in nanoseconds."""
 
 
 class Disk(Protocol):
-    """A folder on a disk.
+    """The file system operations that a store needs, on names relative to one root folder.
 
     It may also have `file_status(name)`, as `SystemDisk` does. Without that, a store notices that one of its files was
     deleted, but not that it was replaced.
     """
 
     def open(self, name: str, *, create: bool = False) -> DiskFile:
-        """Open a file for reading and writing. `FileNotFoundError`, or with `create` `FileExistsError`.
+        """Open an existing file for reading and writing, or create a new one if `create` is set.
 
-        One that we may only read can be read; whatever would change it raises `OSError` then.
+        Raises `FileNotFoundError` or `FileExistsError`. A read-only file is opened too, but writes to it raise
+        `OSError`.
         """
         ...
 
     def names(self, folder: str) -> list[str]:
-        """What lies in a folder, sorted; empty if there is no such folder."""
+        """Return the sorted names in a folder; empty if the folder does not exist."""
         ...
 
     def make_folder(self, name: str) -> None:
-        """Make a folder and those above it; a repeat does nothing."""
+        """Create a folder and its parents, unless they exist."""
         ...
 
     def rename(self, old: str, new: str) -> None:
-        """Rename a file, replacing what bore the new name."""
+        """Rename a file, replacing any file that has the new name."""
         ...
 
     def remove(self, name: str) -> None:
@@ -157,23 +159,24 @@ class Disk(Protocol):
         ...
 
     def space(self) -> tuple[int, int]:
-        """Free and total bytes of the disk, as far as we may use it."""
+        """Return the bytes that are available to this process, and the disk's total size."""
         ...
 
     def database(self, name: str, *, durable: bool) -> apsw.Connection:
-        """Open or make an SQLite database; each call is a connection of its own, for one lane.
+        """Open or create an SQLite database, and return a new connection for use by one worker thread.
 
-        With `durable`, a committed transaction survives power loss; without, the newest ones may be lost, never
-        a part of one. `DiskError` where databases cannot be used at all.
+        If `durable` is set, every committed transaction survives power loss. Otherwise, the newest transactions may be
+        lost, but only as a whole. Raises `DiskError` if the file system cannot hold databases.
         """
         ...
 
 
 def file_status(disk: Disk, name: str) -> FileStatus | None:
-    """Return what a name leads to, without opening it; None if there is no such file or folder."""
+    """Return the metadata of a file or folder without opening it; None if it does not exist."""
     if (status := getattr(disk, "file_status", None)) is not None and isinstance(found := status(name), FileStatus):
         return found
-    # Also where the disk knows no such file: a subclass may keep files elsewhere, without having that method follow.
+    # The folder is also listed if the method found nothing, because a subclass may keep files elsewhere without
+    # overriding that method.
     folder, _, last = name.rpartition("/")
     return FileStatus(None, None) if last in disk.names(folder) else None
 
@@ -256,7 +259,7 @@ class SystemDisk:
         return self._join(name)
 
     def file_status(self, name: str) -> FileStatus | None:
-        """Return what a name leads to, through links; None if there is no such file or folder."""
+        """Return the metadata of a file or folder, following symbolic links; None if it does not exist."""
         try:
             found = read_status(self._path(name))
         except (FileNotFoundError, NotADirectoryError):

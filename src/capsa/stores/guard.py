@@ -1,7 +1,7 @@
-"""Make sure, before the store confirms anything, that its files are where a restart will look for them.
+"""Check that the store's files are still where a restart will look for them, before the store confirms anything.
 
-Without its index or its folder, a store confirms and changes nothing until they are back or it is opened anew. A single
-segment that is gone or cut short is taken out as an opening would: its blocks are damaged, and the store goes on.
+If the index or the folder is gone, the store confirms and changes nothing until they are back or it is reopened. If a
+single segment is missing or truncated, its lost blocks are marked as damaged, as at startup, and the store continues.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ _log = logging.getLogger(__name__)
 
 
 class FileGuard:
-    """Compares an open store's files with those that bear their names."""
+    """Detects files of an open store that were deleted, moved, replaced or truncated."""
 
     def __init__(self, disk: Disk, folder: str, log: SegmentLog, index: Index, pins: Pins) -> None:
         self._disk = disk
@@ -35,10 +35,10 @@ class FileGuard:
         self._pins = pins
         self._folder_status = file_status(disk, folder)
         self.taken_out: deque[int] = deque()
-        """Segments that were found lost, until the store has closed their files."""
+        """The numbers of the segments that were found lost, and whose open files the store has yet to close."""
 
     def check_pins(self) -> None:
-        """Raise `DiskError` unless the index, and what else is pinned, is in its place. From any lane."""
+        """Raise `DiskError` if the index, or another essential file, was deleted, moved or replaced. Thread-safe."""
         self._pins.check()
 
     def unlisted(self, index: Queries) -> dict[int, int]:
@@ -48,9 +48,11 @@ class FileGuard:
         return {load.number: load.size for load in loads if load.number not in listed}
 
     def lost(self, needed: Mapping[int, int]) -> dict[int, int]:
-        """Return the bytes that are left of each segment that is shorter than `needed`, or written to in vain.
+        """Return the segments whose files are missing or truncated, each with the number of bytes that remain.
 
-        From any lane; but only on the disk lane is that sure, since compaction removes files. Raises as `Pins.check`.
+        `needed` maps segment numbers to the sizes that they must have. The active segment is always checked. Any lane
+        may call this, but the result is only certain on the disk lane, because compaction removes files. Raises
+        `DiskError` if the index is no longer in its place.
         """
         self._pins.check()
         try:
@@ -67,7 +69,11 @@ class FileGuard:
         return assumed if status.size is None else status.size
 
     def check(self, needed: Mapping[int, int]) -> None:
-        """Take out what is `lost`. On the disk lane, between batches; `DiskError` if nothing may be confirmed."""
+        """Mark the blocks of missing or truncated segment files as damaged. Runs on the disk lane, between batches.
+
+        `needed` maps segment numbers to the sizes that they must have. Raises `DiskError` if the store may not confirm
+        anything.
+        """
         lost = self.lost(needed)
         if not lost:
             return

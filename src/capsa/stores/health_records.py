@@ -3,14 +3,14 @@
 A missing record means that there is nothing to report, so a record that cannot be read must never look like a missing
 one. Every `Reading` therefore lists the unreadable records, and no writer replaces one:
 
-- A *damaged* record is renamed to `NAME.damaged` before its successor is written. So backups go on and can record new
+- A *damaged* record is renamed to `NAME.damaged` before a new one is written. So backups go on and can record new
   warnings, while the renamed file counts as unreadable until the owner discards it.
 - A record that the system refuses to read may be intact, so it is left alone, and the write fails.
 
 Each kind keeps the file names and the encoding with which it was released. A node of an earlier release may still run
 after an upgrade. It reads the same files, and would delete data that a warning protects if they had been moved.
 
-Synchronous, and needs no keys.
+All functions are synchronous, and need no keys.
 """
 
 from __future__ import annotations
@@ -42,7 +42,7 @@ T = TypeVar("T")
 _SET_ASIDE: Final = ".damaged"
 _DAMAGED: Final = "it is damaged"
 _SIZE_MAX: Final = 1024**3
-"""The largest records name all files that a backup could not read, which can be millions."""
+"""The size limit of a record in bytes. The largest ones list all files that a backup could not read."""
 
 
 class Codec(Struct, Generic[T], frozen=True):
@@ -50,7 +50,7 @@ class Codec(Struct, Generic[T], frozen=True):
 
     encode: Callable[[T], bytes]
     decode: Callable[[bytes], T | None]
-    """Returns None, or raises `ValueError`, if the bytes are no such record."""
+    """Parses a record. It returns None, or raises `ValueError`, if the bytes are not a valid record."""
 
 
 def as_msgpack(kind: type[T]) -> Codec[T]:
@@ -83,7 +83,7 @@ class Reading(Struct, Generic[T], frozen=True):
     records: Mapping[str, T]
     """The readable records, by their names."""
     unreadable: tuple[UnreadableRecord, ...]
-    """The other records. While there is one, assume the worst that it could have said."""
+    """The records that could not be read. Callers must assume the worst that these could have said."""
 
 
 class RecordKind(Struct, Generic[T], frozen=True):
@@ -169,7 +169,7 @@ class RecordKind(Struct, Generic[T], frozen=True):
 
     @contextmanager
     def discarding(self, root: Path) -> Iterator[None]:
-        """Make way for new records in place of the unreadable ones, and delete the latter when the context succeeds.
+        """Rename the unreadable records so that the body can write new ones, and delete them if the body succeeds.
 
         They count as unreadable until then, even after a crash. Raises `CapsaError` if the system refuses.
         """

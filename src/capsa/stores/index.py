@@ -1,8 +1,8 @@
 """The index of a segment store: an SQLite database that can be rebuilt from the segments at any time.
 
-It follows the segments in one way: `commit` takes records as they lie there, in order, whether they have just been
-appended or recovery finds them, so both end at the same index. `quarantine`, `rotten`, `lose` and `cut` tell it what
-the disk has lost; `move`, `drop_parts` and `drop_segment` what was copied elsewhere.
+All records enter it through `commit`, in the order of the log, whether they were just appended or found by recovery.
+Both paths therefore produce the same index. `quarantine`, `rotten`, `lose` and `cut` record damage on the disk. `move`,
+`drop_parts` and `drop_segment` record the results of compaction.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ from capsa.stores.tables.tallies import Tallies
 __all__ = ["Applied", "Index", "SegmentState", "Value", "value_of"]
 
 _CACHE_KIB: Final = 16 * 1024
-"""Enough for the ends of all tables and for most of the tiers in which ids are looked up first."""
+"""The size of SQLite's page cache, which holds the growing ends of all tables and most of the small id tiers."""
 _PUT_SEGMENT: Final = """
 INSERT INTO segments VALUES (?1, ?2, ?3, ?4) ON CONFLICT (number) DO UPDATE SET secret = ?2, frontier = ?3, sealed = ?4
 """
@@ -43,21 +43,21 @@ SELECT blocks.number FROM loads CROSS JOIN blocks ON blocks.number BETWEEN loads
 
 @dataclass(frozen=True, slots=True)
 class SegmentState:
-    """A segment as the index knows it: valid up to `frontier` bytes; nothing is appended once it is sealed.
-
-    One that cannot be read for now has the frontier that it had, negative.
-    """
+    """A segment file's entry in the index."""
 
     number: int
     secret: bytes = field(repr=False)
+    """The random key with which the segment's record headers are authenticated."""
     frontier: int
+    """The offset up to which the segment's records are committed. It is negated while the file cannot be read."""
     sealed: bool
+    """Whether the segment is complete, so that nothing is appended to it any more."""
 
 
 class Index(Queries):
-    """The one writer of the index; runs on the disk lane.
+    """The writable connection to a segment store's index. There is only one, and it is used on the disk lane.
 
-    `tiers` are the sizes of the smaller tiers of the map from ids to numbers, in rows.
+    `tiers` gives the sizes, in rows, of all but the largest tier of the map from block ids to row numbers.
     """
 
     def __init__(self, connection: apsw.Connection, tiers: Sequence[int] = TIERS) -> None:
@@ -82,7 +82,7 @@ class Index(Queries):
 
     @contextmanager
     def _transaction(self) -> Iterator[None]:
-        """All or nothing of what is written; at the end what is derived from it follows."""
+        """Run the body in a write transaction, and update the totals and other derived tables before the commit."""
         self._db.execute("BEGIN IMMEDIATE")
         try:
             yield
@@ -98,19 +98,19 @@ class Index(Queries):
             raise
 
     def segments(self) -> list[SegmentState]:
-        """All segments that are known, by number."""
+        """Return the states of all segments, ordered by number."""
         rows = self._db.execute("SELECT number, secret, frontier, sealed FROM segments ORDER BY number")
         return [SegmentState(number, secret, frontier, bool(sealed)) for number, secret, frontier, sealed in rows]
 
     def segment(self, number: int) -> SegmentState | None:
-        """One of them."""
+        """Return the state of a segment; None if the index does not know it."""
         row = self._db.execute("SELECT secret, frontier, sealed FROM segments WHERE number = ?", (number,)).fetchone()
         return SegmentState(number, row[0], row[1], bool(row[2])) if row else None
 
     def commit(self, records: Sequence[Applied], segments: Sequence[SegmentState]) -> None:
-        """In one transaction: take in records that are durable, in order, and move the frontiers behind them.
+        """Index durable log records in order, and store the new states of their segments, in one transaction.
 
-        A repeat changes nothing.
+        Repeating the call changes nothing.
         """
         with self._transaction():
             for run in runs_of_blocks(records):
@@ -141,10 +141,10 @@ class Index(Queries):
         )
 
     def move(self, moves: Sequence[tuple[RecordKind, bytes, Place, Place]], segments: Sequence[SegmentState]) -> None:
-        """In one transaction: point from old places to new ones, and move the frontiers behind these.
+        """Point the index to the copies that compaction has made, and store the segments' states, in one transaction.
 
-        Each move is (kind, id, old place, new place), of a block, a claim part or a release. What has gone or moved
-        elsewhere meanwhile stays as it is.
+        Each move is the kind, id, old location and new location of a block, a claim part or a release. A record that
+        was deleted or moved elsewhere in the meantime is skipped.
         """
         with self._transaction():
             self._blocks.move([(BlockId(move[1]), *move[2:]) for move in moves if move[0] is RecordKind.BLOCK])
@@ -154,13 +154,13 @@ class Index(Queries):
             self._put_segments(segments)
 
     def drop_parts(self, digests: Sequence[bytes]) -> None:
-        """Forget claim parts, and that they cover anything. The releases of their claims stay."""
+        """Remove claim parts and their references to blocks from the index. The releases of their claims stay."""
         with self._transaction():
             for digest in digests:
                 self._claims.drop("digest = ?", (digest,))
 
     def drop_segment(self, number: int) -> bool:
-        """Forget a segment; False, and nothing is done, if something in it still counts."""
+        """Remove a segment from the index unless it still has live records, and return whether it was removed."""
         if self._is_live(number):
             return False
         with self._transaction():
@@ -172,71 +172,77 @@ class Index(Queries):
         self._db.execute("DELETE FROM loads WHERE segment = ?", (number,))
 
     def persist(self) -> bool:
-        """Make all that was committed survive power loss; False where readers stand in the way, who never wait."""
+        """Checkpoint the index, so that all commits survive power loss, and return whether that was completed.
+
+        An active reader can prevent the checkpoint, because readers are never blocked.
+        """
         logged, checkpointed = self._db.wal_checkpoint(mode=apsw.SQLITE_CHECKPOINT_PASSIVE)
         return logged == checkpointed
 
     def quarantine(self, blocks: Sequence[BlockId]) -> None:
-        """Move blocks into the table of rot: those that are here, and those that are missing of what is claimed."""
+        """Mark blocks as damaged. A block that is not stored is only marked if a claim part covers it."""
         with self._transaction():
             self._blocks.rot(array("q", self._writable_ids.find(blocks).values()))
 
     def give_up(self, blocks: Sequence[BlockId], owner: OwnerId, claims: Sequence[ClaimId]) -> None:
-        """Forget where blocks lie that nothing keeps but these claims of an owner: other nodes hold them."""
+        """Drop the local copies of offloaded blocks, unless anything but the owner's given claims protects them."""
         with self._transaction():
             self._blocks.give_up(array("q", self._writable_ids.find(blocks).values()), owner, claims)
 
     def end_claims(self, owner: OwnerId, claims: Sequence[ClaimId]) -> None:
-        """Treat claims as released, though no release is here."""
+        """Treat an owner's claims as released, although no signed release is stored."""
         with self._transaction():
             self._claims.end(owner, claims)
 
     def revive_claims(self, owner: OwnerId, claims: Sequence[ClaimId]) -> None:
-        """Let claims count again that `end_claims` ended; those that were released stay so."""
+        """Reactivate claims that `end_claims` has ended. Claims with a signed release stay released."""
         with self._transaction():
             self._claims.revive(owner, claims)
 
     def miss(self, blocks: Iterable[BlockId]) -> None:
-        """Note that blocks may have been here: those that a claim covers, and that are not, should be."""
+        """Mark those of the given blocks as damaged that a claim part covers, but that are not stored."""
         if lost := [block for block in blocks if self.place(block) is None]:
             self.quarantine(lost)
 
     def lose(self, records: Sequence[tuple[RecordKind, bytes, Place]]) -> None:
-        """Note that claim parts and releases at these places are damaged; those that lie elsewhere by now are not."""
+        """Mark claim parts and releases as lost, unless they have moved away from the given damaged locations."""
         with self._transaction():
             for _, digest, place in records:
                 at = (digest, place.segment, place.offset)
                 self._claims.lose("digest = ? AND segment = ? AND offset = ?", at)
 
     def rotten(self, block: BlockId, place: Place) -> None:
-        """Note that the bytes at `place` are not the block they were; a good copy elsewhere stays in service."""
+        """Mark a block as damaged whose bytes at `place` are wrong, unless the index points to another copy."""
         with self._transaction():
             self._blocks.rot_at(block, place)
 
     def lapse(self, blocks: Sequence[BlockId], now: int) -> None:
-        """Let blocks leave the bin, and be pending no more where that ended by Unix time `now`."""
+        """Take blocks out of the bin, and remove their pending entries that have expired by the Unix time `now`."""
         with self._transaction():
             self._blocks.lapse(array("q", self._writable_ids.find(blocks).values()), now)
 
     def abandon(self, claims: Sequence[ClaimId], blocks: Sequence[BlockId]) -> dict[BlockId, int]:
-        """Let blocks be pending under these claims no more; those of them that nothing ever kept else, with sizes.
+        """Remove the pending entries that blocks have for abandoned claims.
 
-        Those are collectable from now on.
+        Returns the blocks that nothing else has ever protected, with their sizes. They may now be garbage collected.
         """
         with self._transaction():
             return self._blocks.abandon(claims, blocks)
 
     def settle_pending(self, first: int, limit: int) -> int | None:
-        """Do up to `limit` steps of `SegmentStore.settle_pending`, from a block's number on; where to go on, if so."""
+        """Remove up to `limit` pending entries of blocks whose own claim has arrived (`SegmentStore.settle_pending`).
+
+        `first` is the block number at which to start. Returns the number at which to continue, or None at the end.
+        """
         if rows := self._blocks.superseded(first, limit):
             with self._transaction():
                 self._blocks.end_pending(rows)
         return rows[-1][0] if len(rows) == limit else None
 
     def take_out(self, segment: int) -> None:
-        """A segment cannot be read for now: its blocks are damaged until they are put again or it is back.
+        """Mark a segment as unreadable, and its blocks as damaged until they are put again or the segment is back.
 
-        What claims and releases in it say holds on. Its frontier is negative from now on, until `commit` says another.
+        Its claims and releases stay in effect. Its frontier is negated until `commit` stores a new state.
         """
         with self._transaction():
             self._blocks.rot(self._behind(segment, 0))
@@ -245,10 +251,10 @@ class Index(Queries):
                 self._doubts.open()
 
     def cut(self, segment: int, size: int) -> None:
-        """A segment turned out to end at `size` bytes (0: it is gone): what lay behind is lost.
+        """Record that a segment's file was truncated to `size` bytes, or is gone if `size` is 0.
 
-        What claims and releases there said holds on, as far as the index knows it. One that was sealed, and in which
-        nothing counted any more, was perhaps being removed.
+        The lost blocks are marked as damaged. Lost claims and releases stay in effect as far as the index knows them. A
+        sealed segment without live records is not treated as a loss, since compaction may have been removing it.
         """
         with self._transaction():
             if self._is_live(segment):
@@ -264,18 +270,21 @@ class Index(Queries):
                 self._drop_segment(segment)
 
     def _behind(self, segment: int, size: int) -> array[int]:
-        """The numbers of blocks that lie in a segment behind `size` bytes."""
+        """Return the row numbers of the blocks that extend beyond the first `size` bytes of a segment."""
         rows = self._db.execute(_BEHIND, (segment, size))
         return array("q", [row[0] for row in rows])
 
     def doubt(self) -> None:
-        """Claims may be lost that the index does not know of."""
+        """Record that claims which the index never knew may have been lost, so that deletions will be delayed."""
         with self._transaction():
             self._doubts.open()
 
     def begin_anew(self, now: int) -> None:
-        """Once everything was taken in: where claims may be lost that nothing here names, let what is pending and what
-        lies in the bin be so since Unix time `now`, as well as what only released claims cover."""
+        """Restart the grace periods of unclaimed blocks at the Unix time `now`, if unknown claims may have been lost.
+
+        Call this after recovery has indexed all segments. It affects pending blocks, blocks in the bin, and blocks
+        whose claims are all released. Lost claim parts that protect nothing are dropped, too.
+        """
         if not self._doubts.is_open and not self.lost_parts():
             return
         with self._transaction():

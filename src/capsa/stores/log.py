@@ -1,12 +1,14 @@
 """The segment log: appends records to segment files and makes them durable. Runs on the disk lane.
 
-A batch is appended in three steps: `append` writes and syncs it, the caller commits the index, and `commit` moves
-the frontiers; `undo` instead takes the files back to where the last commit left them. A file whose sync failed is
-never written again, because what the kernel then holds may differ from what the disk does: it is sealed, and
-the batch goes to a new segment. So it does if the file, once synced, no longer bears its name.
+A batch is written in three steps: `append` writes and syncs it, the caller commits the index, and `commit` advances
+each segment's frontier, which is the end of its committed records. Alternatively, `undo` rolls the files back to the
+last commit.
 
-The segment that is written is longer than its records: room for the next ones was taken before they are there
-(`capsa.stores.preallocation`), and is given back when the segment is sealed or the log closed.
+A file whose sync has failed is never written again, because the kernel's cache may then differ from the disk. It is
+sealed, and the batch goes to a new segment. That also happens if the file was deleted or replaced during the write.
+
+The active segment's file is longer than its records, because space is allocated ahead (`capsa.stores.preallocation`).
+The surplus is freed when the segment is sealed or the log is closed.
 """
 
 from __future__ import annotations
@@ -42,8 +44,10 @@ SEGMENT_SIZE: Final = 256 * 1024 * 1024
 _SEGMENT_SIZE_MIN: Final = 1024 * 1024
 _SEGMENTS_A_DISK: Final = 32
 CACHED_TAIL_SIZE: Final = 64 * 1024 * 1024
-"""Bytes at the end of a segment that may stay in the machine's memory once synced. What is kept for others is seldom
-read soon, and memory pages that are used over and over cost less than ever new ones."""
+"""The number of synced bytes at the end of a segment that may stay in the system's page cache.
+
+Other members' data is seldom read soon, and reusing memory pages is cheaper than filling new ones.
+"""
 _NO_FILES: Final = (errno.EMFILE, errno.ENFILE, errno.EBUSY)
 """Errors that say that no more files can be opened."""
 _MARK_SIZE: Final = 64
@@ -51,69 +55,70 @@ _NAME: Final = re.compile(r"(\d{10})\.segment")
 
 
 def segment_name(folder: str, number: int) -> str:
-    """The file name of a segment."""
+    """Return the path of a segment's file."""
     return f"{folder}/{number:010}.segment"
 
 
 def segment_number(name: str) -> int | None:
-    """The number of a segment by its file name, without the folder; None for other files."""
+    """Return the segment number in a file name without its folder; None if the file is not a segment."""
     return int(match[1]) if (match := _NAME.fullmatch(name)) else None
 
 
 def segment_numbers(disk: Disk, folder: str) -> list[int]:
-    """The numbers of the segment files in a folder, sorted."""
+    """Return the sorted numbers of the segment files in a folder."""
     return [number for name in disk.names(folder) if (number := segment_number(name)) is not None]
 
 
 class CommitMark(Struct, frozen=True):
-    """The last committed bytes of a segment, from `offset` on, and when its file had been `modified` by then."""
+    """A copy of a segment's last committed bytes, used to detect that an older version has overwritten the file."""
 
     offset: int
     data: bytes
     modified: int
+    """The file's modification time after the commit, in nanoseconds."""
 
 
 class OpenSegment(Struct, eq=False):
-    """A segment that this process appends to: committed up to `frontier`, written up to `end` (bytes).
-
-    Its file is `length` bytes long: what is behind `end` is room for what comes.
-    """
+    """A segment file that this process has open for appending."""
 
     header: SegmentHeader
     file: DiskFile
     frontier: int
+    """The offset up to which records are committed to the index."""
     end: int
+    """The offset up to which records are written."""
     length: int
+    """The size of the file, including its preallocated space."""
     sealed: bool = False
     forgotten: int = 0
-    """Up to here the machine's memory no longer caches it."""
+    """The offset up to which the file was dropped from the system's page cache."""
     fresh: bool = False
-    """The index does not know it yet."""
+    """Whether the segment was just created, and is not in the index yet."""
     identity: Hashable = None
-    """That of its file (`FileStatus`)."""
+    """The `FileStatus.identity` of the file, by which its replacement is detected."""
     mark: CommitMark | None = None
 
     def state(self, frontier: int) -> SegmentState:
-        """What the index is to know about it."""
+        """Return this segment's entry for the index, with `frontier` as the end of its committed records."""
         return SegmentState(self.header.number, self.header.secret, frontier, self.sealed)
 
 
 def segment_size_for(disk_size: int) -> int:
-    """How large segments suit a disk of so many bytes: a 32nd of it, and `SEGMENT_SIZE` at most.
+    """Return the segment size for a disk: a 32nd of its size, between 1 MiB and `SEGMENT_SIZE`.
 
-    What of a segment is still kept is copied before its room is given back. On a disk that is full, one segment that
-    holds nearly all would have to stay for the little of it that is kept.
+    Compaction must copy a segment's live records before it frees any space. On a full disk, a segment that takes up
+    most of the disk could therefore never be compacted.
     """
     return min(SEGMENT_SIZE, max(_SEGMENT_SIZE_MIN, disk_size // _SEGMENTS_A_DISK))
 
 
 class SegmentLog:
-    """The one writer of segment files."""
+    """The append-only log of a store, and the only writer of its segment files."""
 
     def __init__(
         self, disk: Disk, folder: str, entropy: Entropy, size_max: int, preallocation: int = PREALLOCATION
     ) -> None:
-        """Segments are about `size_max` bytes long, and grow by `preallocation` bytes at once."""
+        """Set up a log whose segments are about `size_max` bytes long, and grow in steps of `preallocation` bytes."""
         self._disk = disk
         self._folder = folder
         self._entropy = entropy
@@ -132,13 +137,13 @@ class SegmentLog:
 
     @property
     def spare(self) -> int:
-        """Bytes of the disk that are taken, and will be written without taking more. From any thread."""
+        """Return the number of preallocated bytes that are still unused. Thread-safe."""
         current = self._current
         return current.length - current.end if current is not None else 0
 
     @property
     def current(self) -> int | None:
-        """The number of the segment that is written to."""
+        """Return the number of the active segment, to which records are appended; None if there is none."""
         return self._current.header.number if self._current is not None else None
 
     def resume(self, next_number: int, current: OpenSegment | None) -> None:
@@ -156,9 +161,10 @@ class SegmentLog:
         return header
 
     def lost(self) -> dict[int, int]:
-        """Return by its number the bytes left of the segment that is written to, if a restart would miss some.
+        """Check whether the active segment's file was deleted, replaced or truncated.
 
-        From any thread, though a batch that is being undone may look like a loss.
+        Returns `{segment number: bytes that remain}` if so, and otherwise an empty dict. Any thread may call this, but
+        a batch that is being undone may then look like a loss.
         """
         current = self._current
         if current is None or current.fresh:
@@ -170,17 +176,17 @@ class SegmentLog:
         return {current.header.number: left} if left < frontier else {}
 
     def give_up(self, number: int) -> None:
-        """Write no more to a segment, and tell the index no more of it."""
+        """Stop writing to a lost segment, and stop reporting its state to the index."""
         self._abandoned = [state for state in self._abandoned if state.number != number]
         if (current := self._current) is not None and current.header.number == number:
             self._current = None
             current.file.close()
 
     def append(self, records: Sequence[tuple[RecordHeader, Buffer]]) -> tuple[list[Place], list[SegmentState]]:
-        """Append and sync records; where their payloads lie, and the new states of segments.
+        """Append and sync records, and return the locations of their payloads and the new states of the segments.
 
-        Raises `NoSpaceError`, or `DiskError` where no more files can be opened, with the files as they were; else
-        `DiskError`, after which nothing can be appended.
+        If the disk is full (`NoSpaceError`) or too many files are open (`DiskError`), the files stay unchanged. After
+        any other `DiskError`, the log is read-only.
         """
         if self._failure is not None:
             raise self._failure
@@ -193,7 +199,7 @@ class SegmentLog:
         return places, [*self._abandoned, *(segment.state(segment.end) for segment in self._touched)]
 
     def seal(self) -> list[SegmentState]:
-        """Append no more to the segment that is written to; what the index is to hear before `commit`."""
+        """Close the active segment to further writes, and return the states to store in the index before `commit`."""
         if self._current is None:
             return []
         segment, self._current = self._current, None
@@ -204,7 +210,7 @@ class SegmentLog:
         return [*self._abandoned, *(segment.state(segment.end) for segment in self._touched)]
 
     def commit(self) -> None:
-        """The index holds the batch: from now on it is here."""
+        """Mark the appended batch as committed. Call this once the index has recorded it."""
         for segment in self._touched:
             segment.frontier, segment.fresh = segment.end, False
             if segment.sealed:
@@ -215,7 +221,7 @@ class SegmentLog:
         self._abandoned.clear()
 
     def undo(self) -> None:
-        """Take the files back to the last commit; the batch was not acknowledged."""
+        """Roll the segment files back to the last commit, discarding the unacknowledged batch."""
         self._current = None
         for segment in self._touched:
             try:
@@ -233,14 +239,14 @@ class SegmentLog:
         self._touched.clear()
 
     def fail(self, error: Exception) -> DiskError:
-        """Turn read-only; the error that every further append raises."""
+        """Make the log read-only after a disk error, and return the error that every further append will raise."""
         self._failure = DiskError(
             f"The disk failed ({error}); the store is read-only.", "Check the disk, then restart the node."
         )
         return self._failure
 
     def close(self) -> None:
-        """Let go of the files, and of the room that was taken ahead."""
+        """Close the segment files, and free the unused preallocated space."""
         current = self._current
         if current is not None and current.length > current.end == current.frontier and self._failure is None:
             with suppress(OSError):  # the next opening cuts it
@@ -329,9 +335,9 @@ class SegmentLog:
                 segment.mark = CommitMark(offset, segment.file.read(offset, segment.frontier - offset), status.modified)
 
     def _is_overwritten(self, segment: OpenSegment) -> bool:
-        """Whether an older copy was written over the file, as `cp` does it.
+        """Whether an older copy was written over the segment's file in place, as `cp` does.
 
-        Identity and length are the same then, but the last records have turned into the zeros of room taken ahead.
+        The file then has the same identity and length, but preallocated zeros where its last records were.
         """
         name, mark = segment_name(self._folder, segment.header.number), segment.mark
         if mark is None or (status := file_status(self._disk, name)) is None or status.modified == mark.modified:
@@ -341,14 +347,14 @@ class SegmentLog:
         return False
 
     def _left_of(self, segment: OpenSegment, size: int) -> int:
-        """Return how many of a segment's first `size` bytes lie under its name."""
+        """Return how many of a segment's first `size` bytes its file still has; 0 if it was deleted or replaced."""
         status = file_status(self._disk, segment_name(self._folder, segment.header.number))
         if status is None or status.identity != segment.identity:
             return 0
         return size if status.size is None else min(size, status.size)
 
     def _undo_shortage(self, error: OSError) -> None:
-        """Where something has run out, which is no fault of the disk: undo, and say so."""
+        """Roll the batch back and raise if the error means a lack of disk space or file descriptors."""
         if error.errno in FULL_ERRORS:
             self.undo()
             raise NoSpaceError("The disk is full.", "Free some space on it.") from error
@@ -357,7 +363,7 @@ class SegmentLog:
             raise OverstrainedError(f"No new segment can be created ({error}).", hint_of(error)) from error
 
     def _abandon(self) -> None:
-        """Never write these files again; their committed part stays."""
+        """Seal the segments of a failed batch at their last commit, so that they are never written again."""
         for segment in self._touched:
             self._seal_at_frontier(segment)
         self._touched.clear()

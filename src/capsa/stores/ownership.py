@@ -1,8 +1,7 @@
-"""Give files that root creates in another user's folder to that user, who could not use them otherwise.
+"""Create files and folders so that they belong to the owner of their parent folder, even when root creates them.
 
-Every folder and file of a data directory is created here, which `tests/test_architecture.py` checks.
-
-Synchronous. Only what was just made here is given away, never what lay there before.
+That user could not use them otherwise. Every folder and file of a data directory is created here, which
+`tests/test_architecture.py` checks. The ownership of existing files is never changed. All functions are synchronous.
 """
 
 from __future__ import annotations
@@ -17,14 +16,17 @@ from capsa.platform.privacy import create_private_file, create_private_folder, g
 
 
 def create_file(path: Path, flags: int = os.O_RDWR) -> int:
-    """Make a file that only the owner of its folder may use; its descriptor. `FileExistsError`."""
+    """Create a file that only the owner of its folder may use, and return its descriptor.
+
+    May raise `FileExistsError`.
+    """
     descriptor = retry_while_held(lambda: create_private_file(path, flags))
     give_to_folder_owner(descriptor, path.parent)
     return descriptor
 
 
 def open_or_create(path: Path, flags: int = os.O_RDWR) -> int:
-    """As `create_file`; a file that is there already is opened as it is."""
+    """Open a file and return its descriptor. A missing file is created, private to the owner of its folder."""
     try:
         return create_file(path, flags)
     except FileExistsError:
@@ -32,9 +34,9 @@ def open_or_create(path: Path, flags: int = os.O_RDWR) -> int:
 
 
 def write_file(path: Path, data: bytes) -> None:
-    """Write a file that only the owner of its folder may use, so that it survives power loss.
+    """Atomically and durably write a file that only the owner of its folder may use.
 
-    Whatever happens meanwhile, the old content or the new lies there, whole. A killed process may leave `PATH.new`.
+    After a crash, the file has either its old or its new content. A killed process may leave `PATH.new` behind.
     """
     draft = path.with_name(f"{path.name}.new")
     try:

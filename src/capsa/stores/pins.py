@@ -1,5 +1,7 @@
-"""Check that open files still bear their names. A file that was deleted, moved or replaced can be written and synced
-as before, but a restart does not find it. Synchronous; from any lane."""
+"""Detect that an open file was deleted, moved or replaced.
+
+Such a file can still be written and synced, but a restart would not find it. All calls are synchronous and thread-safe.
+"""
 
 from __future__ import annotations
 
@@ -18,26 +20,29 @@ class MisplacedError(DiskError):
 
 
 class Pins:
-    """Names, each with the file that it must lead to."""
+    """The essential files of a store, each recorded with its identity so that its removal or replacement is noticed."""
 
     def __init__(self, disk: Disk) -> None:
         self._disk = disk
         self._identities: dict[str, Hashable] = {}
         self.failure: MisplacedError | None = None
-        """What the last `check` raised."""
+        """The error that the last `check` raised; None if it passed."""
 
     def pin(self, name: str, identity: Hashable) -> None:
-        """Require from now on that a name leads to this file."""
+        """Require from now on that `name` refers to the file with the given identity."""
         self._identities = {**self._identities, name: identity}  # another lane may be reading the old one
 
     def pin_database(self, name: str) -> None:
-        """Pin the files of an open database. Some file systems keep a file's identity only while it is open."""
+        """Require from now on that an open database and its write-ahead log stay in their place.
+
+        The database must be open, because some file systems keep a file's identity only while it is open.
+        """
         for each in (name, f"{name}-wal"):
             if (status := file_status(self._disk, each)) is not None:
                 self.pin(each, status.identity)
 
     def check(self) -> None:
-        """Raise `MisplacedError` unless all names lead to their files. It passes again once they are moved back."""
+        """Raise `MisplacedError` if a pinned file was deleted, moved or replaced. Moving it back clears the error."""
         self.failure = failure = self._find_failure()
         if failure is not None:
             raise failure

@@ -1,7 +1,7 @@
 """Allocate disk space for a segment in steps, before it is needed.
 
-A file that has its room and its length already is synced without changing either, and a batch that fits into the
-room cannot fail for want of it.
+A sync then does not have to update the file's length or allocation, and a batch that fits into the allocated space
+cannot fail because the disk is full.
 """
 
 from __future__ import annotations
@@ -13,23 +13,24 @@ from capsa.stores.disk import Disk, DiskFile
 
 PREALLOCATION: Final = 32 * 1024 * 1024
 FULL_ERRORS: Final = (errno.ENOSPC, errno.EDQUOT)
-"""What the system says when there is no room."""
+"""The errno values that mean that the disk or the user's quota is full."""
 _SHARE: Final = 8
-"""A step never takes more than this part of what is free."""
+"""One step of preallocation takes at most the free space divided by this number."""
 _UNSUPPORTED: Final = (errno.EOPNOTSUPP, errno.ENOTSUP, errno.EINVAL, errno.ENOSYS)
 
 
 class Preallocation:
-    """Takes room in steps of `step` bytes; none with 0, or where the file system cannot."""
+    """Preallocates disk space in steps of `step` bytes, unless that is 0 or the file system does not support it."""
 
     def __init__(self, disk: Disk, step: int) -> None:
         self._disk = disk
         self._step = step
 
     def grow(self, file: DiskFile, length: int, needed: int, size_max: int) -> int:
-        """Take room in a file of `length` bytes for `needed` and a step more, up to `size_max`; its length then.
+        """Extend a file of `length` bytes to one step beyond `needed` bytes, and return its new length.
 
-        Where there is no room for a step, the file stays as it is, and what is written takes what it needs.
+        The file never grows beyond `size_max`. It stays unchanged if it is long enough, or if the disk has no space for
+        a step. A write then allocates the space that it needs.
         """
         if self._step == 0 or needed <= length:
             return length
@@ -44,7 +45,8 @@ class Preallocation:
                 self._step = 0
             elif error.errno not in FULL_ERRORS:
                 raise
-            if file.size() != length:  # some file systems keep what they got before it went out
+            # Some file systems keep the part that they allocated before the space ran out.
+            if file.size() != length:
                 file.truncate(length)
             return length
         return wanted

@@ -21,21 +21,21 @@ from capsa.stores.log import segment_name
 from capsa.stores.tables.queries import Place, Queries
 
 FILES_MAX: Final = 64
-"""Files that a reader keeps open at most."""
+"""The maximum number of segment files that a reader keeps open."""
 INDEX_NAME: Final = "index.db"
-"""What lies beside the folder of segments for as long as the store is there."""
+"""The file name of the index database, which is next to the folder of segments."""
 _OFFSET_MAX: Final = 2**62
 _HINT: Final = "Fetch its blocks from other holders."
 _STRETCH_SIZE: Final = 1024 * 1024
 _GAP_MAX: Final = 16 * 1024
-"""Bytes between two records that are rather read than skipped."""
+"""The largest gap in bytes between two records that are still fetched in a single read."""
 
 Read: TypeAlias = tuple[bytes, bytes]
-"""A record's header and payload as they were read, or a part of that; both empty where the disk refused."""
+"""The unverified bytes of a record's header and payload. They may be cut short, and are empty after a read error."""
 
 
 class SegmentReader:
-    """Blocks and claim parts by id; keeps the files that were read last open."""
+    """Reads blocks and claim parts by their ids, and keeps the most recently used segment files open."""
 
     def __init__(self, disk: Disk, folder: str, connection: apsw.Connection) -> None:
         connection.pragma("query_only", True)
@@ -46,19 +46,22 @@ class SegmentReader:
         self._identities: dict[int, Hashable] = {}
 
     def close(self) -> None:
-        """Let go of the connection and the files."""
+        """Close the connection to the index, and all segment files."""
         self.index.close()
         for file in self._files.values():
             file.close()
         self._files.clear()
 
     def block(self, block: BlockId) -> bytes:
-        """A block's bytes, not yet checked; `NotFoundError`, or `IntegrityError` if they are not all there."""
+        """Return a block's bytes without verifying them. Raises `NotFoundError`, or `IntegrityError` if unreadable."""
         place, file = self._find(partial(self._place_of, block))
         return _read(file, place, 0, place.length)
 
     def blocks(self, blocks: Sequence[BlockId], size_max: int) -> dict[BlockId, Buffer]:
-        """Those that can be read, as `BlockStore.get_several` says; `block` finds those that were just moved, too."""
+        """Read the leading blocks, up to `size_max` bytes in total, and skip those that cannot be read.
+
+        A block that compaction has just moved may be skipped, too. The method `block` finds it.
+        """
 
         def read() -> Iterator[tuple[BlockId, bytes]]:
             places = self.index.places(blocks)
@@ -70,13 +73,13 @@ class SegmentReader:
         return first_of(read(), size_max)
 
     def sample(self, block: BlockId, offset: int, size: int) -> tuple[bytes, int]:
-        """Up to `size` bytes from `offset` modulo the block's length, and that length."""
+        """Return up to `size` bytes of a block, from `offset` modulo its length, and the block's length."""
         place, file = self._find(partial(self._place_of, block))
         start = offset % place.length if place.length else 0
         return _read(file, place, start, min(size, place.length - start)), place.length
 
     def part(self, digest: bytes) -> bytes:
-        """A claim part's signed bytes; `NotFoundError`, or `IntegrityError` if they are damaged."""
+        """Return a claim part's signed bytes. Raises `NotFoundError`, or `IntegrityError` if they are damaged."""
         place, file = self._find(partial(self._place_of_part, digest))
         signed = _read(file, place, 0, place.length)
         if blake3(signed).digest() != digest:
@@ -84,15 +87,16 @@ class SegmentReader:
         return signed
 
     def releases(self, owner: OwnerId, claims: Sequence[ClaimId], limit: int) -> list[bytes]:
-        """Up to `limit` signed releases that end claims of an owner; damaged ones are left out."""
+        """Return up to `limit` signed releases that end the given claims of an owner. Damaged ones are left out."""
         places = map(self.index.note_place, digests := self.index.notes_ending(owner, claims, limit))
         found = (place and self.verified(place, digest) for place, digest in zip(places, digests, strict=True))
         return [signed for signed in found if signed]
 
     def verified(self, place: Place, identifier: bytes) -> bytes | None:
-        """The payload at a place whose BLAKE3 is `identifier`; None if it is damaged, or cannot be read.
+        """Read a payload, and return it if its BLAKE3 hash is `identifier`; None if it is damaged or unreadable.
 
-        That is believed only when it is read again, from the disk. `OSError` if the machine is overstrained.
+        A payload only counts as damaged after a second read, which bypasses the page cache. Raises `OSError` for
+        failures that do not indicate damage, such as too many open files.
         """
         if not is_possible(place):
             return None
@@ -108,7 +112,7 @@ class SegmentReader:
         return None
 
     def file(self, segment: int) -> DiskFile:
-        """A segment's file, which stays open until others crowd it out; `OSError`."""
+        """Return a segment's open file, from a cache of the most recently used files. Raises `OSError`."""
         if segment not in self._files:
             identity = self._identity(segment)
             self._files[segment] = self._open(segment_name(self._folder, segment))
@@ -119,7 +123,10 @@ class SegmentReader:
         return self._files[segment]
 
     def _open(self, name: str) -> DiskFile:
-        """Open a file. Where the index is gone, too, the store was moved, or its disk taken away: nothing is lost."""
+        """Open a segment file. If both it and the index are missing, raise `ESTALE` instead of `FileNotFoundError`.
+
+        In that case the store was moved or its disk was unplugged, so the blocks must not count as lost.
+        """
         try:
             return self._disk.open(name)
         except FileNotFoundError:
@@ -135,7 +142,7 @@ class SegmentReader:
             file.close()
 
     def let_go_of_replaced(self, segments: Iterable[int]) -> None:
-        """Close those of these segments whose names lead to other files, so that those are read."""
+        """Close the given segments' files if they were replaced on the disk, so that the new files are read."""
         for segment in segments:
             if segment in self._files and self._identity(segment) != self._identities[segment]:
                 self.let_go(segment)
@@ -157,7 +164,10 @@ class SegmentReader:
         return place
 
     def _find(self, look_up: Callable[[], Place]) -> tuple[Place, DiskFile]:
-        """A place and its file. Compaction may move what lies there and remove the file in between: look up again."""
+        """Look up a record's location, and return it with its segment's file.
+
+        If the file is gone, the lookup is repeated, because compaction may just have moved the record.
+        """
         place = look_up()
         try:
             return place, self.file(place.segment)
@@ -172,7 +182,7 @@ class SegmentReader:
 
 
 def unreadable(place: Place, error: OSError) -> IntegrityError | OverstrainedError:
-    """What it means that a segment cannot be read: that its bytes are lost, or that the machine is overstrained."""
+    """Convert a failed read of a segment into the error for lost data, or for a temporary lack of resources."""
     message = f"Segment {place.segment} cannot be read ({error})."
     if error.errno in OVERSTRAINED:
         return OverstrainedError(message, hint_of(error))
@@ -180,7 +190,7 @@ def unreadable(place: Place, error: OSError) -> IntegrityError | OverstrainedErr
 
 
 def is_possible(place: Place) -> bool:
-    """Whether a record may lie there at all: an index that is damaged may say anything, and memory is taken by it."""
+    """Whether a location's offset and length are plausible. A damaged index could otherwise cause a huge allocation."""
     return 0 <= place.offset < _OFFSET_MAX and 0 <= place.length <= PAYLOAD_SIZE_MAX
 
 
@@ -197,7 +207,7 @@ def _read(file: DiskFile, place: Place, start: int, size: int) -> bytes:
 
 
 def _read_twice(file: DiskFile, offset: int, size: int) -> bytes:
-    """Read; an error that does not come again has cost nothing, where it would else cost a block."""
+    """Read bytes with one retry, so that a transient error does not make a block count as damaged."""
     try:
         return file.read_once(offset, size)
     except OSError:
@@ -205,11 +215,11 @@ def _read_twice(file: DiskFile, offset: int, size: int) -> bytes:
 
 
 def read_records(reader: SegmentReader, places: Sequence[Place]) -> Iterator[Read]:
-    """Yield the records at places of one segment, in the order given, which should be that of the disk.
+    """Yield the unverified header and payload at each of some locations in one segment, which should be sorted.
 
-    Neighbours are read together: a read costs as much as its first pages. Nothing is verified. A caller that finds a
-    wrong record reads it again alone (`SegmentReader.verified`), so that an unreadable page costs only its own records.
-    `OSError` if the machine is overstrained.
+    Neighbouring records are fetched in one read, which costs little more than a short one. A caller that finds a wrong
+    record should read it again alone (`SegmentReader.verified`), so that a bad sector costs only the records in it.
+    Raises `OSError` for failures that do not indicate damage, such as too many open files.
     """
     for run in stretches(places):
         start = run[0].offset - RECORD_HEADER_SIZE
@@ -220,7 +230,7 @@ def read_records(reader: SegmentReader, places: Sequence[Place]) -> Iterator[Rea
 
 
 def stretches(places: Iterable[Place]) -> Iterator[list[Place]]:
-    """Runs of places that lie close together behind each other."""
+    """Group consecutive record locations into runs that are close enough together for a single read."""
     run: list[Place] = []
     for place in places:
         if run and not (

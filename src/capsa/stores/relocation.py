@@ -1,16 +1,17 @@
 """Move the live records of a segment to the end of the log, so that its file can be removed.
 
-Runs on the disk lane, where nothing else writes: what counts is judged by what is committed, and moved, within one
-job. A block, a claim part or a release counts where the index points to it. A hold counts for the blocks that are
-still pending under its claim, and is written again with when they came under it. Claim parts that keep nothing are
-dropped. What is moved comes to lie behind younger records, which an index that is rebuilt meets first; so
+This runs on the disk lane, so no other write can come between checking that a record is live and moving it. A block, a
+claim part or a release is live if the index points to it. A hold record is live for the blocks that are still pending
+for its claim, and is rewritten with their original times. Claim parts that protect nothing are dropped.
 
-* whatever the carried records name and lies in the bin is laid into it again behind them, since when it was. Those
-  that were taken out of it are not in it when that is judged, and records that take them out are behind by then.
-* that blocks were forgotten is not carried over. If an older record of such a block is still there, a rebuilt index
-  knows the block again; nothing keeps it, and it is collected anew. If the block came again, its new record counts.
+A moved record ends up after newer records, so a rebuild of the index replays them in a different order:
 
-No clock is trusted: a claim part that ever had retention is never dropped, whatever time it seems to be.
+- Replaying a moved record would take its blocks out of the bin. So a new bin record follows it, with the original
+  times, for the blocks that are in the bin now. Any record that takes them out later comes after that one.
+- Deletion records are not moved. If an older copy of a deleted block still exists, a rebuilt index knows the block
+  again, and garbage collection deletes it once more. If the block was put again, its new record is the live one.
+
+The clock is not trusted: a claim part that ever had a retention period is never dropped.
 """
 
 from __future__ import annotations
@@ -42,15 +43,15 @@ _log = logging.getLogger(__name__)
 POINTED: Final = frozenset({RecordKind.BLOCK, RecordKind.CLAIM, RecordKind.RELEASE})
 """Kinds of records that the index points to."""
 LISTS: Final = frozenset({RecordKind.HOLD, RecordKind.BIN})
-"""Kinds of lists of block ids that are carried over as far as they still count."""
+"""The kinds of records that list block ids, and whose live entries compaction copies."""
 
 Damaged: TypeAlias = tuple[RecordKind, bytes, Place]
-"""Kind and id of a record to which the index points, and where its payload turned out wrong."""
+"""The kind, id and location of an indexed record whose payload is damaged."""
 
 
 @dataclass(frozen=True, slots=True)
 class IntactRecord:
-    """An intact record of a segment: header, payload, and where the payload lies."""
+    """A record whose payload was verified against its id, together with the payload's location."""
 
     header: RecordHeader
     payload: bytes = field(repr=False)
@@ -71,23 +72,23 @@ class Carrier:
         self._reserve = reserve
 
     def state(self, number: int) -> SegmentState | None:
-        """A segment as the index knows it."""
+        """Return a segment's entry in the index; None if it has none."""
         return self._index.segment(number)
 
     def seal(self) -> None:
-        """Append no more to the segment that is written to."""
+        """Close the active segment to further writes, and record that in the index."""
         with self._failing():
             if states := self._log.seal():
                 self._move([], states)
 
     def room(self) -> int:
-        """Bytes that can be carried over: what is free, and what the reserve holds. From any lane."""
+        """Return the bytes available for copying records: the free disk space plus the reserve. Thread-safe."""
         return self._disk.space()[0] + self._reserve.held
 
     def carry(self, records: Sequence[IntactRecord]) -> int:
-        """Append again, durably, what still counts of one segment's records; the bytes that it takes there.
+        """Copy the live ones among a segment's records durably to the end of the log, and return the bytes written.
 
-        `NoSpaceError`, and everything is as it was; other failures turn the store read-only, as those of a put do.
+        After `NoSpaceError`, nothing has changed. Any other failure makes the store read-only, as a failed put does.
         """
         self._reserve.ease()
         return self._reserve.retrying(self._carry, records)
@@ -113,14 +114,14 @@ class Carrier:
             return sum(record_size(header.length) for header, _ in fresh)
 
     def persist(self) -> bool:
-        """Have the index survive power loss as it is; False where that has to be tried again."""
+        """Checkpoint the index, so that it survives power loss. Returns False if this must be tried again later."""
         with self._failing():
             return self._index.persist()
 
     def remove(self, number: int) -> bool:
-        """Remove a segment's file; False, and nothing is done, if anything in it still counts.
+        """Delete a sealed segment's file unless it still has live records, and return whether it was deleted.
 
-        The index must have persisted since nothing does: else it could fall back, and miss the file.
+        Call `persist` first. Otherwise, a power failure could roll the index back to a state that needs the file.
         """
         with self._failing():
             load = next((load for load in self._index.loads() if load.number == number), None)
@@ -136,9 +137,9 @@ class Carrier:
             return self._index.drop_segment(number)
 
     def quarantine(self, damaged: Sequence[Damaged]) -> list[BlockId]:
-        """Take out of service what is wrong at a place, where that place still counts; which blocks that were.
+        """Mark records as damaged if the index still points to the given locations, and return the affected blocks.
 
-        A damaged claim part or release still holds, and is written again when a caller brings it again.
+        A damaged claim part or release stays in effect, and is written again when a caller next supplies it.
         """
         self._reserve.ease()
         return self._reserve.retrying(self._quarantine, damaged)
@@ -171,7 +172,10 @@ class Carrier:
 
     @contextmanager
     def _failing(self) -> Iterator[None]:
-        """Say what a failure means, as `Committer.commit` does. In a store that was replaced, nothing is touched."""
+        """Check that the store's files are in place, and convert the body's errors as `Committer.commit` does.
+
+        A full disk raises `NoSpaceError`. Any other disk or database error makes the store read-only.
+        """
         try:
             self._guard.check({})
             yield
@@ -182,14 +186,14 @@ class Carrier:
 
 
 def counting_list(index: Queries, record: IntactRecord) -> list[tuple[BlockId, int]]:
-    """What still counts of a list of block ids, and since when (Unix seconds)."""
+    """Return the blocks of a hold or bin record that are still pending or in the bin, each with its Unix timestamp."""
     if record.header.kind is RecordKind.HOLD:
         return index.held(ClaimId(record.header.claim), _ids(record))
     return index.in_bin(_ids(record))
 
 
 def _ids(record: IntactRecord) -> Sequence[BlockId]:
-    """The blocks that a record names."""
+    """Return the ids of the blocks that a record contains or refers to."""
     if record.header.kind is RecordKind.BLOCK:
         return (BlockId(record.header.id),)
     try:
@@ -204,7 +208,7 @@ def _ids(record: IntactRecord) -> Sequence[BlockId]:
 def _lists(
     kind: RecordKind, blocks: Sequence[tuple[BlockId, int]], claim: bytes = NO_CLAIM
 ) -> Iterator[tuple[RecordHeader, Buffer]]:
-    """Records that list blocks, each with the Unix time that the record is to say."""
+    """Yield log records that list the given blocks, grouped by the Unix time that is paired with each block."""
     for came, some in groupby(sorted(blocks, key=lambda pair: pair[1]), key=lambda pair: pair[1]):
         for identifier, packed, _ in id_lists([block for block, _ in some]):
             yield RecordHeader(kind, len(packed), identifier, claim, came), packed

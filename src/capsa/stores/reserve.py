@@ -1,5 +1,7 @@
-"""Reserve disk space, and release it when the disk is full: then claims, releases, heads, deletion and compaction still
-work. Runs on the disk lane."""
+"""Keep an emergency reserve of disk space, and release it when the disk is full. Runs on the disk lane.
+
+Claims, releases, catalog heads, deletion and compaction then still work.
+"""
 
 from __future__ import annotations
 
@@ -16,12 +18,12 @@ R = TypeVar("R")
 
 RESERVE_SIZE: Final = 16 * 1024 * 1024
 _SHARE: Final = 100
-"""The reserve is never more than this part of the disk."""
+"""The reserve takes at most the disk's size divided by this number."""
 _LOW_SIZE: Final = 1024 * 1024
 
 
 class Reserve:
-    """A file with nothing in it but room: `size` bytes, and at most a hundredth of the disk."""
+    """A placeholder file that reserves `size` bytes of disk space, but at most a hundredth of the disk."""
 
     def __init__(self, disk: Disk, name: str, size: int = RESERVE_SIZE) -> None:
         self._disk = disk
@@ -31,11 +33,11 @@ class Reserve:
 
     @property
     def held(self) -> int:
-        """Bytes that it holds. From any thread."""
+        """Return the number of bytes that are currently reserved. Thread-safe."""
         return self._held
 
     def make(self) -> None:
-        """Take the room if it is not held and there is enough; where that fails, the store does without."""
+        """Allocate the reserve if it is not held and the disk has enough free space. Failures are ignored."""
         if self._held or self._size == 0:
             return
         with suppress(OSError):
@@ -58,25 +60,28 @@ class Reserve:
                 file.close()
 
     def ease(self) -> None:
-        """Let it go if the disk is about to be full: SQLite cannot always tell the lack of room from a failing disk."""
+        """Release the reserve if this process holds it and the disk is nearly full.
+
+        This is done before a write fails, because SQLite cannot always distinguish a full disk from a failing one.
+        """
         if self._held:
             self.make_way()
 
     def is_scarce(self) -> bool:
-        """Whether what is free besides it is less than what it is to hold: it is left to what frees room."""
+        """Whether the disk has so little free space that only operations which free space should use it."""
         with suppress(OSError):
             free, total = self._disk.space()
             return free < min(self._size, _LOW_SIZE, total // _SHARE)
         return False
 
     def make_way(self) -> None:
-        """As `ease`, and for what an earlier process may have left here, too."""
+        """Release the reserve if the disk is nearly full, even if an earlier process has allocated it."""
         with suppress(OSError):
             if self._disk.space()[0] < _LOW_SIZE:
                 self.let_go()
 
     def let_go(self) -> bool:
-        """Give the room back to the disk; whether there was any."""
+        """Free the reserved disk space, and return whether there was any."""
         self._held = 0
         with suppress(OSError):
             file = self._disk.open(self._name)
@@ -89,7 +94,7 @@ class Reserve:
         return False
 
     def retrying(self, fn: Callable[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
-        """Call `fn`, and if it finds no room (`NoSpaceError`), once more with what the reserve held."""
+        """Call `fn`. If it raises `NoSpaceError`, release the reserve and call it once more."""
         try:
             return fn(*args, **kwargs)
         except NoSpaceError:

@@ -29,24 +29,23 @@ _PAGE_SIZE: Final = 4096
 
 
 class FoundRecord(Struct, frozen=True):
-    """A record whose header is genuine; `intact` says whether its payload hashes to its id.
-
-    `offset` is where the header begins, in bytes from the start of the file.
-    """
+    """A record with a valid header that a scan has found in a segment file."""
 
     offset: int
+    """The position of the record's header, in bytes from the start of the file."""
     header: RecordHeader
     payload: bytes
     intact: bool
+    """Whether the payload's hash matches the record's id."""
 
     @property
     def end(self) -> int:
-        """Where the next record would begin."""
+        """Return the offset at which the next record would begin."""
         return self.offset + record_size(self.header.length)
 
 
 class SummarisedFile(ABC):
-    """A sealed segment that knows its records, and whose blocks lie elsewhere."""
+    """A stand-in for an uploaded segment, which can list its records but does not have the blocks' payloads."""
 
     @abstractmethod
     def records(self, start: int) -> Iterator[FoundRecord]:
@@ -54,7 +53,7 @@ class SummarisedFile(ABC):
 
 
 class Unreadable(Struct):
-    """How many bytes a disk refused to read, in `size`."""
+    """A counter of the bytes that a scan could not read because of I/O errors."""
 
     size: int = 0
 
@@ -62,10 +61,10 @@ class Unreadable(Struct):
 def scan(
     file: ReadableFile, segment: SegmentHeader, start: int, unreadable: Unreadable | None = None
 ) -> Iterator[FoundRecord]:
-    """All records from `start` (where one begins) to the end of the file, skipping bytes that belong to none.
+    """Yield all records of a segment file from the record boundary `start` on, and skip bytes that belong to none.
 
-    Where the disk refuses to read, `OSError` is raised; with `unreadable`, such bytes count as wrong ones instead.
-    Takes memory for a window and a payload, however long the file is and whatever it holds.
+    A read error raises `OSError`. If `unreadable` is given, such bytes are counted there and treated as damaged
+    instead. Memory use is limited to one read buffer and one payload, whatever the file contains.
     """
     if isinstance(file, SummarisedFile):
         yield from file.records(start)
@@ -77,7 +76,7 @@ def scan(
 
 
 def headers(file: ReadableFile, segment: SegmentHeader, start: int, stop: int) -> Iterator[tuple[int, RecordHeader]]:
-    """Offset and header of each record from `start` (where one begins) up to `stop`, without reading long payloads.
+    """Yield the offset and header of each record from the record boundary `start` to `stop`, skipping long payloads.
 
     Bytes that belong to no record are skipped. Raises `OSError` where the disk refuses to read.
     """
@@ -97,7 +96,7 @@ def _headers(window: _Window, segment: SegmentHeader, start: int) -> Iterator[tu
 
 
 class _Window:
-    """A file up to `stop`, read in pieces of `size` bytes one after the other."""
+    """A buffered reader of a file up to the offset `stop`, which loads `size` bytes at a time."""
 
     def __init__(self, file: ReadableFile, stop: int, size: int, unreadable: Unreadable | None = None) -> None:
         self._file = file
@@ -108,7 +107,7 @@ class _Window:
         self.stop = stop
 
     def read(self, offset: int, size: int) -> bytes:
-        """Up to `size` bytes from `offset`; fewer only at the end."""
+        """Return up to `size` bytes from `offset`; fewer only at the end."""
         at = offset - self._start
         if at < 0 or at + size > len(self._data):
             self._load(offset, max(size, self._size))
@@ -116,7 +115,7 @@ class _Window:
         return self._data[at : at + size]
 
     def next_magic(self, position: int) -> int:
-        """The first aligned position from `position` on where a header could begin; `stop` if there is none."""
+        """Return the next aligned offset that has a record header's magic bytes; `stop` if there is none."""
         while position < self.stop:
             if not self._start <= position < self._start + len(self._data):
                 self._load(position, self._size)

@@ -35,19 +35,21 @@ _log = logging.getLogger(__name__)
 
 
 class _Look(Struct):
-    """What one step found: where to go on (0 at the end), blocks and their bytes, what is damaged, and what is
-    whole itself, but not its header."""
+    """The findings of one batch of a scrub."""
 
     position: int = 0
+    """The position at which the next batch continues; 0 at the end."""
     blocks: int = 0
     blocks_size: int = 0
     size: int = 0
+    """The payload bytes that were read, including those of claim parts and releases."""
     damaged: list[Listed] = field(default_factory=list)
     headless: list[tuple[Listed, bytes]] = field(default_factory=list)
+    """The records whose header is damaged, each with its intact payload."""
 
 
 class Scrub:
-    """Looks at everything that the index points to."""
+    """Verifies all indexed records, quarantines the damaged ones, and rewrites those with a damaged header."""
 
     def __init__(self, reader: SegmentReader, carrier: Carrier, workers: Workers, clock: Clock) -> None:
         self._reader = reader
@@ -56,7 +58,10 @@ class Scrub:
         self._clock = clock
 
     async def scrub(self, position: int, size: int) -> Scrubbed:
-        """As `BlockStore.scrub`. `OSError` if the machine is too overstrained to tell."""
+        """Verify about `size` bytes of records from `position` on, and quarantine the damaged ones.
+
+        Raises `OSError` for failures that do not indicate damage, such as too many open files.
+        """
         blocks = blocks_size = 0
         damaged: list[BlockId] = []
         while True:
@@ -69,7 +74,7 @@ class Scrub:
                 return Scrubbed(position, blocks, blocks_size, tuple(damaged))
 
     async def _take_out_of_service(self, damaged: Sequence[Listed]) -> list[BlockId]:
-        """What a store can do about damage: no longer count on it, so that it is brought again. Which blocks it was."""
+        """Mark records as damaged, so that they are fetched again, and return the ids of the blocks among them."""
         for listed in damaged:
             if listed.kind is not RecordKind.BLOCK:
                 _log.warning("the %s %s is damaged", listed.kind.name.lower(), listed.id.hex())
@@ -82,8 +87,11 @@ class Scrub:
         return lost
 
     async def _write_again(self, headless: Sequence[tuple[Listed, bytes]]) -> None:
-        """Write what an index that is rebuilt would not find. The claim that a block came under is not known any
-        more; it is kept for another seven days, as if it came now."""
+        """Rewrite intact payloads whose record headers are damaged, because a rebuild of the index would miss them.
+
+        The claim for which a block was put is lost with its header, so the new record is pending for seven days from
+        now.
+        """
         came = int(self._clock.now())
         found = [
             IntactRecord(RecordHeader(at.kind, at.place.length, at.id, NO_CLAIM, came), payload, at.place)
@@ -97,7 +105,7 @@ class Scrub:
 
 
 def _look(reader: SegmentReader, position: int, size: int) -> _Look:
-    """Read about `size` bytes of what is listed behind `position`. Runs on the care lane."""
+    """Read and verify about `size` bytes of the indexed records after `position`. Runs on the care lane."""
     look = _Look(position)
     listed = reader.index.listed(position, _STEP_RECORDS)
     for segment, some in groupby(_up_to(listed, size), key=lambda one: one.place.segment):
@@ -121,7 +129,7 @@ def _look(reader: SegmentReader, position: int, size: int) -> _Look:
 
 
 def _up_to(listed: Sequence[Listed], size: int) -> Iterator[Listed]:
-    """The first of them, until they hold `size` bytes."""
+    """Yield the leading records until their payloads add up to at least `size` bytes."""
     for one in listed:
         yield one
         size -= one.place.length
@@ -130,7 +138,10 @@ def _up_to(listed: Sequence[Listed], size: int) -> Iterator[Listed]:
 
 
 def _prepare(reader: SegmentReader, segment: int, batch: Sequence[Listed]) -> SegmentHeader | None:
-    """Have the disk itself asked for what is about to be read; the segment's header, None if it is damaged."""
+    """Drop records from the page cache, so that they are read from the disk, and return their segment's header.
+
+    Returns None if the header is damaged or unreadable.
+    """
     start = min(one.place.offset for one in batch) - RECORD_HEADER_SIZE
     stop = max(one.place.offset + one.place.length for one in batch)
     try:
@@ -142,8 +153,11 @@ def _prepare(reader: SegmentReader, segment: int, batch: Sequence[Listed]) -> Se
 
 
 def _is_out(reader: SegmentReader, segment: int) -> bool:
-    """Whether a segment is there and cannot be opened, perhaps only for now. What is signed in it may be the only copy,
-    and nothing is won by giving it up: the index knows what it says."""
+    """Whether a segment's file exists but cannot be opened, perhaps only temporarily.
+
+    Its claim parts and releases are then not marked as lost. They may be the only copies, and the index knows their
+    content anyway.
+    """
     try:
         reader.file(segment)
     except FileNotFoundError:
@@ -158,13 +172,13 @@ def _is_whole(payload: bytes, one: Listed) -> bool:
 
 
 def _is_its(segment: SegmentHeader, read: bytes, one: Listed) -> bool:
-    """Whether these bytes are the header with which an index that is rebuilt would find a record."""
+    """Whether the bytes in `read` are a valid header for the given record, as a rebuild of the index needs it."""
     header = decode_record_header(segment, one.place.offset - RECORD_HEADER_SIZE, read)
     return header is not None and (header.kind, header.id, header.length) == (one.kind, one.id, one.place.length)
 
 
 def _is_found(reader: SegmentReader, segment: SegmentHeader, one: Listed) -> bool:
-    """Whether an index that is rebuilt would find this record; its header is read by itself."""
+    """Read a record's header again on its own, and return whether it is valid."""
     file = reader.file(one.place.segment)
     try:
         read = file.read(one.place.offset - RECORD_HEADER_SIZE, RECORD_HEADER_SIZE)

@@ -43,9 +43,9 @@ R = TypeVar("R")
 Asked = TypeVar("Asked", DropBlocks, AbandonBlocks)
 
 _DROPPED_MAX: Final = 4096
-"""Blocks that are dropped, or claims that end, at a time, so that others need not wait for all."""
+"""The maximum number of blocks or claims that one job drops, so that other writes need not wait for all of them."""
 _FEWER: Final = 4
-"""By what they become fewer where there is no room to drop as many."""
+"""The factor by which a batch of deletions shrinks when the disk is too full to record it."""
 _BATCH_SIZE: Final = 32 * 1024 * 1024
 
 
@@ -67,7 +67,7 @@ class _QueuedRequest:
 
 
 def _take_batch(queue: deque[_QueuedRequest]) -> list[_QueuedRequest]:
-    """Take from a queue what is committed together next: at least one request, and a batch's size at most."""
+    """Pop the requests for the next group commit: at least one, and more up to `_BATCH_SIZE` bytes."""
     batch = [queue.popleft()]
     size = batch[0].request.size
     while queue and _joins(batch, queue[0]) and size + queue[0].request.size <= _BATCH_SIZE:
@@ -77,13 +77,13 @@ def _take_batch(queue: deque[_QueuedRequest]) -> list[_QueuedRequest]:
 
 
 def _joins(batch: Sequence[_QueuedRequest], candidate: _QueuedRequest) -> bool:
-    """What is dropped is judged by what is committed, so it never shares a batch."""
+    """Whether a request may be added to a batch. Deletions run alone, as they are checked against committed data."""
     alone = (DropBlocks, AbandonBlocks)
     return not isinstance(batch[0].request, alone) and not isinstance(candidate.request, alone)
 
 
 class SegmentStore:
-    """Blocks in append-only files under `folder` of a disk: `segments/` and the index, `index.db`."""
+    """A `BlockStore` that keeps append-only files (`segments/`) and their index (`index.db`) in a folder of a disk."""
 
     reads_at_once = 1
     """How many reads a caller with many small ones should have under way."""
@@ -100,8 +100,11 @@ class SegmentStore:
         preallocation: int = PREALLOCATION,
         care_rate: int = CARE_RATE,
     ) -> None:
-        """Segments are `segment_size` bytes long, and grow by `preallocation` bytes at once (0: as they are written);
-        `care_rate` bounds what compaction reads and writes, in bytes a second."""
+        """Set up the store without opening it.
+
+        Segments are about `segment_size` bytes long, and grow in steps of `preallocation` bytes; 0 turns preallocation
+        off. `care_rate` limits compaction, in bytes per second.
+        """
         self._disk = disk
         self._workers = workers
         self._clock = clock
@@ -111,9 +114,9 @@ class SegmentStore:
         self._log = SegmentLog(disk, self._segments, entropy, segment_size, preallocation)
         self.reserve = Reserve(disk, f"{folder}/reserve", min(RESERVE_SIZE, segment_size))
         self.pins = Pins(disk)
-        """The files without which this store confirms nothing. Its owner may add some."""
+        """The files that must be in their place for the store to confirm anything. Callers may add their own."""
         self.lost_files = asyncio.Event()
-        """Set when files turn out to be lost; whoever waits for it clears it."""
+        """An event that is set when files of the store are found to be lost. The task that waits for it clears it."""
         self._misplaced = False
         self._guard: FileGuard | None = None
         self._queue: deque[_QueuedRequest] = deque()
@@ -128,16 +131,16 @@ class SegmentStore:
 
     @property
     def failure(self) -> CapsaError | None:
-        """Why the store is read-only; None while it is not."""
+        """Return the error that has made the store read-only; None while it is writable."""
         return self.pins.failure or self._log.failure
 
     @property
     def spare(self) -> int:
-        """Bytes of the disk that are taken already for what will be put next."""
+        """Return the number of preallocated bytes, which puts can fill without using more disk space."""
         return self._log.spare
 
     def space(self) -> tuple[int, int]:
-        """Return the free and total bytes of where blocks are kept; `OSError`. On a lane."""
+        """Return the free and total bytes of the store's disk. This blocks, and may raise `OSError`."""
         return self._disk.space()
 
     async def open(self) -> None:
@@ -166,7 +169,7 @@ class SegmentStore:
             raise not_opened(error) from error
 
     def _recovered(self, index_name: str) -> Index:
-        """The index, brought up to date: at a full disk in the room of the reserve."""
+        """Open and recover the index. If the disk is full, release the reserved space and try once more."""
         self.reserve.make_way()
         try:
             return self._open_store(index_name)
@@ -203,7 +206,7 @@ class SegmentStore:
             self._index = self._committer = self._guard = None
 
     async def _commit_batch(self) -> None:
-        """Commit what waits, up to a batch's size. A cancellation waits until the callers can be told."""
+        """Commit one batch of queued requests. A cancellation is delayed until their callers have their results."""
         if self._committer is None:
             raise closed()
         batch = _take_batch(self._queue)
@@ -225,7 +228,10 @@ class SegmentStore:
             raise error
 
     async def _submit(self, request: Request) -> None:
-        """Wait until a request is carried out, once it has begun also if cancelled: its buffers may be reused then."""
+        """Queue a write request, and wait until it is committed.
+
+        Once the write has begun, a cancellation also waits for it, so that the caller can safely reuse its buffers.
+        """
         if self._committer is None:
             raise closed()
         waiting = _QueuedRequest(request, asyncio.get_running_loop().create_future())
@@ -256,7 +262,10 @@ class SegmentStore:
         await self._drop(RecordKind.BIN, blocks, now)
 
     async def _drop(self, kind: RecordKind, blocks: Sequence[BlockId], now: float) -> None:
-        """Drop blocks, if none of them is kept. Other requests come between batches, so each batch is checked again."""
+        """Move blocks to the bin or delete them, depending on `kind`. Raises `RefusedError` if any is still claimed.
+
+        Other requests run between the batches, so each batch is checked again.
+        """
         if kept := await self._read(self._reading.index.kept, blocks, now):
             raise still_claimed(len(kept))
         if len(blocks) > _DROPPED_MAX:
@@ -278,10 +287,10 @@ class SegmentStore:
     async def _submit_in_steps(
         self, ask: Callable[[Sequence[BlockId]], Asked], blocks: Sequence[BlockId]
     ) -> list[Asked]:
-        """Submit the same for all blocks, some at a time; what was submitted.
+        """Submit a deletion in batches, and return the submitted requests. `ask` builds the request for one batch.
 
-        At a disk that is full to the brim fewer at a time, down to a single one, and in between the disk is given back
-        what that freed.
+        If the disk is completely full, the batches shrink down to a single block, and compaction frees space in
+        between.
         """
         submitted: list[Asked] = []
         done, step = 0, _DROPPED_MAX
@@ -300,7 +309,10 @@ class SegmentStore:
         return submitted
 
     async def _make_room(self) -> int:
-        """Let the index's write-ahead log begin anew in the room that it has, and compact; the bytes given back."""
+        """Free disk space with one step of compaction, and return the bytes freed.
+
+        The index is checkpointed first, so that its write-ahead log reuses its space.
+        """
         with suppress(*ERRORS):
             await self._workers.run(Lane.DISK, self._writing_index.persist)
         return await self.compact()
@@ -328,16 +340,16 @@ class SegmentStore:
         await self._workers.run(Lane.DISK, self._take_out, lambda: self._writing_index.quarantine(blocks))
 
     async def give_up(self, blocks: Sequence[BlockId], owner: OwnerId, claims: Sequence[ClaimId]) -> None:
-        """Free the space of blocks that other nodes hold, if nothing keeps them here but these claims of an owner."""
+        """Drop the local copies of offloaded blocks, unless anything but the owner's given claims protects them."""
         await self.settle_pending()
         await self._workers.run(Lane.DISK, self._take_out, lambda: self._writing_index.give_up(blocks, owner, claims))
 
     async def settle_pending(self) -> None:
-        """Let blocks that came under another claim than their own be kept by their own alone, once that is here.
+        """End the temporary protection of blocks that were put under another claim, once their own claim is stored.
 
-        A message carries the blocks of many claims under the first one's, and a repaired block comes under none. So a
-        block that a part covers is no longer pending under a claim of the same owner that came earlier or was released.
-        Only the index knows, as with `end_claims`. Where the disk is too full for this, the blocks stay pending.
+        A message carries the blocks of many claims under the id of the first, and a repaired block arrives under no
+        claim. So a block that a claim part covers stops being pending for any earlier or released claim of the same
+        owner. This is only recorded in the index. If the disk is too full, the blocks stay pending.
         """
         first: int | None = 0
         with suppress(NoSpaceError):
@@ -346,9 +358,9 @@ class SegmentStore:
                 first = await self._workers.run(Lane.DISK, self._take_out, settle)
 
     async def end_claims(self, owner: OwnerId) -> None:
-        """Treat all claims of an owner as released, though no release is here, until `revive_claims`.
+        """Treat all claims of an owner as released, without a signed release, until `revive_claims` is called.
 
-        Only the index knows: call it again after that was made anew from the segments. A repeat costs next to nothing.
+        This is only recorded in the index, so call it again after a rebuild. Repeating it is cheap.
         """
         last = b""
         while claims := await self.open_claims(owner, last, _DROPPED_MAX):
@@ -356,7 +368,7 @@ class SegmentStore:
             await self._workers.run(Lane.DISK, self._take_out, partial(self._writing_index.end_claims, owner, claims))
 
     async def revive_claims(self, owner: OwnerId) -> None:
-        """Undo `end_claims`, and take out of the bin what these claims keep."""
+        """Reactivate the claims that `end_claims` has ended, and take their blocks out of the bin."""
         last = b""
         while claims := await self._read(self._reading.index.coverage.ended_claims, owner, last, _DROPPED_MAX):
             last = claims[-1]
@@ -364,15 +376,15 @@ class SegmentStore:
             await self._workers.run(Lane.DISK, self._take_out, revive)
 
     async def open_claims(self, owner: OwnerId, after: bytes, limit: int) -> list[ClaimId]:
-        """The next claims of an owner behind one that are not released, in order."""
+        """Return up to `limit` unreleased claims of an owner whose ids follow `after`, in order."""
         return await self._read(self._reading.index.coverage.open_claims, owner, after, limit)
 
     async def released(self, owner: OwnerId, claims: Sequence[ClaimId]) -> set[ClaimId]:
-        """Those of an owner's claims of which a release is here."""
+        """Return the given claims of an owner for which a signed release is stored."""
         return await self._read(self._reading.index.coverage.released, owner, claims)
 
     async def claimants(self, claim: ClaimId | None = None) -> list[OwnerId]:
-        """The owners who have claims here, released or not; with `claim`, those who have this one."""
+        """Return the owners of all stored claims, released or not, or only the owners of the given claim."""
         return await self._read(self._reading.index.coverage.claimants, claim)
 
     def _take_out(self, take_out: Callable[[], R]) -> R:
@@ -389,7 +401,7 @@ class SegmentStore:
         return self.reserve.retrying(attempt)
 
     async def _confirmed(self, find: Callable[[], list[BlockId]]) -> list[BlockId]:
-        """Return those of the blocks that a query finds which a restart would find, too."""
+        """Run a query for blocks, and return only those whose segment files are still in place on the disk."""
 
         def look() -> tuple[list[BlockId], dict[int, int]]:
             blocks = find()
@@ -400,7 +412,11 @@ class SegmentStore:
         return await self._checked(look) or []
 
     async def _checked(self, look: Callable[[], tuple[R, dict[int, int]]]) -> R | None:
-        """Return what `look` finds, once the extents that it names are on the disk; None if the store is misplaced."""
+        """Run an index query, and check that the segment files on which its result relies are still complete.
+
+        `look` returns a result and the required size of each segment. If data is lost, it is marked as damaged, and the
+        query is repeated. Returns None if the store itself was moved or deleted.
+        """
 
         def suspecting() -> tuple[R, dict[int, int] | None]:
             self.pins.check()
@@ -427,7 +443,8 @@ class SegmentStore:
         return await self._read(self._reading.block, block)
 
     async def get_several(self, blocks: Sequence[BlockId], size_max: int) -> dict[BlockId, Buffer]:
-        with suppress(DiskError):  # others may have them, whatever ails this index
+        # Other nodes may have the blocks, so a failure of this index is not an error.
+        with suppress(DiskError):
             return await self._read(self._reading.blocks, blocks, size_max)
         return {}
 
@@ -438,7 +455,7 @@ class SegmentStore:
         return await self._read(self._reading.index.missing, blocks)
 
     async def present(self, blocks: Sequence[BlockId]) -> list[BlockId]:
-        """Those of `blocks` that are here, in files that a restart will find."""
+        """Return the given blocks that are stored, after checking that their segment files are still in place."""
 
         def find() -> list[BlockId]:
             missing = set(self._reading.index.missing(blocks))
@@ -450,46 +467,51 @@ class SegmentStore:
         return await self._confirmed(partial(self._reading.index.claimed, blocks))
 
     async def retained(self, blocks: Sequence[BlockId]) -> list[BlockId]:
-        """Those of `blocks` that are here and that a claim retains now, released or not."""
+        """Return the given blocks that are stored and within the retention period of a claim, released or not."""
         return await self._confirmed(partial(self._reading.index.coverage.retained, blocks, self._clock.now()))
 
     async def parts(self, owner: OwnerId | None = None) -> list[bytes]:
         return await self._read(self._reading.index.parts, owner)
 
     async def released_in(self, part: bytes) -> list[ClaimId]:
-        """Those claims of a claim part, given by its digest, that were released."""
+        """Return the released claims of the claim part with the given digest."""
         return await self._read(self._reading.index.released_in, part)
 
     async def parts_sharing(self, part: bytes, blocks: Sequence[BlockId]) -> list[bytes]:
-        """The digests of the same owner's other claim parts that keep any of these blocks."""
+        """Return the digests of the same owner's other claim parts that have unreleased claims on any of the blocks."""
         return await self._read(self._reading.index.parts_sharing, part, blocks)
 
     async def parts_keeping(self, owner: OwnerId, blocks: Sequence[BlockId]) -> list[bytes]:
-        """The digests of an owner's claim parts, among which are all that keep any of these blocks."""
+        """Return the digests of an owner's claim parts that protect any of the blocks, and possibly one other part."""
         return await self._read(self._reading.index.parts_keeping, owner, blocks)
 
     async def claims_on(self, blocks: Sequence[BlockId], owner: OwnerId) -> dict[BlockId, set[ClaimId]]:
-        """The claims on those of `blocks` that are here or damaged, and that only an owner's claims keep."""
+        """Return the claims on each given block that is stored or damaged, and that only this owner's claims
+        protect.
+        """
         return await self._read(self._reading.index.coverage.claims_on, blocks, owner)
 
     async def covering(self, blocks: Sequence[BlockId], owner: OwnerId) -> list[tuple[BlockId, ClaimId]]:
-        """Each of `blocks`, here or not, with each of an owner's claims on it that is not released."""
+        """Return a (block, claim) pair for each unreleased claim of an owner on the given blocks, stored or not."""
         return await self._read(self._reading.index.coverage.covering, blocks, owner)
 
     async def covered(self, blocks: Sequence[BlockId], owner: OwnerId) -> set[BlockId]:
-        """Return those of `blocks`, here or not, on which an owner has a claim that is not released."""
+        """Return the given blocks, stored or not, on which an owner has an unreleased claim."""
         return await self._read(self._reading.index.coverage.covered, blocks, owner)
 
     async def releases(self, owner: OwnerId, claims: Sequence[ClaimId], limit: int) -> list[bytes]:
-        """Up to `limit` signed releases that end claims of an owner."""
+        """Return up to `limit` signed releases that end the given claims of an owner."""
         return await self._read(self._reading.releases, owner, claims, limit)
 
     async def sums(self, position: int) -> list[PartSum]:
-        """What the next claim parts behind `position` (0: the first) have here; nothing at the end."""
+        """Return the checksums of the stored blocks' ids for the next claim parts after the cursor `position`.
+
+        Pass 0 to start. The result is empty at the end.
+        """
         return await self._read(self._reading.index.sums.behind, position)
 
     async def sums_of(self, parts: Sequence[bytes]) -> list[int]:
-        """The sums of these claim parts, given by their digests; 0 for one that has nothing here."""
+        """Return, for each claim part's digest, the checksum of its stored blocks' ids; 0 if it has no stored block."""
         return await self._read(self._reading.index.sums.of, parts)
 
     async def lost_parts(self) -> list[bytes]:
@@ -511,15 +533,21 @@ class SegmentStore:
         return await self._read(self._reading.index.stats, without)
 
     async def size_of(self, owner: OwnerId) -> int:
-        """Bytes of the blocks here that claims of an owner cover, released or not."""
+        """Return the total bytes of the stored blocks that an owner's claims cover, released or not."""
         return await self._read(self._reading.index.size_of, owner)
 
     async def bin_shares(self) -> list[tuple[OwnerId, int, int]]:
-        """Each owner's bytes in the bin or on their way there, most first, and the Unix time when the last came."""
+        """Return (owner, bytes, Unix time of the latest addition) for each owner's data in the bin, largest first.
+
+        Unclaimed blocks that garbage collection has yet to move to the bin are included.
+        """
         return await self._read(self._reading.index.bin_shares, int(self._clock.now()))
 
     async def damaged(self) -> list[BlockId]:
-        """As `BlockStore.damaged`. It looks for lost files first: a node asks this every minute."""
+        """Check for missing segment files, and return the damaged or lost blocks that are still needed.
+
+        A node calls this every minute, which is how it notices deleted files.
+        """
         index, guard, now = self._reading.index, self._guarding, self._clock.now()
         damaged = await self._checked(lambda: (index.damaged(now), self._unlisted()))
         while guard.taken_out:
@@ -529,7 +557,7 @@ class SegmentStore:
         return damaged or []
 
     async def known_damaged(self) -> list[BlockId]:
-        """The blocks of `damaged` that claims keep, by the index alone: quick enough for every count of copies."""
+        """Return the claimed blocks that the index lists as damaged. No files are checked, so this is fast."""
         return await self._read(self._reading.index.damaged, self._clock.now(), pending=False)
 
     def _unlisted(self) -> dict[int, int]:

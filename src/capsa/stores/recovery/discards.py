@@ -1,7 +1,7 @@
-"""Apply the discards that recovery finds: last, and only to blocks that nothing keeps (see the module `recovery`).
+"""Defer the deletion records that recovery finds until all other records are indexed.
 
-Until they have counted, they lie behind the frontiers of their segments, so that a recovery that is interrupted meets
-them again.
+They then only delete blocks that nothing protects; `capsa.stores.recovery.startup` gives the reasons. A segment's
+frontier does not advance past a deferred record, so an interrupted recovery finds that record again.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from capsa.stores.log import segment_name
 from capsa.stores.tables.queries import Place
 
 _RECORDS_MAX: Final = 1_000_000
-"""Discards that are remembered until the end; those beyond do not count."""
+"""The maximum number of deletion records that one recovery defers. Any further ones are ignored."""
 
 
 class _InSegment(Struct):
@@ -33,30 +33,30 @@ class _InSegment(Struct):
 
 
 class Discards(Struct):
-    """Where the discards lie that were put off, by segment; not what they say."""
+    """The locations of the deletion records that recovery has deferred. Their content is read again at the end."""
 
     _segments: dict[int, _InSegment] = field(default_factory=dict)
     _count: int = 0
 
     def add(self, segment: SegmentHeader, offset: int) -> None:
-        """Put off the discard whose header is at `offset`."""
+        """Defer the deletion record whose header is at `offset` in a segment."""
         here = self._segments.setdefault(segment.number, _InSegment(segment, offset))
         if self._count < _RECORDS_MAX:
             here.offsets.append(offset)
             self._count += 1
 
     def first(self, segment: int) -> int | None:
-        """Where the first one of a segment lies."""
+        """Return the offset of a segment's first deferred deletion record; None if it has none."""
         here = self._segments.get(segment)
         return here.first if here is not None else None
 
     def close(self, state: SegmentState) -> None:
-        """All of a segment was read; `state` is what the index is to know of it once its discards have counted."""
+        """Remember the final state of a fully scanned segment, to be stored once its deletions are applied."""
         if state.number in self._segments:
             self._segments[state.number].state = state
 
     def apply(self, disk: Disk, folder: str, index: Index) -> None:
-        """Let them count, once everything else was taken in."""
+        """Apply the deferred deletion records to the index. Call this after all other records are indexed."""
         for number, here in self._segments.items():
             states = [here.state] if here.state is not None else []
             with suppress(OSError):  # what cannot be read any more does not count
@@ -84,7 +84,7 @@ def _read(file: DiskFile, segment: SegmentHeader, offset: int) -> Applied | None
 
 
 def _count(index: Index, record: Applied) -> None:
-    """Let a discard count for those blocks only that lie before it and that nothing keeps as of when it was judged."""
+    """Apply a deletion record, but only to blocks that precede it in the log and were unprotected at its timestamp."""
     header, place, value = record
     blocks: Sequence[BlockId] = value if isinstance(value, tuple) else ()
     kept = set(index.kept(blocks, header.came))

@@ -12,16 +12,17 @@ from capsa.stores.tables.schema import ERRORS
 
 
 class Rebuilt(Struct, frozen=True):
-    """What the segments hold; `damaged` blocks were there once, and are lost."""
+    """The numbers of segments, blocks and claims that a store has after its index was rebuilt."""
 
     segments: int
     blocks: int
     claims: int
     damaged: int
+    """The number of blocks that were once stored, but are damaged or lost."""
 
 
 def segments_size(disk: Disk, folder: str = "store") -> int:
-    """Bytes of all segments that can be opened."""
+    """Return the total size in bytes of the segment files that can be opened."""
     size = 0
     for number in segment_numbers(disk, f"{folder}/segments"):
         try:

@@ -1,43 +1,40 @@
-"""Opening a segment store: make the index agree with the segments, whatever a crash or a failing disk left.
+"""Open a segment store, and make its index agree with the segments after a crash or a disk failure.
 
-Behind a segment's frontier lies what no committed transaction knows. Records there that are intact are taken in,
-whoever was told or not; the rest is a torn tail, and cut from the segment that is written on. Before the frontier
-nothing is looked at. A segment that the index does not know is read whole; there, a genuine header over wrong bytes
-is rot if the segment is not the newest, since a segment is synced before the next one is begun. In a tail that may be
-torn it counts as damage where a claim covers the block, which then should be here. Room that was taken ahead reads as
-zeros, which are no record.
+**What is read.** A segment's frontier is the end of the records that the index has committed. Recovery reads only the
+tail after the frontier, and indexes its intact records, whether or not they were acknowledged. The rest is a torn
+write, and is cut off the active segment. Preallocated space reads as zeros, which are not a record.
 
-What no transaction knows is written again before it is synced. After a sync that failed, the kernel goes on showing
-bytes that it will never write, and calls them clean ("Can Applications Recover from fsync Failures?", USENIX ATC 2020).
+A segment that the index does not know is read in full. Unless it is the newest, a valid header with a wrong payload is
+bit rot, because a segment is synced before the next one is begun. In a tail that may be torn, such a block only counts
+as damaged if a claim covers it.
 
-**Why a record that nobody was told of does no harm.** A batch that was not acknowledged can be found later: its
-segment was sealed at the frontier after an error, and a power failure took the seal or the truncation back. Then it
-is taken in although other records, of segments that were begun later, were acknowledged in between.
+A tail is written again before it is synced. After a failed sync, the kernel keeps showing bytes that it has marked as
+clean and will never write ("Can Applications Recover from fsync Failures?", USENIX ATC 2020).
 
-* A block, a hold and a claim only ever keep. A release is signed by whoever made the claim, and ends for good what it
-  ends: whoever signed it meant it.
-* A discard would lose a block that was claimed, or put, after it: the store said "here already" to that put, since
-  the discard had not happened. So no discard found here counts before everything else was taken in, and then only
-  for blocks whose record lies before it and that nothing keeps as of the time when it was judged. The store
-  asked the same before it wrote it, so this changes nothing for those that did happen. Only the block's times in the
-  bin and as pending end in the order of the log, where they had ended by then.
-* To lay a block into the bin is undone by whatever claims it later in the log; and it does not count for blocks that
-  anything keeps.
-* Of a segment that is met out of order (records of later ones are in the index already), discards and the bin do not
-  count at all.
+**Why unacknowledged records do no harm.** A failed batch can reappear if a power failure has undone the sealing or
+truncation of its segment. It is then indexed although records in later segments were acknowledged in the meantime.
 
-What errs errs to one side: a block is known again that nothing keeps, and collected once more. And what the index
-knows as sealed is never read behind its frontier, so that what was undone there stays undone.
+- A block, a hold and a claim part only ever protect data. A release is final and signed by the claim's owner, so
+  applying it late is correct.
+- A discard could delete a block that was put or claimed later, when the store answered that it already had the block.
+  Discards are therefore applied last, and only to blocks that precede them in the log and that nothing protects at the
+  discard's timestamp. The store made the same check before it wrote the discard, so acknowledged discards have the same
+  effect as before. Only a block's entry in the bin, and its expired pending entries, are removed in log order.
+- A move to the bin is undone by any later claim in the log, and is ignored for protected blocks.
+- If later segments are already in the index, a segment's discards and moves to the bin are ignored altogether.
 
-**A segment that cannot be opened** (somebody else's, a failing disk, a folder of its name) is out: its blocks are
-damaged, so that they are fetched elsewhere, while its claims hold on. When it is back, those of its blocks that are
-still damaged are taken out of it again, and what lies behind its frontier is taken in as it would have been. One that
-is gone is cut: its blocks are damaged, its claim parts and releases lost; what these say holds on, as far as the index
-knows it. If it comes back, it is read whole.
+At worst, an unprotected block reappears and is collected again. The tail of a segment that the index knows as sealed is
+never read, so a batch that was rolled back there stays rolled back.
 
-**What may be lost without a trace.** An index that is made anew, or was behind, does not know the claims in a segment
-that is gone or damaged. So it notes a doubt wherever that may be, and when all is read whatever nothing seems to keep
-is kept, or lies in the bin, for as long as if that had begun now (`capsa.stores.tables.doubts`).
+**Unreadable and missing segments.** A segment may fail to open because of its permissions, a failing disk, or a folder
+with its name. Its blocks are then marked as damaged, so that they are fetched from other nodes, and its claims stay in
+effect. Once it is readable again, its blocks that are still marked return to service, and its tail is indexed as usual.
+If a segment is gone, its claim parts and releases are also marked as lost, but stay in effect as far as the index knows
+them. If it comes back, it is read in full.
+
+**Claims that are lost without a trace.** An index that is rebuilt or out of date cannot know the claims in a missing or
+damaged segment. Wherever that is possible, recovery sets a flag. At its end, it then restarts the grace periods of all
+blocks that seem unclaimed or are in the bin (`capsa.stores.tables.doubts`).
 """
 
 from __future__ import annotations
@@ -80,15 +77,18 @@ _OUT: Final = (
     errno.ENXIO,  # a pipe
     errno.ESPIPE,
 )
-"""What is said of one file, as opposed to our running out of something."""
+"""The errno values that mean that one particular file is unreadable, rather than that a resource is exhausted."""
 _PIECE_SIZE: Final = 1024 * 1024
 
 Progress: TypeAlias = Callable[[int], None]
-"""Called with each number of further bytes that were read."""
+"""A progress callback, which receives the number of bytes read since its last call."""
 
 
 def open_index(disk: Disk, name: str) -> Index:
-    """The index, made anew if it is absent, damaged or of an older format; `HomeError` if a newer capsa wrote it."""
+    """Open the index, or create an empty one if it is missing, damaged or of an older format.
+
+    Raises `HomeError` if a newer capsa has written it.
+    """
     try:
         with closed_on_failure(disk.database(name, durable=False)) as connection:
             return Index(connection)
@@ -106,9 +106,10 @@ def open_store(
     progress: Progress = lambda size: None,
     now: int | None = None,
 ) -> Index:
-    """The index, brought up to date with the segments in `folder`; if damage shows meanwhile, it is made anew, once.
+    """Open the index, and bring it up to date with the segments in `folder`. A damaged index is rebuilt once.
 
-    With the Unix time `now`, doubts about lost claims are answered as of then; without it, at the next opening.
+    If claims may have been lost, the grace periods of unclaimed blocks restart at the Unix time `now`. If `now` is
+    None, that is left to the next opening.
     """
     index = open_index(disk, index_name)
     try:
@@ -126,12 +127,12 @@ def open_store(
 
 
 def closed() -> DiskError:
-    """Why a closed store does nothing."""
+    """Return the error for a call to a store that is closed."""
     return DiskError("The store is closed.")
 
 
 def index_failed(error: Exception) -> DiskError:
-    """Why the index cannot be used, and what to do."""
+    """Convert an exception from the index into a `DiskError` with advice for the user."""
     if isinstance(error, DAMAGES):
         return DiskError(
             "The store's index is damaged.", at_terminal("Stop the node, then run `capsa doctor --rebuild`.")
@@ -141,7 +142,7 @@ def index_failed(error: Exception) -> DiskError:
 
 @contextmanager
 def reading() -> Iterator[None]:
-    """Say what it means that the index, or the disk, cannot be read."""
+    """Convert the database errors and OS errors of the body into capsa's errors, with advice for the user."""
     try:
         yield
     except ERRORS as error:
@@ -151,7 +152,7 @@ def reading() -> Iterator[None]:
 
 
 def not_opened(error: Exception) -> CapsaError:
-    """Why a store could not be opened, and what to do."""
+    """Convert an exception from opening a store into an error with advice for the user."""
     if is_full(error):
         return NoSpaceError("The disk is full, and the store cannot be opened.", "Free some space on it.")
     if isinstance(error, OSError) and error.errno == errno.EROFS:
@@ -166,7 +167,7 @@ def not_opened(error: Exception) -> CapsaError:
 
 
 def is_full(error: Exception) -> bool:
-    """Whether it says that the disk is full."""
+    """Whether an SQLite error or OS error means that the disk is full."""
     return isinstance(error, apsw.FullError) or (isinstance(error, OSError) and error.errno in FULL_ERRORS)
 
 
@@ -186,15 +187,18 @@ def recover(
     progress: Progress = lambda size: None,
     now: int | None = None,
 ) -> None:
-    """Bring the index up to date with the segments in `folder`, and `log` to where it may go on appending."""
-    disk.sync_folder(folder)  # a killed process may not have come to it
+    """Bring the index up to date with the segments in `folder`, and prepare `log` for appending."""
+    # A killed process may not have synced the folder.
+    disk.sync_folder(folder)
     numbers = segment_numbers(disk, folder)
     known = {state.number: state for state in index.segments()}
     last = max(known, default=0)
     newer = [number for number in numbers if number > last]
     if newer and len(newer) != newer[-1] - last:
-        index.doubt()  # before what the index knew last, no file goes: one is missing of which it had not heard
-    next_number = max([0, *numbers, *known]) + 1  # not that of one that is gone, and may be brought back
+        # Compaction never removes a segment that is newer than the index, so a gap in the numbers is a loss.
+        index.doubt()
+    # The number of a missing segment is not reused, because its file may come back.
+    next_number = max([0, *numbers, *known]) + 1
     for number in known.keys() - set(numbers):
         index.cut(number, 0)
         del known[number]
@@ -206,7 +210,8 @@ def recover(
     if now is not None:
         index.begin_anew(now)
     for ask_first in (partial(index.stats, None), index.damaged, index.loads):
-        ask_first()  # so that damage there shows while the index can still be made anew
+        # These queries reveal damage in the index while it can still be rebuilt.
+        ask_first()
     log.resume(next_number, current)
 
 
@@ -223,13 +228,13 @@ class _Recovery:
     progress: Progress
     discards: Discards = field(default_factory=Discards)
     from_nothing: bool = field(init=False)
-    """Whether all segments are unknown: more than can be written again."""
+    """Whether the index knows no segment at all. Rewriting all unindexed data would then take too long."""
 
     def __post_init__(self) -> None:
         self.from_nothing = not self.known
 
     def segment(self, number: int) -> OpenSegment | None:
-        """Bring one segment's records into the index; the segment, open, if it is the one to append to."""
+        """Index one segment's new records. Return the open segment if the log should append to it, otherwise None."""
         file: DiskFile | None = None
         current: OpenSegment | None = None
         try:
@@ -252,10 +257,9 @@ class _Recovery:
         is_here = not isinstance(file, SummarisedFile)
         known, size, newest = self.known.get(number), file.size(), is_here and number == self.numbers[-1]
         header = _header(file, number, known)
+        # A file that was emptied or replaced, for example from an old backup, is treated as an unknown segment.
         if known is not None and (size < SEGMENT_HEADER_SIZE or (header and header.secret != known.secret)):
-            self.index.cut(
-                number, 0
-            )  # Emptied, or another file under a known name, as from an old backup: read it all.
+            self.index.cut(number, 0)
             del self.known[number]
             known = None
         if header is None and known is not None:
@@ -296,9 +300,10 @@ class _Recovery:
         return None
 
     def _take_back(self, header: SegmentHeader, file: DiskFile, out: SegmentState) -> SegmentState:
-        """A segment that was out can be read again: take its blocks back that nobody has put again meanwhile.
+        """Return the blocks of a segment that is readable again to service, and return the segment's restored state.
 
-        All else that it says up to its frontier, the index remembers. What lies behind it may never have been read.
+        Blocks that were put again meanwhile keep their new location. The index still knows the segment's other
+        committed records. The caller must index the tail, which may never have been read.
         """
         back = replace(out, frontier=-out.frontier)
         batch, reached = Batch(self.index), 0
@@ -321,12 +326,12 @@ class _Recovery:
 
 
 def _is_out(state: SegmentState) -> bool:
-    """Whether it could not be read when the store was opened before."""
+    """Whether a segment was marked as unreadable when the store was last opened."""
     return state.frontier < 0
 
 
 def _header(file: DiskFile, number: int, known: SegmentState | None) -> SegmentHeader | None:
-    """What the segment's file says of itself; None if that is damaged, or cannot be read of a known one."""
+    """Read a segment file's header; None if it is damaged. A read error is only raised for an unknown segment."""
     try:
         header = decode_segment_header(file.read(0, SEGMENT_HEADER_SIZE))
     except FormatError:
@@ -339,7 +344,10 @@ def _header(file: DiskFile, number: int, known: SegmentState | None) -> SegmentH
 
 
 def _write_header(file: DiskFile, header: SegmentHeader, frontier: int) -> None:
-    """Write a damaged header again, if the records up to the frontier fit it: else the index alone could read them."""
+    """Restore a segment's damaged header from the index, provided that a record in the file is valid under it.
+
+    Without the header, the segment's records would be lost when the index is rebuilt.
+    """
     with suppress(OSError):  # the next opening tries again
         if next(headers(file, header, SEGMENT_HEADER_SIZE, frontier), None) is not None:
             file.write(0, [encode_segment_header(header)])
@@ -347,9 +355,9 @@ def _write_header(file: DiskFile, header: SegmentHeader, frontier: int) -> None:
 
 
 def _is_blank(file: DiskFile) -> bool:
-    """Whether nothing was ever stored in a segment without a header.
+    """Whether a segment file without a valid header has never contained a record.
 
-    Of one that was only begun when the power failed, the room may be left that was taken ahead.
+    A power failure just after its creation may leave nothing but preallocated zeros.
     """
     size = file.size()
     pieces = (file.read(offset, _PIECE_SIZE) for offset in range(0, size, _PIECE_SIZE))
@@ -357,7 +365,7 @@ def _is_blank(file: DiskFile) -> bool:
 
 
 def _set_aside(disk: Disk, folder: str, number: int) -> None:
-    """Keep a segment apart that is unreadable without its secret."""
+    """Rename a segment to `*.damaged`, because its records cannot be read without the secret in its lost header."""
     name = segment_name(folder, number)
     taken = set(disk.names(folder))
     aside = f"{name}.damaged"

@@ -1,4 +1,4 @@
-"""Add the records behind a segment's frontier to the index; the module `recovery` gives the reasons."""
+"""Index the records that follow a segment's last commit. `capsa.stores.recovery.startup` explains the rules."""
 
 from __future__ import annotations
 
@@ -23,19 +23,19 @@ from capsa.stores.tables.queries import Place
 _log = logging.getLogger(__name__)
 _RECORDS_MAX: Final = 4096
 _SIZE_MAX: Final = 4 * 1024 * 1024
-"""Bytes of signed values and of ids that are taken in at once: until then they are kept in memory."""
+"""The maximum bytes of claim parts, releases and id lists that are held in memory before they are indexed."""
 _TORN_MAX: Final = 65_536
 _PIECE_SIZE: Final = 1024 * 1024
 _NOT_OURS: Final = (errno.EACCES, errno.EPERM, errno.EROFS)
 
 
 def place_of(segment: SegmentHeader, found: FoundRecord) -> Place:
-    """Where a record's payload lies."""
+    """Return the location of a scanned record's payload."""
     return Place(segment.number, found.offset + RECORD_HEADER_SIZE, found.header.length)
 
 
 def applied_of(segment: SegmentHeader, found: FoundRecord) -> Applied:
-    """A record as the index takes it; `IntegrityError` if it is nothing that we would have stored."""
+    """Decode a scanned record into the form that `Index.commit` takes. Raises `IntegrityError` if it is invalid."""
     return found.header, place_of(segment, found), value_of(found.header, found.payload)
 
 
@@ -47,44 +47,43 @@ class Batch(Struct):
     size: int = 0
 
     def add(self, record: Applied, found: FoundRecord) -> None:
-        """One more, which was found so."""
+        """Add a decoded record to the batch. `found` is the same record as the scan returned it."""
         self.records.append(record)
         if found.header.kind is not RecordKind.BLOCK:
             self.size += len(found.payload)
 
     @property
     def full(self) -> bool:
-        """Whether more would take too much memory."""
+        """Whether the batch has reached its memory limit, and should be committed."""
         return len(self.records) >= _RECORDS_MAX or self.size >= _SIZE_MAX
 
     def commit(self, segments: Sequence[SegmentState]) -> None:
-        """Take them in, with the frontiers behind them."""
+        """Write the collected records and the given segment states to the index, and empty the batch."""
         self.index.commit(self.records, segments)
         self.records.clear()
         self.size = 0
 
 
 class Tail(Struct):
-    """What lies behind the frontier of a segment that is not sealed.
-
-    `newest` says that it is the last segment, `whole` that it was synced to its end once, so that what is damaged
-    is rot; `late` that records of later segments are in the index already; `doubtful` that what the index does not
-    know of it may be in the kernel alone.
-    """
+    """The part of an unsealed segment that follows its last commit, and that recovery must index."""
 
     segment: OpenSegment
     newest: bool
+    """Whether this is the last segment of the log."""
     whole: bool
+    """Whether the segment was once synced to its end, so that any damage is bit rot and not a torn write."""
     late: bool
+    """Whether records of later segments are already in the index."""
     doubtful: bool
+    """Whether the tail may exist only in the kernel's cache, so that it must be written again."""
     torn: set[BlockId] = field(default_factory=set)
-    """Blocks with a genuine header over wrong bytes: never acknowledged, or acknowledged and lost."""
+    """The blocks with a valid header but a wrong payload. They were either never acknowledged, or are damaged."""
 
     def take_in(self, index: Index, discards: Discards, progress: Callable[[int], None]) -> bool:
-        """Index the intact records and move the frontier behind the last; whether all is as it should be.
+        """Index the tail's intact records, and return whether the whole tail was readable and is now durable.
 
-        If so, the newest segment's file ends there, and any other is sealed. Else it is not to be written any more,
-        and to be looked at again when the store is opened next.
+        On success, the newest segment is truncated after its last record, and any other segment is sealed. Otherwise,
+        the segment must not be written to, and is examined again when the store is next opened.
         """
         segment = self.segment
         start, unreadable = segment.frontier, Unreadable()
@@ -112,7 +111,7 @@ class Tail(Struct):
         if self.torn:
             batch.commit([self._state(discards)])
             index.miss(self.torn)
-        # Not before all of it was taken in: what is sealed is never read again.
+        # The segment is only sealed once all its records are indexed, because a sealed tail is never read again.
         segment.sealed = durable and not self.newest and not unreadable.size
         batch.commit([self._state(discards)])
         progress(segment.end - start)
@@ -123,7 +122,7 @@ class Tail(Struct):
         return durable and not unreadable.size
 
     def _take(self, found: FoundRecord, batch: Batch, discards: Discards) -> None:
-        """Take in one record, or put it off, or leave out what does not count."""
+        """Add one intact record to the batch. Deletions are deferred, and invalid or outdated records are skipped."""
         segment = self.segment
         with suppress(IntegrityError):
             record = applied_of(segment.header, found)
@@ -148,7 +147,7 @@ class Tail(Struct):
             self.torn.add(BlockId(found.header.id))
 
     def _state(self, discards: Discards) -> SegmentState:
-        """What the index may know so far: a discard that has been put off lies behind the frontier."""
+        """Return the segment's state for the index, with its frontier held back at the first deferred deletion."""
         segment = self.segment
         first = discards.first(segment.header.number)
         return SegmentState(
@@ -159,8 +158,7 @@ class Tail(Struct):
         )
 
     def _make_durable(self, unreadable: Unreadable) -> bool:
-        """Have on the disk what can be read here, and cut what follows the last intact record; False if it is not ours
-        to write."""
+        """Rewrite and sync the tail, and cut off a torn end. Returns False if the file is not writable."""
         segment, file = self.segment, self.segment.file
         try:
             if self.doubtful:
@@ -189,7 +187,7 @@ class Tail(Struct):
 
 
 def _write_again(file: DiskFile, start: int, stop: int) -> None:
-    """Let the disk have a file's bytes, whatever it is believed to have."""
+    """Rewrite a byte range in place, so that the next sync writes it even if the kernel considers it clean."""
     stop = min(stop, file.size())
     for offset in range(start, stop, _PIECE_SIZE):
         file.write(offset, [file.read(offset, min(_PIECE_SIZE, stop - offset))])

@@ -1,7 +1,7 @@
-"""The index tables of blocks: their numbers and places, the bin, and which blocks are pending or damaged.
+"""Update the index tables that record where each block is stored, and whether it is pending, damaged or in the bin.
 
-Everything happens within a transaction of `capsa.stores.index`. A block's row outlives the block while something
-refers to it: a claim that covers it, one under which it is pending, or that it has rotted.
+Everything happens within a transaction of `capsa.stores.index`. A block's row outlives its data while a claim covers
+the block, or while it is marked as pending or damaged.
 """
 
 from __future__ import annotations
@@ -96,7 +96,7 @@ ORDER BY number LIMIT ?3
 
 
 class BlockRows:
-    """The rows of blocks, as the one writer changes them."""
+    """Updates the index rows of blocks, within the transactions of `Index`."""
 
     def __init__(
         self, connection: apsw.Connection, ids: WritableIdMap, tallies: Tallies, candidates: Candidates
@@ -108,11 +108,11 @@ class BlockRows:
         self._next: int | None = None
 
     def forget(self) -> None:
-        """The transaction was rolled back."""
+        """Discard the cached state after a transaction was rolled back."""
         self._next = None
 
     def numbers(self, blocks: Iterable[BlockId]) -> dict[bytes, int]:
-        """The numbers of blocks; those that were not heard of before get one, and are not here."""
+        """Return the row number of each block. An unknown block gets a new row, which marks it as not stored."""
         asked = dict.fromkeys(blocks)
         known = self._ids.find(asked)
         if new := [block for block in asked if block not in known]:
@@ -132,7 +132,7 @@ class BlockRows:
         return fresh
 
     def put(self, run: Sequence[Applied]) -> None:
-        """Records of blocks, durable at their places."""
+        """Index block records that were durably written to the log."""
         known = self._ids.find([header.id for header, _, _ in run])
         fresh: dict[bytes, Applied] = {}
         again: list[Applied] = []
@@ -162,7 +162,7 @@ class BlockRows:
         self._db.executemany("INSERT INTO pending VALUES (?, ?, ?)", pending)
 
     def _put_again(self, again: Sequence[Applied]) -> None:
-        """Records of blocks whose rows are there. The last one counts, in whatever order records are met."""
+        """Index records of blocks that already have a row. Of several copies, the one that is last in the log wins."""
         if not again:
             return
         numbers = self._ids.find([header.id for header, _, _ in again])
@@ -185,7 +185,7 @@ class BlockRows:
             self._hold(array("q", sorted(some)), claim, came)
 
     def _update_places(self, before: Mapping[int, Place], after: Mapping[int, Place]) -> None:
-        """Write the places that changed, and count the blocks that had none before."""
+        """Store the changed locations of blocks, and add the blocks that were not stored before to the totals."""
         self._db.executemany(
             "UPDATE blocks SET segment = ?, offset = ?, length = ? WHERE number = ?",
             [
@@ -201,7 +201,7 @@ class BlockRows:
         self._candidates.add_covering(came)
 
     def hold(self, blocks: Sequence[BlockId], claim: bytes, came: int) -> None:
-        """Blocks are pending under a claim since `came`, if no part of it covers them."""
+        """Mark blocks as pending for a claim since the Unix time `came`, unless a part of that claim covers them."""
         self._hold(array("q", self.numbers(blocks).values()), claim, came)
 
     def _hold(self, numbers: array[int], claim: bytes, came: int) -> None:
@@ -210,7 +210,9 @@ class BlockRows:
             self._candidates.add_covering(self.keep(numbers))
 
     def bin(self, blocks: Sequence[BlockId], since: int) -> None:
-        """Lay those blocks that are here into the bin, if they do not lie there."""
+        """Move the stored ones among the blocks to the bin, as of the Unix time `since`, unless they are already
+        there.
+        """
         numbers = array("q", self._ids.find(blocks).values())
         if numbers:
             for (length,) in self._db.execute(_PUT_BINNED, (apsw.carray(numbers), since)):
@@ -219,7 +221,7 @@ class BlockRows:
             self._candidates.affected(numbers)
 
     def keep(self, numbers: array[int]) -> array[int]:
-        """Blocks are claimed, or pending, anew: take them out of the bin; those that lay in it."""
+        """Take newly claimed or pending blocks out of the bin, and return the row numbers of those that were in it."""
         if numbers:
             self._db.execute(_NO_ORPHANS, (apsw.carray(numbers), _NOBODYS))
         return self._unbin(numbers)
@@ -239,7 +241,7 @@ class BlockRows:
             self._db.execute(sql, (apsw.carray(numbers),))
 
     def discard(self, blocks: Sequence[BlockId]) -> None:
-        """Forget blocks, and that they are pending or rotten."""
+        """Delete blocks from the index, together with their pending and damaged marks."""
         numbers = array("q", self._ids.find(blocks).values())
         self._leave(numbers)
         self._delete("rot", numbers)
@@ -247,9 +249,10 @@ class BlockRows:
         self._prune(numbers)
 
     def abandon(self, claims: Sequence[ClaimId], blocks: Iterable[BlockId]) -> dict[BlockId, int]:
-        """Blocks are pending under these claims no more; those here that nothing ever kept else, with sizes in bytes.
+        """Remove the pending entries that blocks have for abandoned claims.
 
-        A repeat tells of them again, until something keeps them or they are discarded.
+        Returns the stored blocks that nothing else has ever protected, with their sizes in bytes. A repeated call
+        returns them again, until they are claimed or discarded.
         """
         numbers = array("q", self._ids.find(blocks).values())
         if not numbers:
@@ -260,19 +263,20 @@ class BlockRows:
         return {BlockId(block): length for block, length in rows}
 
     def superseded(self, first: int, limit: int) -> list[tuple[int, bytes]]:
-        """Up to `limit` numbers from `first` on, each with a claim under which it is pending though its own has come.
+        """Return the pending entries that are obsolete because the block's own claim has arrived.
 
-        Needs no transaction.
+        These are up to `limit` pairs of a block's row number, from `first` on, and a claim id. No transaction is
+        needed.
         """
         return list(self._db.execute(_SUPERSEDED, (first, NO_CLAIM, limit)))
 
     def end_pending(self, rows: Sequence[tuple[int, bytes]]) -> None:
-        """Blocks, by number, are pending under these claims no more."""
+        """Remove pending entries, each given as a block's row number and a claim id."""
         self._db.executemany("DELETE FROM pending WHERE number = ? AND claim = ?", rows)
         self.uncovered(array("q", sorted({number for number, _ in rows})))
 
     def lapse(self, numbers: array[int], now: int) -> None:
-        """Blocks leave the bin, and are pending no more where that ended by Unix time `now`."""
+        """Take blocks out of the bin, and remove their pending entries that have expired by the Unix time `now`."""
         self._unbin(numbers)
         self._db.executemany(
             f"DELETE FROM pending WHERE number = ? AND came + {PENDING_SECONDS} <= ?", [(n, now) for n in numbers]
@@ -280,14 +284,17 @@ class BlockRows:
         self.uncovered(numbers)
 
     def rot(self, numbers: array[int]) -> None:
-        """Blocks turned out wrong or lost, or should be here and are not: they are rotten until they are put again."""
+        """Mark blocks as damaged until they are put again.
+
+        A block that is not stored is only marked if it is claimed.
+        """
         gone = self._leave(numbers)
         self._db.executemany("INSERT OR IGNORE INTO rot VALUES (?)", [(number,) for number in gone])
         if len(gone) < len(numbers):
             self._db.execute(_MISS, (apsw.carray(numbers),))
 
     def give_up(self, numbers: array[int], owner: OwnerId, claims: Sequence[ClaimId]) -> None:
-        """Take out blocks that nothing keeps but these claims of an owner: other nodes hold them."""
+        """Mark offloaded blocks as not stored, unless anything but the owner's given claims protects them."""
         if numbers:
             rows = self._db.execute(_CLAIMED_ONLY_BY, (apsw.carray(numbers), owner, apsw.carray(tuple(claims))))
             given_up = array("q", [number for (number,) in rows])
@@ -295,7 +302,7 @@ class BlockRows:
             self._delete("rot", given_up)
 
     def rot_at(self, block: BlockId, place: Place) -> None:
-        """A block turned out wrong at a place, where it may or may not be looked for."""
+        """Mark a block as damaged whose bytes at `place` are wrong, unless the index points to another copy."""
         number = self.numbers([block])[block]
         here = self._db.execute(_HERE, (apsw.carray(array("q", [number])),)).fetchone()
         if here is None or Place(*here[1:]) == place:
@@ -303,7 +310,7 @@ class BlockRows:
             self._db.execute("INSERT OR IGNORE INTO rot VALUES (?)", (number,))
 
     def move(self, moves: Sequence[tuple[BlockId, Place, Place]]) -> None:
-        """Point to new places the blocks that are still at the old ones."""
+        """Apply (block, old location, new location) moves, skipping blocks that are no longer at the old location."""
         numbers = self._ids.find([block for block, _, _ in moves])
         if not numbers:
             return
@@ -320,7 +327,10 @@ class BlockRows:
                 self._tallies.landed(new, number)
 
     def uncovered(self, numbers: array[int]) -> None:
-        """Blocks lost what kept them. One that nothing else keeps is as if pending since long ago, to be found."""
+        """Make sure that garbage collection finds blocks that have just lost a claim or a pending entry.
+
+        A stored block to which nothing refers any more gets a pending entry that has already expired.
+        """
         if numbers:
             self._db.execute(_ORPHANS, (apsw.carray(numbers), _NOBODYS))
             self._candidates.add_covering(numbers)
@@ -333,7 +343,7 @@ class BlockRows:
             self._ids.remove(idle)
 
     def _leave(self, numbers: array[int]) -> array[int]:
-        """Blocks are here no more; those of them that were."""
+        """Mark blocks as no longer stored, update the totals, and return the row numbers of those that were stored."""
         if not numbers:
             return numbers
         gone = array("q")

@@ -1,10 +1,11 @@
-"""The index table of released claims that may leave blocks unclaimed: garbage collection need not search all blocks.
+"""The index table of released claims from which garbage collection starts, so that it need not search all blocks.
 
-A block that is here and outside the bin has a claim that covers it or one under which it is pending. If all that
-cover it are released, at least one of them, an item of a part, is among the candidates. Where that may become so, one
-is added for the block: thousands may cover it. They are taken away where it turns out that none of an item's blocks
-depends on it any more: each has gone, lies in the bin, or is covered by a claim that is not released. Time plays no
-part in this: a retention that ends changes no row.
+An item is one claim's entry in a claim part. Every stored block outside the bin is either pending or covered by an
+item. The invariant is that if all items covering such a block are released, at least one of them is a candidate.
+
+Thousands of items may cover a block, so only one is added for it. An item is removed once each of its blocks is
+deleted, in the bin, or covered by an unreleased claim. The table does not depend on time: the end of a retention period
+changes no row.
 """
 
 from __future__ import annotations
@@ -38,7 +39,7 @@ DELETE FROM candidates WHERE item IN (SELECT value FROM carray(?)) AND NOT EXIST
 
 
 class Candidates:
-    """Released items whose blocks may be collectable; everything within a transaction."""
+    """Maintains the released claim items whose blocks may be garbage. Use it only within a transaction."""
 
     def __init__(self, connection: apsw.Connection) -> None:
         self._db = connection
@@ -46,26 +47,32 @@ class Candidates:
         self._affected: set[int] = set()
 
     def add(self, items: Iterable[int]) -> None:
-        """Items were released."""
+        """Make newly released claim items candidates for garbage collection, one item for each of their blocks."""
         if released := array("q", items):
             self._db.execute(_ADD, (apsw.carray(released),))
 
     def remove(self, items: Iterable[int]) -> None:
-        """Items have gone, or are released no more."""
+        """Remove claim items from the candidates, because they were deleted or reactivated."""
         self._db.executemany("DELETE FROM candidates WHERE item = ?", [(item,) for item in items])
 
     def add_covering(self, numbers: array[int]) -> None:
-        """Blocks came, came out of the bin, or lost a claim: whatever released one covers them may be the last."""
+        """Make one released claim item of each block a candidate, so that garbage collection can find the block.
+
+        Call this for blocks that were stored, were taken out of the bin, or have lost a claim.
+        """
         if numbers:
             self._db.execute(_COVERING, (apsw.carray(numbers),))
 
     def affected(self, numbers: array[int]) -> None:
-        """Blocks went, or went into the bin: what covers them may be dropped."""
+        """Have `prune` check the candidates of blocks that were just deleted or moved to the bin."""
         if numbers:
             self._affected.update(row[0] for row in self._db.execute(_AFFECTED, (apsw.carray(numbers),)))
 
     def prune(self) -> None:
-        """Drop items on which no block depends any more: affected ones, and a few others in turn."""
+        """Remove the candidates that no longer lead to any collectable block.
+
+        Each call checks the candidates that `affected` has noted, and a few others in rotation.
+        """
         items = [
             row[0]
             for row in self._db.execute(
@@ -78,5 +85,5 @@ class Candidates:
         self._affected.clear()
 
     def forget(self) -> None:
-        """The transaction was rolled back."""
+        """Discard the cached state after a transaction was rolled back."""
         self._affected.clear()

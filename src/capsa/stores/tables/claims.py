@@ -69,7 +69,7 @@ _LOST_AND_SPENT: Final = """
 
 
 class ClaimRows:
-    """The rows of claim parts and releases, as the one writer changes them."""
+    """Updates the index rows of claim parts and releases, within the transactions of `Index`."""
 
     def __init__(
         self, connection: apsw.Connection, blocks: BlockRows, tallies: Tallies, candidates: Candidates
@@ -81,11 +81,11 @@ class ClaimRows:
         self._owners: dict[OwnerId, int] = {}
 
     def forget(self) -> None:
-        """The transaction was rolled back."""
+        """Discard the cached state after a transaction was rolled back."""
         self._owners.clear()
 
     def put(self, part: ClaimPart, place: Place) -> None:
-        """A claim part, durable at its place."""
+        """Index a claim part that was durably written to the log at `place`."""
         known = list(self._db.execute("SELECT part, owner, segment FROM parts WHERE digest = ?", (part.digest,)))
         if not known:
             self._put_new(part, place)
@@ -132,7 +132,7 @@ class ClaimRows:
         self._tallies.landed(place)
 
     def release(self, note: ReleaseNote, place: Place) -> None:
-        """A release, durable at its place."""
+        """Index a release that was durably written to the log at `place`, and mark its claims as released."""
         if known := list(self._db.execute("SELECT note, segment FROM notes WHERE digest = ?", (note.digest,))):
             for lost in (number for number, segment in known if not segment):
                 self._point("notes", "note", lost, place)
@@ -150,7 +150,7 @@ class ClaimRows:
         self._tallies.landed(place)
 
     def end(self, owner: OwnerId, claims: Sequence[ClaimId]) -> None:
-        """Claims of an owner count as released, though no release is here."""
+        """Mark an owner's claims as released, although no signed release is stored."""
         self._end(self._owner(owner), claims)
 
     def _end(self, owner: int, claims: Sequence[ClaimId]) -> None:
@@ -159,7 +159,7 @@ class ClaimRows:
         self._tallies.owner(owner).claims -= len({claim for _, claim in released})
 
     def revive(self, owner: OwnerId, claims: Sequence[ClaimId]) -> None:
-        """Those of these claims that no release ends count again, and what they keep leaves the bin."""
+        """Reactivate the given claims that have no signed release, and take their blocks out of the bin."""
         number = self._owner(owner)
         revived = list(self._db.execute(_REVIVE, (apsw.carray(tuple(claims)), number)))
         self._candidates.remove(item for item, _ in revived)
@@ -170,7 +170,7 @@ class ClaimRows:
         self._candidates.add_covering(self._blocks.keep(array("q", [row[0] for row in covered])))
 
     def move(self, kind: RecordKind, digest: bytes, old: Place, new: Place) -> None:
-        """Point to a new place a part or a release that is still at the old one."""
+        """Update the location of a claim part or a release, if it is still at the old location."""
         self._db.execute(
             f"""UPDATE {_POINTING[kind]} SET segment = ?, offset = ?
                 WHERE digest = ? AND segment = ? AND offset = ?""",
@@ -181,7 +181,7 @@ class ClaimRows:
             self._tallies.landed(new)
 
     def drop(self, condition: str, values: tuple[apsw.SQLiteValue, ...]) -> None:
-        """Forget the claim parts that meet a condition, and that they cover anything."""
+        """Delete the claim parts that match an SQL condition, together with their references to blocks."""
         parts = list(
             self._db.execute(
                 f"SELECT part, owner, segment, offset, length, item, items FROM parts WHERE {condition}", values
@@ -206,9 +206,9 @@ class ClaimRows:
             self._blocks.uncovered(numbers)
 
     def lose(self, condition: str, values: tuple[apsw.SQLiteValue, ...]) -> None:
-        """The records of the claim parts and releases that meet a condition are lost or damaged.
+        """Mark the records of the claim parts and releases that match an SQL condition as lost.
 
-        Parts that keep nothing are forgotten at once: they are not needed again.
+        Lost parts that protect nothing are deleted at once, because they need not be fetched again.
         """
         rows = self._db.execute(f"SELECT part, owner, segment, offset, length FROM parts WHERE {condition}", values)
         for part, owner, *place in [row for row in rows if row[2]]:
@@ -222,11 +222,13 @@ class ClaimRows:
         self.drop_spent()
 
     def drop_spent(self) -> None:
-        """Forget the lost parts that keep nothing any more, whatever time it is."""
+        """Delete the lost claim parts that are fully released, never had a retention period, and have no stored
+        block.
+        """
         self.drop(_LOST_AND_SPENT, ())
 
     def _point(self, table: str, column: str, number: int, place: Place) -> None:
-        """The record of a lost part or release is at this place now."""
+        """Store the new location of a lost claim part or release that was written again."""
         self._db.execute(
             f"UPDATE {table} SET segment = ?, offset = ?, length = ? WHERE {column} = ?",
             (place.segment, place.offset, place.length, number),
@@ -234,12 +236,12 @@ class ClaimRows:
         self._tallies.landed(place)
 
     def _not_theirs(self, numbers: array[int], owner: int) -> tuple[int, int]:
-        """Of the blocks that are here, those that no part of the owner covers: how many, and their bytes."""
+        """Return the number and total bytes of the given stored blocks that no claim part of the owner covers."""
         ((blocks, size),) = list(self._db.execute(_NOT_THEIRS, (apsw.carray(numbers), owner)))
         return blocks, size
 
     def _count_unknown(self, claims: Sequence[bytes], owner: int) -> int:
-        """Return of how many of an owner's claims neither a part nor a release is here."""
+        """Count the given claims of an owner for which the index has neither a claim part nor a release."""
         ((count,),) = list(self._db.execute(_UNKNOWN, (apsw.carray(tuple(claims)), owner)))
         return int(count)
 

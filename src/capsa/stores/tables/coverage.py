@@ -1,4 +1,4 @@
-"""Tell which claims keep a block."""
+"""Query which claims protect which blocks."""
 
 from __future__ import annotations
 
@@ -55,14 +55,16 @@ SELECT claim FROM carray(?) AS asked CROSS JOIN releases ON claim = asked.value
 
 
 class Coverage:
-    """The claims on blocks, over any connection."""
+    """Read-only index queries about claims and the blocks that they protect."""
 
     def __init__(self, connection: apsw.Connection, ids: IdMap) -> None:
         self._db = connection
         self._ids = ids
 
     def claims_on(self, blocks: Sequence[BlockId], owner: OwnerId) -> dict[BlockId, set[ClaimId]]:
-        """Return the claims on those of `blocks` that are here or damaged, and that only an owner's claims keep."""
+        """Return the claims on each given block that is stored or damaged, and that only this owner's claims
+        protect.
+        """
         numbers = array("q", self._ids.find(blocks).values())
         found, others = defaultdict[BlockId, set[ClaimId]](set), set[BlockId]()
         for block, signer, claim in self._db.execute(_KEPT, (apsw.carray(numbers),)) if numbers else ():
@@ -72,35 +74,41 @@ class Coverage:
         return {block: claims for block, claims in found.items() if block not in others}
 
     def covering(self, blocks: Sequence[BlockId], owner: OwnerId) -> list[tuple[BlockId, ClaimId]]:
-        """Return each of `blocks`, here or not, with each of an owner's claims on it that is not released."""
+        """Return a (block, claim) pair for each unreleased claim of an owner on the given blocks, stored or not."""
         numbers = array("q", self._ids.find(blocks).values())
         return list(self._db.execute(_COVERING, (apsw.carray(numbers), owner))) if numbers else []
 
     def covered(self, blocks: Sequence[BlockId], owner: OwnerId) -> set[BlockId]:
-        """Return the blocks that `covering` would, without listing their claims. A pack may have thousands."""
+        """Return the given blocks, stored or not, on which an owner has an unreleased claim.
+
+        This is cheaper than `covering`, because a pack may have thousands of claims.
+        """
         numbers = array("q", self._ids.find(blocks).values())
         return {row[0] for row in self._db.execute(_COVERED, (apsw.carray(numbers), owner))} if numbers else set()
 
     def retained(self, blocks: Sequence[BlockId], now: float) -> list[BlockId]:
-        """Return those of `blocks` that are here and that a claim retains at Unix time `now`, released or not."""
+        """Return the given blocks that are stored and within a claim's retention period at the Unix time `now`.
+
+        The claim may be released.
+        """
         numbers = array("q", self._ids.find(blocks).values())
         rows = self._db.execute(_RETAINED, (apsw.carray(numbers), now)) if numbers else ()
         retained = {row[0] for row in rows}
         return [block for block in blocks if block in retained]
 
     def claimants(self, claim: ClaimId | None) -> list[OwnerId]:
-        """Return the owners who have claims here, released or not, or who have this one."""
+        """Return the owners of the given claim, or of all stored claims if it is None. Released claims count, too."""
         return [OwnerId(row[0]) for row in self._db.execute(_CLAIMANTS, (claim,))]
 
     def open_claims(self, owner: OwnerId, after: bytes, limit: int) -> list[ClaimId]:
-        """Return the next claims of an owner that are not released, in order."""
+        """Return up to `limit` unreleased claims of an owner whose ids follow `after`, in order."""
         return [ClaimId(row[0]) for row in self._db.execute(_OPEN, (owner, after, limit))]
 
     def released(self, owner: OwnerId, claims: Sequence[ClaimId]) -> set[ClaimId]:
-        """Return those of an owner's claims of which a release is here."""
+        """Return the given claims of an owner for which a signed release is stored."""
         rows = self._db.execute(_RELEASED, (apsw.carray(tuple(claims)), owner)) if claims else ()
         return {claim for (claim,) in rows}
 
     def ended_claims(self, owner: OwnerId, after: bytes, limit: int) -> list[ClaimId]:
-        """Return the next claims of an owner that ended, though no release is here, in order."""
+        """Return up to `limit` claims of an owner that were ended without a signed release, in order after `after`."""
         return [ClaimId(row[0]) for row in self._db.execute(_ENDED, (owner, after, limit))]

@@ -1,8 +1,8 @@
-"""Note whether the index may have lost claims that it cannot name, and delay deletion then.
+"""Record that claims may have been lost without a trace, and delay garbage collection in that case.
 
-A rebuilt index knows only the claim parts in the segments that are left. So blocks that nothing seems to keep may be
-claimed by a part that is lost. Their time as pending, or in the bin, therefore begins anew. Before it ends, other nodes
-have returned such parts, or the owner has noticed.
+A rebuilt index knows only the claim parts in the surviving segments, so a block that seems unclaimed may belong to a
+lost part. The grace periods of pending blocks and of blocks in the bin therefore start again. That gives other nodes
+time to send the lost parts back, or the owner time to notice.
 """
 
 from __future__ import annotations
@@ -12,10 +12,10 @@ from typing import Final
 import apsw
 
 _DOUBTED: Final = b"\0"
-"""Stands for a claim that may be lost, as the claim under which a block is pending. No claim has this id."""
+"""The placeholder claim id under which blocks are pending whose real claim may be lost. No real claim has this id."""
 _RENEW: Final = (
     "UPDATE pending SET came = :now WHERE came < :now",
-    # What is covered by released claims alone, or waits for a claim: one of the parts that are lost may cover it, too.
+    # A lost part may also cover the blocks that are pending, or whose known claims are all released.
     """INSERT OR IGNORE INTO pending SELECT number, :claim, :now FROM (
             SELECT number FROM candidates CROSS JOIN cover USING (item) UNION SELECT number FROM pending
         ) CROSS JOIN blocks USING (number) WHERE segment <> 0
@@ -27,23 +27,23 @@ _RENEW: Final = (
 
 
 class Doubts:
-    """The table's one row; everything within a transaction."""
+    """The index's flag that says that unknown claims may have been lost. Change it only within a transaction."""
 
     def __init__(self, connection: apsw.Connection) -> None:
         self._db = connection
 
     def open(self) -> None:
-        """Note that unknown claims may be lost. A new index begins so."""
+        """Record that unknown claims may have been lost. A new index starts with this flag set."""
         self._db.execute("UPDATE doubts SET open = 1 WHERE open = 0")
 
     @property
     def is_open(self) -> bool:
-        """Whether there is a doubt that was not answered yet."""
+        """Whether claims may have been lost, and the grace periods have not been restarted since."""
         ((is_open,),) = list(self._db.execute("SELECT open FROM doubts"))
         return bool(is_open)
 
     def renew(self, now: int) -> None:
-        """Let the time of all pending blocks, and of those in the bin, begin at Unix time `now`."""
+        """Restart the grace periods of all unclaimed and binned blocks at the Unix time `now`, and clear the flag."""
         ((segments,),) = list(self._db.execute("SELECT count(*) FROM segments"))
         for statement in _RENEW:
             self._db.execute(statement, {"now": now, "claim": _DOUBTED})

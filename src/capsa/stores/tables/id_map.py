@@ -24,7 +24,7 @@ import apsw
 from capsa.stores.tables.schema import ID_TIERS, NUMBER_BITS
 
 TIERS: Final = (12 * 1024, 128 * 1024, 1536 * 1024)
-"""About how many rows each tier but the last may come to hold."""
+"""The approximate capacity, in rows, of each tier of the id map except the largest."""
 
 NUMBER_MAX: Final = (1 << NUMBER_BITS) - 1
 """The highest number that a block can have."""
@@ -41,22 +41,22 @@ _BITS: Final = 27
 _ROW_SIZE: Final = 1024
 _ROWS: Final = (1 << _BITS) // (8 * _ROW_SIZE)
 _ROW_SHIFT: Final = 63 - _BITS + 13
-"""From a key of the map to the row that has its bit."""
+"""The right shift that turns a key of the id map into the number of the bitmap row that contains its bit."""
 
 
 def range_of(identifier: bytes) -> int:
-    """Where the keys of an id begin; they end `NUMBER_MAX` above."""
+    """Return the lowest key that a block id can have in the id map. Its actual key is this plus its row number."""
     return int.from_bytes(identifier[:4]) >> 2 << NUMBER_BITS
 
 
 class IdMap:
-    """The map as any connection reads it. Asking needs a transaction, since several tables are looked through."""
+    """A read-only map from block ids to row numbers. Use it within a transaction, since it reads several tables."""
 
     def __init__(self, connection: apsw.Connection) -> None:
         self._db = connection
 
     def find(self, ids: Iterable[bytes]) -> dict[bytes, int]:
-        """The numbers of those ids that have one."""
+        """Return the row number of each given block id that the index knows."""
         return self._look_up(asked) if (asked := set(ids)) else {}
 
     def _look_up(self, asked: set[bytes]) -> dict[bytes, int]:
@@ -70,7 +70,7 @@ class IdMap:
 
 
 class IdFilter:
-    """Tells most new block ids without a look at the map: a bitmap with one bit for each of 2^27 ranges of ids.
+    """A bitmap that rules out most unknown block ids without a lookup. It has one bit for each of 2^27 id ranges.
 
     Its sixteen megabytes are read on first use. They are mapped, so that pages on which no bit is set take no memory.
 
@@ -87,19 +87,22 @@ class IdFilter:
         self._bits: mmap | None = None
 
     def possible(self, ids: Iterable[bytes]) -> set[bytes]:
-        """Those of the ids that the map may have."""
+        """Return the given ids that may be in the id map. All others are certainly not in it."""
         bits = self._bits or self._load()
         return {one for one in ids if bits[(first := int.from_bytes(one[:4])) >> 8] >> (first >> 5 & 7) & 1}
 
     def add(self, ids: Iterable[bytes]) -> None:
-        """The ids come into the map."""
+        """Set the bits of ids that are being added to the id map."""
         bits = self._bits or self._load()
         for identifier in ids:
             first = int.from_bytes(identifier[:4])
             bits[first >> 8] |= 1 << (first >> 5 & 7)
 
     def write(self, source: str, among: tuple[int, int]) -> None:
-        """What comes next into the largest tier are the keys of a table and condition."""
+        """Store the bitmap rows for the keys that are about to move into the id map's largest tier.
+
+        `source` is the SQL table and condition that select the keys, and `among` has the condition's parameters.
+        """
         bits = self._bits or self._load()
         rows = [row for (row,) in self._db.execute(f"SELECT DISTINCT key >> {_ROW_SHIFT} FROM {source}", among)]
         self._db.executemany(
@@ -121,7 +124,7 @@ class IdFilter:
 
 
 class WritableIdMap(IdMap):
-    """The map as the one writer keeps it, remembering what it found last; everything within a transaction.
+    """The writer's map from block ids to row numbers, with a cache of recent lookups. Use it within a transaction.
 
     Call `forget` after a transaction is rolled back.
     """
@@ -137,7 +140,7 @@ class WritableIdMap(IdMap):
 
     def find(self, ids: Iterable[bytes]) -> dict[bytes, int]:
         asked = set(ids)
-        # Not by differences of sets: those go through all that is remembered, however little is asked.
+        # A set difference would be slower here, because it iterates over the whole cache even for a few ids.
         if unsure := {one for one in asked if one not in self._known and one not in self._absent}:
             if len(self._known) + len(self._absent) > _REMEMBERED_MAX:
                 self._known.clear()
@@ -149,7 +152,7 @@ class WritableIdMap(IdMap):
         return {one: self._known[one] for one in asked if one in self._known}
 
     def add(self, numbers: dict[bytes, int]) -> None:
-        """Take in ids that had no number."""
+        """Add new block ids with their row numbers."""
         self._filter.add(numbers)
         keys = array("q", sorted(range_of(identifier) | number for identifier, number in numbers.items()))
         self._db.execute(f"INSERT INTO {ID_TIERS[0]} SELECT value FROM carray(?)", (apsw.carray(keys),))
@@ -166,7 +169,7 @@ class WritableIdMap(IdMap):
             self._known.pop(identifier, None)
 
     def fold(self) -> None:
-        """Move as much down the tiers as the rows that were added since the last time ask for."""
+        """Merge a key range of each tier into the next larger tier, in proportion to the rows added since last time."""
         if not self._added:
             return
         for tier in reversed(range(len(self._tiers))):
@@ -186,7 +189,7 @@ class WritableIdMap(IdMap):
         self._db.execute("INSERT OR REPLACE INTO folds VALUES (?, ?)", (tier, stop % _KEYS))
 
     def forget(self) -> None:
-        """What was remembered may not have happened."""
+        """Discard the cached lookups after a transaction was rolled back."""
         self._known.clear()
         self._absent.clear()
         self._added = 0

@@ -69,7 +69,7 @@ _LISTINGS: Final = (
 
 
 class Place(Struct, frozen=True):
-    """Where a payload lies: segment number, offset of its first byte, length in bytes."""
+    """The location of a record's payload: its segment's number, and its offset and length in bytes."""
 
     segment: int
     offset: int
@@ -77,29 +77,32 @@ class Place(Struct, frozen=True):
 
 
 class SegmentLoad(Struct, frozen=True):
-    """What a segment carries: `size` bytes up to its frontier, `live` of them in records that the index points to.
-
-    `live` counts blocks, claim parts and releases with their headers and padding. Nothing is appended once `sealed`.
-    """
+    """How much of a segment is still in use, by which compaction chooses its segments."""
 
     number: int
     size: int
+    """The number of committed bytes in the segment."""
     live: int
+    """The bytes of the blocks, claim parts and releases that the index points to, with their headers and padding."""
     sealed: bool
+    """Whether the segment is complete, so that nothing is appended to it any more."""
 
 
 class Listed(Struct, frozen=True):
-    """A record that the index points to; `position` is where a listing goes on behind it."""
+    """A block, claim part or release in a listing of all indexed records."""
 
     position: int
+    """The cursor with which the listing continues after this record."""
     kind: RecordKind
     id: bytes
     place: Place
 
 
 def _checked(cursor: apsw.Cursor, row: tuple[apsw.SQLiteValue, ...]) -> tuple[apsw.SQLiteValue, ...]:
-    """A row as it was read. An index answers in numbers and bytes alone; `apsw.CorruptError` for anything else, into
-    which damage may turn them without SQLite's noticing."""
+    """Return a database row unchanged, or raise `apsw.CorruptError` if a value is neither an integer nor bytes.
+
+    The index stores only these two types. Damage can turn them into others without SQLite noticing.
+    """
     for value in row:
         if value.__class__ is not int and value.__class__ is not bytes:
             raise apsw.CorruptError("the index holds what is neither a number nor bytes")
@@ -107,7 +110,7 @@ def _checked(cursor: apsw.Cursor, row: tuple[apsw.SQLiteValue, ...]) -> tuple[ap
 
 
 class Queries:
-    """Questions to the index; each answers from what is committed, as of one moment."""
+    """Read-only queries of a segment store's index. Each one sees a consistent snapshot of the committed data."""
 
     def __init__(self, connection: apsw.Connection, ids: IdMap | None = None) -> None:
         self._db = connection
@@ -117,16 +120,16 @@ class Queries:
         self.coverage = Coverage(connection, self._ids)
 
     def close(self) -> None:
-        """Let go of the connection."""
+        """Close the database connection."""
         self._db.close()
 
     def place(self, block: BlockId) -> Place | None:
-        """Where a block lies."""
+        """Return a block's location; None if the block is not stored."""
         row = self._db.execute(_PLACE, (range_of(block), block)).fetchone()
         return Place(*row) if row else None
 
     def places(self, blocks: Collection[BlockId]) -> dict[bytes, Place]:
-        """Where those of `blocks` lie that are here."""
+        """Return the location of each given block that is stored."""
         with self._snapshot():
             numbers = self._ids.find(blocks)
             if not numbers:
@@ -137,7 +140,7 @@ class Queries:
             return {identifier: Place(*place) for identifier, *place in rows}
 
     def extents(self, blocks: Collection[BlockId]) -> dict[int, int]:
-        """The segments in which any of `blocks` lie, each with the offset at which the last of them ends."""
+        """Return the segments that contain any of the blocks, each with the offset at which the last of them ends."""
         with self._snapshot():
             numbers = array("q", sorted(self._ids.find(blocks).values()))
             sql = """SELECT segment, max(offset + length) FROM carray(?) AS asked
@@ -145,33 +148,38 @@ class Queries:
             return dict(self._db.execute(sql, (apsw.carray(numbers),))) if numbers else {}
 
     def lying(self, segment: int, behind: int, limit: int) -> list[tuple[int, int, int]]:
-        """Up to `limit` blocks that lie in a segment and whose number is above `behind` (0: all), by number: that
-        number, the offset of the payload, and its length in bytes."""
+        """Return (row number, payload offset, length) for up to `limit` blocks in a segment, ordered by row number.
+
+        `behind` is the row number after which to continue, or 0 to start.
+        """
         return list(self._db.execute(_LYING, (segment, behind, limit)))
 
     def part_place(self, digest: bytes) -> Place | None:
-        """Where a claim part lies."""
+        """Return the location of a claim part; None if it is unknown or lost."""
         return self._place("SELECT segment, offset, length FROM parts WHERE digest = ? AND segment <> 0", digest)
 
     def note_place(self, digest: bytes) -> Place | None:
-        """Where a release lies."""
+        """Return the location of a signed release; None if it is unknown or lost."""
         return self._place("SELECT segment, offset, length FROM notes WHERE digest = ? AND segment <> 0", digest)
 
     def notes_ending(self, owner: OwnerId, claims: Sequence[ClaimId], limit: int) -> list[bytes]:
-        """Digests of up to `limit` releases that end claims of this owner."""
+        """Return the digests of up to `limit` stored releases that end the given claims of an owner."""
         sql = """SELECT DISTINCT digest FROM carray(?) AS asked CROSS JOIN releases ON claim = asked.value
             CROSS JOIN notes USING (note) WHERE releases.owner = (SELECT owner FROM owners WHERE id = ?)
             AND segment <> 0 LIMIT ?"""
         return self._column(sql, apsw.carray(tuple(claims)), owner, limit) if claims else []
 
     def missing(self, blocks: Sequence[BlockId]) -> list[BlockId]:
-        """Those of `blocks` that are not here."""
+        """Return the given blocks that are not stored."""
         here = self._those(blocks, "segment <> 0")
         return [block for block in blocks if block not in here]
 
     def unheld(self, claim: ClaimId, blocks: Sequence[BlockId], now: int) -> list[BlockId]:
-        """Those of `blocks` that lie in the bin, or are neither covered by a part of `claim` nor pending under it for
-        less than `PENDING_RENEWED_SECONDS` at Unix time `now`."""
+        """Return the given blocks that a put must mark as pending for `claim` at the Unix time `now`.
+
+        A block needs no new mark if it is outside the bin, and either a part of the claim covers it or its mark for the
+        claim is younger than `PENDING_RENEWED_SECONDS`.
+        """
         held = self._those(
             blocks,
             f"""NOT {_BINNED} AND ({_COVERED_BY_CLAIM} OR EXISTS (
@@ -183,12 +191,12 @@ class Queries:
         return [block for block in blocks if block not in held]
 
     def claimed(self, blocks: Sequence[BlockId]) -> list[BlockId]:
-        """Those of `blocks` that are here and covered by a claim that is not released."""
+        """Return the given blocks that are stored and covered by an unreleased claim."""
         claimed = self._those(blocks, f"segment <> 0 AND {is_covered('released = 0')}")
         return [block for block in blocks if block in claimed]
 
     def parts(self, owner: OwnerId | None) -> list[bytes]:
-        """Digests of the claim parts here."""
+        """Return the digests of an owner's stored claim parts, or of all owners' parts if `owner` is None."""
         if owner is None:
             return self._column("SELECT digest FROM parts WHERE segment <> 0 ORDER BY digest")
         sql = """SELECT digest FROM parts WHERE segment <> 0 AND owner = (SELECT owner FROM owners WHERE id = ?)
@@ -196,13 +204,13 @@ class Queries:
         return self._column(sql, owner)
 
     def released_in(self, digest: bytes) -> list[ClaimId]:
-        """Those claims of a claim part that were released."""
+        """Return the released claims of the claim part with the given digest."""
         sql = """SELECT items.claim FROM parts CROSS JOIN items ON items.item >= parts.item
             AND items.item < parts.item + parts.items WHERE digest = ? AND released <> 0"""
         return [ClaimId(row[0]) for row in self._db.execute(sql, (digest,))]
 
     def parts_sharing(self, digest: bytes, blocks: Sequence[BlockId]) -> list[bytes]:
-        """Digests of the same owner's other claim parts, here or lost, that keep any of these blocks."""
+        """Return the digests of the same owner's other claim parts, stored or lost, that protect any of the blocks."""
         with self._snapshot():
             numbers = array("q", self._ids.find(blocks).values())
             sql = """SELECT DISTINCT cover.item FROM parts AS mine CROSS JOIN carray(?2) AS asked
@@ -216,33 +224,39 @@ class Queries:
             return [other for other, first, end in parts if bisect_left(items, first) < bisect_left(items, end)]
 
     def parts_keeping(self, owner: OwnerId, blocks: Sequence[BlockId]) -> list[bytes]:
-        """Digests of an owner's claim parts, among which are all that keep any of these blocks."""
+        """Return the digests of an owner's claim parts that protect any of the blocks, and possibly one other part."""
         sql = "SELECT digest FROM parts WHERE owner = (SELECT owner FROM owners WHERE id = ?) LIMIT 1"
         any_part = [row[0] for row in self._db.execute(sql, (owner,))]
         return [*any_part, *self.parts_sharing(any_part[0], blocks)] if any_part else []
 
     def lost_parts(self) -> list[bytes]:
-        """Digests of the claim parts whose records are lost or damaged."""
+        """Return the digests of the claim parts whose records are lost or damaged."""
         return self._column("SELECT digest FROM parts WHERE segment = 0 ORDER BY digest")
 
     def collectable(self, now: float, *, retained: bool, limit: int) -> list[BlockId]:
-        """Blocks that nothing keeps at Unix time `now`, outside the bin."""
+        """Return up to `limit` blocks outside the bin that no claim or grace period protects at the Unix time `now`.
+
+        If `retained` is False, blocks that ever had a retention period are left out.
+        """
         rows = self._db.execute(_COLLECTABLE, {"now": now, "retained": retained, "limit": limit})
         return sorted(BlockId(row[0]) for row in rows)
 
     def binned(self, before: float, *, retained: bool, limit: int) -> list[BlockId]:
-        """Blocks that lie in the bin since Unix time `before`."""
+        """Return up to `limit` blocks that were moved to the bin at the Unix time `before` or earlier.
+
+        If `retained` is False, blocks that ever had a retention period are left out.
+        """
         sql = f"""SELECT id FROM bin CROSS JOIN blocks USING (number)
             WHERE since <= :before AND (:retained OR NOT {_RETAINED}) LIMIT :limit"""
         rows = self._db.execute(sql, {"before": before, "retained": retained, "limit": limit})
         return sorted(BlockId(row[0]) for row in rows)
 
     def in_bin(self, blocks: Sequence[BlockId]) -> list[tuple[BlockId, int]]:
-        """Those of `blocks` that lie in the bin, each with the Unix time since when."""
+        """Return the given blocks that are in the bin, each with the Unix time at which it was moved there."""
         return self._times(blocks, "SELECT number, since FROM {asked} CROSS JOIN bin ON number = asked.value")
 
     def held(self, claim: ClaimId, blocks: Sequence[BlockId]) -> list[tuple[BlockId, int]]:
-        """Those of `blocks` that are pending under `claim`, each with the Unix time when it came under it."""
+        """Return the given blocks that are pending for `claim`, each with the Unix time at which that began."""
         return self._times(
             blocks,
             "SELECT number, came FROM {asked} CROSS JOIN pending ON number = asked.value AND claim = :claim",
@@ -250,7 +264,7 @@ class Queries:
         )
 
     def pending_under(self, claims: Sequence[ClaimId], limit: int) -> list[BlockId]:
-        """Up to `limit` blocks that are pending under any of these claims, here or not."""
+        """Return up to `limit` blocks, stored or not, that are pending for any of the given claims."""
         if not claims:
             return []
         sql = """SELECT DISTINCT id FROM pending CROSS JOIN blocks USING (number)
@@ -258,18 +272,20 @@ class Queries:
         return [BlockId(row[0]) for row in self._db.execute(sql, (apsw.carray(tuple(claims)), limit))]
 
     def kept(self, blocks: Sequence[BlockId], now: float) -> list[BlockId]:
-        """Those of `blocks` that are here and that something keeps at Unix time `now`."""
+        """Return the given blocks that are stored, and protected by a claim or a grace period at the Unix time
+        `now`.
+        """
         kept = self._those(blocks, f"segment <> 0 AND {_KEPT}", now=now)
         return [block for block in blocks if block in kept]
 
     def arranged(self, blocks: Sequence[BlockId]) -> list[BlockId]:
-        """`blocks` as the index has them behind each other, those without a row last: neighbours share its pages."""
+        """Sort blocks by their row numbers, with unknown blocks last, so that a batch touches few database pages."""
         with self._snapshot():
             numbers = self._ids.find(blocks)
         return sorted(blocks, key=lambda block: numbers.get(block, _PARTS_FROM))
 
     def stats(self, without: OwnerId | None) -> StoreStats:
-        """Counts and sizes; with `without`, of blocks and claims that are not that owner's."""
+        """Return the number and size of the stored blocks and claims. `without` names an owner to leave out."""
         ((blocks, size, binned, binned_size),) = self._db.execute("SELECT * FROM totals")
         claims = parts_size = 0
         rows = self._db.execute("SELECT id, blocks, size, claims, parts_size FROM owners")
@@ -282,12 +298,15 @@ class Queries:
         return StoreStats(blocks, size, claims, parts_size, binned, binned_size, recovered)
 
     def size_of(self, owner: OwnerId) -> int:
-        """Bytes of the blocks here that claim parts of an owner cover."""
+        """Return the total bytes of the stored blocks that an owner's claim parts cover."""
         row = self._db.execute("SELECT size FROM owners WHERE id = ?", (owner,)).fetchone()
         return int(row[0]) if row else 0
 
     def bin_shares(self, now: int) -> list[tuple[OwnerId, int, int]]:
-        """Each owner's bytes that nothing keeps at Unix time `now`, most first, and when the last went to the bin."""
+        """Return (owner, bytes, Unix time of the latest addition) for each owner's data in the bin, largest first.
+
+        Blocks that are unprotected at the Unix time `now`, but not in the bin yet, count as added now.
+        """
         sql = f"""SELECT owners.id, sum(length), max(since) FROM (
                 SELECT DISTINCT items.owner AS owner, number, length, coalesce(since, :now) AS since FROM (
                     SELECT number FROM bin UNION SELECT number FROM candidates CROSS JOIN cover USING (item)
@@ -297,21 +316,22 @@ class Queries:
         return [(OwnerId(owner), size, since) for owner, size, since in self._db.execute(sql, {"now": now})]
 
     def damaged(self, now: float | None = None, *, pending: bool = True) -> list[BlockId]:
-        """Blocks that were here and whose bytes turned out wrong; with `now`, those that something keeps then.
+        """Return the blocks that are marked as damaged.
 
-        Unless `pending`, only claims count for that.
+        If the Unix time `now` is given, only blocks that are still protected then are returned. If `pending` is False,
+        only a claim counts as protection, and the grace period of a pending block does not.
         """
         kept = "" if now is None else f"WHERE {_KEPT if pending else _CLAIMED}"
         rows = self._db.execute(f"SELECT id FROM rot CROSS JOIN blocks USING (number) {kept} ORDER BY id", {"now": now})
         return [BlockId(row[0]) for row in rows]
 
     def damaged_among(self, blocks: Sequence[BlockId]) -> list[BlockId]:
-        """Those of `blocks` that were here and whose bytes turned out wrong, or cannot be read."""
+        """Return the given blocks that are marked as damaged."""
         damaged = self._those(blocks, "EXISTS (SELECT 1 FROM rot WHERE rot.number = blocks.number)")
         return [block for block in blocks if block in damaged]
 
     def loads(self) -> list[SegmentLoad]:
-        """What each segment carries, by number, but for those that are out."""
+        """Return the total and the live size of each segment, ordered by number. Unreadable segments are left out."""
         rows = self._db.execute(
             """SELECT number, frontier, coalesce(live, 0), sealed FROM segments
                LEFT JOIN loads ON loads.segment = segments.number WHERE frontier > 0 ORDER BY number"""
@@ -319,12 +339,12 @@ class Queries:
         return [SegmentLoad(number, size, live, bool(sealed)) for number, size, live, sealed in rows]
 
     def segments_size(self) -> int:
-        """Bytes of all segments."""
+        """Return the total committed size of all segments in bytes."""
         ((size,),) = self._db.execute("SELECT coalesce(sum(abs(frontier)), 0) FROM segments")
         return int(size)
 
     def live(self, segment: int, records: Sequence[tuple[RecordKind, bytes, int]]) -> list[bool]:
-        """For each (kind, id, offset of the payload): is it that record of the segment that the index points to?"""
+        """Return, for each (kind, id, payload offset) of a record in a segment, whether the index points to it."""
         with self._snapshot():
             blocks = self.places([BlockId(identifier) for kind, identifier, _ in records if kind is RecordKind.BLOCK])
             places = [
@@ -337,7 +357,7 @@ class Queries:
         ]
 
     def signed_place(self, kind: RecordKind, identifier: bytes) -> Place | None:
-        """Where a claim part or a release lies; None for other kinds."""
+        """Return the location of a claim part or a release; None if it is not stored, or for other kinds of records."""
         match kind:
             case RecordKind.CLAIM:
                 return self.part_place(identifier)
@@ -347,7 +367,7 @@ class Queries:
                 return None
 
     def spent_parts(self, digests: Sequence[bytes], now: float) -> list[bytes]:
-        """Those of the claim parts that keep nothing any more at Unix time `now`.
+        """Return the digests of the given claim parts that no longer protect anything at the Unix time `now`.
 
         All claims of such a part are released and past their retention, and none of its blocks is here.
         """
@@ -365,10 +385,10 @@ class Queries:
         return [digest for digest in digests if digest in spent]
 
     def listed(self, position: int, limit: int) -> list[Listed]:
-        """Up to `limit` blocks, claim parts and releases behind `position` (0: from the beginning).
+        """Return up to `limit` stored blocks, claim parts and releases after the cursor `position`, which starts at 0.
 
-        The order is stable and close to that of the disk; what comes while a listing goes on is met by it or by the
-        next, and what stays is met by each.
+        The order is stable, and close to the order on the disk. A full pass returns every record that exists
+        throughout. A record that is added meanwhile appears in this pass or the next.
         """
         found: list[Listed] = []
         with self._snapshot():
@@ -391,7 +411,7 @@ class Queries:
                 self._db.execute("ROLLBACK")
 
     def _those(self, blocks: Collection[_Id], condition: str, **values: bytes | float) -> set[bytes]:
-        """Those of `blocks` that the index has a number for and whose row meets a condition."""
+        """Return the given blocks whose row in the table `blocks` matches an SQL condition."""
         if not blocks:
             return set()
         with self._snapshot():
@@ -404,7 +424,7 @@ class Queries:
             return {row[0] for row in self._db.execute(sql, {"numbers": asked, **values})}
 
     def _times(self, blocks: Sequence[BlockId], sql: str, **values: bytes) -> list[tuple[BlockId, int]]:
-        """Those of `blocks` for whose numbers a query has a row, each with the time in it."""
+        """Run a query that yields (row number, time) for the given blocks, and return (block id, time) pairs."""
         with self._snapshot():
             numbers = self._ids.find(blocks)
             if not numbers:

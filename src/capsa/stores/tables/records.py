@@ -14,13 +14,14 @@ from capsa.errors import FormatError
 from capsa.stores.tables.queries import Place
 
 Value: TypeAlias = ClaimPart | ReleaseNote | tuple[BlockId, ...] | None
-"""What a record's payload means: nothing more for a block, ids for a hold, a discard or the bin."""
+"""A decoded payload: a claim part, a release, the ids of a hold, discard or bin record, or None for a block."""
 
 Applied: TypeAlias = tuple[RecordHeader, Place, Value]
+"""A log record in the form that `Index.commit` takes: its header, its location and its decoded payload."""
 
 
 def value_of(header: RecordHeader, payload: bytes) -> Value:
-    """What an intact record's payload means; `IntegrityError` if it is nothing that we would have stored."""
+    """Decode an intact record's payload according to its kind. Raises `IntegrityError` if the payload is invalid."""
     match header.kind:
         case RecordKind.BLOCK:
             return None
@@ -35,12 +36,12 @@ def value_of(header: RecordHeader, payload: bytes) -> Value:
 
 
 def _network_of(signed: bytes) -> NetworkId:
-    """A store trusts what it has stored: of whatever network it is, only that it is undamaged matters here."""
+    """Return the network id in a signed value. A store accepts its own records, whichever network they belong to."""
     return NetworkId(decode_signed(signed).network)
 
 
 def runs_of_blocks(records: Sequence[Applied]) -> Iterator[Sequence[Applied]]:
-    """The records in order, neighbouring blocks together and every other one by itself."""
+    """Yield the records in order and in groups: consecutive blocks together, and every other record alone."""
     for is_block, run in groupby(records, lambda record: record[0].kind is RecordKind.BLOCK):
         if is_block:
             yield list(run)

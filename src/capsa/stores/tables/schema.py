@@ -1,8 +1,8 @@
 """The schema of a segment store's index, and its version.
 
-Blocks go by running numbers, in the order in which they are heard of, so that everything about neighbours lies
-together and grows at its end. The one map without order, from ids to numbers, has a module of its own
-(`capsa.stores.tables.id_map`). Totals are kept, never counted (`capsa.stores.tables.tallies`).
+Blocks get sequential row numbers in the order in which the index learns of them. The rows of blocks that arrive
+together are therefore adjacent, and tables grow at their ends. Only the map from ids to row numbers is in random order
+(`capsa.stores.tables.id_map`). Totals are updated with each change (`capsa.stores.tables.tallies`).
 """
 
 from __future__ import annotations
@@ -16,13 +16,13 @@ from capsa.errors import FormatError, HomeError
 DAMAGES: Final = (apsw.CorruptError, apsw.NotADBError, LookupError, OverflowError, TypeError, ValueError)
 """Errors of a damaged index: SQLite notices some damage; the rest shows as rows that capsa never writes."""
 ERRORS: Final = (apsw.Error, LookupError, OverflowError, TypeError, ValueError)
-"""All errors of the index, damaged or not."""
+"""All exception types that using the index can raise, whether or not the index is damaged."""
 VERSION: Final = 5
 
 ID_TIERS: Final = ("names0", "names1", "names2", "names3")
-"""The tiers of the map from ids to numbers, from the smallest, in which new ones go, to the largest."""
+"""The table names of the id map's tiers, from the smallest, which receives new ids, to the largest."""
 NUMBER_BITS: Final = 33
-"""How many bits of a key of the map are the number; those above are the first ones of the id."""
+"""How many low bits of a key in the id map hold a block's row number. The higher bits are a prefix of its id."""
 
 SCHEMA: Final = """
 CREATE TABLE segments (number INTEGER PRIMARY KEY, secret BLOB NOT NULL, frontier INTEGER NOT NULL,
@@ -74,7 +74,7 @@ INSERT INTO doubts VALUES (1, 0);
 
 
 def is_covered(condition: str) -> str:
-    """Return SQL for whether an item that meets a condition covers a row of `blocks`.
+    """Return an SQL expression that tests whether a claim item matching `condition` covers a row of `blocks`.
 
     The newest item is tried first: thousands of older ones may be released.
     """
@@ -83,7 +83,10 @@ def is_covered(condition: str) -> str:
 
 
 def check_version(connection: apsw.Connection) -> bool:
-    """Whether the database has the tables; `HomeError` if a newer capsa made them, `FormatError` if an older one."""
+    """Check the index's schema version, and return whether its tables already exist.
+
+    Raises `HomeError` for a newer version, and `FormatError` for an older one.
+    """
     version = int(connection.pragma("user_version"))
     if version > VERSION:
         raise HomeError("This store's index was written by a newer capsa.", "Update capsa on this computer.")

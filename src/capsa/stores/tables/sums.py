@@ -1,4 +1,7 @@
-"""Add up the ids of the blocks that each claim part has here, as `capsa.core.copies.inventories` says."""
+"""Compute a checksum of each claim part's stored block ids, with which nodes compare their inventories.
+
+`capsa.core.copies.inventories` defines the checksum.
+"""
 
 from __future__ import annotations
 
@@ -27,12 +30,10 @@ SELECT substr(blocks.id, 1, {ADDED_SIZE}) FROM items CROSS JOIN cover USING (ite
 
 
 class PartSum(Struct, frozen=True):
-    """The sum of those blocks of a claim part that are here, as far as claims are not released, and their number.
-
-    `position` is where a listing goes on behind the part.
-    """
+    """The number of a claim part's stored blocks, and the checksum of their ids. Released claims are left out."""
 
     position: int
+    """The cursor with which a listing continues after this claim part."""
     digest: bytes
     owner: OwnerId
     blocks: int
@@ -40,13 +41,16 @@ class PartSum(Struct, frozen=True):
 
 
 class SumRows:
-    """The sums of claim parts, over any connection."""
+    """Read-only index queries that compute the checksum of each claim part's stored block ids."""
 
     def __init__(self, connection: apsw.Connection) -> None:
         self._db = connection
 
     def behind(self, position: int) -> list[PartSum]:
-        """The next parts behind `position` (0: from the first), as many as take a few milliseconds; none at the end."""
+        """Return the checksums of the next claim parts after the cursor `position`, which starts at 0.
+
+        One call does a few milliseconds of work. The result is empty at the end.
+        """
         found: list[PartSum] = []
         blocks = 0
         for row in list(self._db.execute(_BEHIND, (position, _PARTS_MAX))):
@@ -57,7 +61,7 @@ class SumRows:
         return found
 
     def of(self, digests: Sequence[bytes]) -> list[int]:
-        """The sums of these parts; 0 for one that is not known here."""
+        """Return, for each claim part's digest, the checksum of its stored blocks' ids; 0 for an unknown part."""
         rows = list(self._db.execute(_ASKED, (apsw.carray(tuple(digests)),))) if digests else []
         sums = {part.digest: part.sum for part in (self._add_up(*row) for row in rows)}
         return [sums.get(digest, 0) for digest in digests]

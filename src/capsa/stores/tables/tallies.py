@@ -37,25 +37,28 @@ class _OwnerChange(Struct):
 
 
 class Tallies:
-    """What a transaction changes in the totals; `write` ends it, and `forget` if it is rolled back."""
+    """Accumulates one transaction's changes to the index's running totals.
+
+    Call `write` before the commit, or `forget` after a rollback.
+    """
 
     def __init__(self, connection: apsw.Connection) -> None:
         self._db = connection
         self.forget()
 
     def forget(self) -> None:
-        """Drop what was added up."""
+        """Discard the accumulated changes."""
         self.blocks = self.size_bytes = self.binned = self.binned_size_bytes = 0
         self._owners: defaultdict[int, _OwnerChange] = defaultdict(_OwnerChange)
         self._live: defaultdict[int, int] = defaultdict(int)
         self._spans: dict[int, tuple[int, int]] = {}
 
     def owner(self, owner: int) -> _OwnerChange:
-        """What changes of an owner's totals, to add to."""
+        """Return the accumulated changes to an owner's totals, for the caller to update in place."""
         return self._owners[owner]
 
     def landed(self, place: Place, number: int | None = None) -> None:
-        """The index points to this place now; for a block, with its `number`."""
+        """Add a newly indexed record to its segment's live bytes. For a block, `number` is its row number."""
         segment = place.segment
         self._live[segment] += record_size(place.length)
         if number is not None:
@@ -63,11 +66,11 @@ class Tallies:
             self._spans[segment] = (min(first, number), max(last, number))
 
     def left(self, place: Place) -> None:
-        """The index no longer points to this place."""
+        """Subtract a record that the index no longer points to from its segment's live bytes."""
         self._live[place.segment] -= record_size(place.length)
 
     def write(self) -> None:
-        """Bring the totals up to date."""
+        """Apply the accumulated changes to the totals in the database, and reset them."""
         changes = (self.blocks, self.size_bytes, self.binned, self.binned_size_bytes)
         if any(changes):
             self._db.execute(_TOTALS, changes)

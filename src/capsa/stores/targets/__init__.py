@@ -1,8 +1,11 @@
-"""Targets: `directory` makes a bucket of a folder, `contents` reads and writes a target's descriptor, `states`
-authenticates its states, and `store` is the store of one computer on it. With `tier`, the home's own store counts
-blocks that are only on a target.
-`parity` writes sidecars and spare states, and `correction` repairs what is read with the sidecars.
-`connections` has the interface of targets on servers, and closes idle connections.
+"""Storage on backup targets: disks, network shares and buckets that run no node.
+
+- `directory` presents a folder as a bucket, and `remote` does so for SFTP servers and rclone remotes.
+- `connections` has the interface of such remote targets, and closes their idle connections.
+- `contents` reads and writes a target's descriptor, and `states` reads and authenticates its state files.
+- `store` is one computer's block store on a target.
+- `tier` lets the local store account for blocks that exist only on a target.
+- `parity` writes parity files and spare states, and `correction` uses the parity files to repair reads.
 
 May use, of the packages beside it: `bucket`, `recovery`, `tables`, `wrappers`.
 """

@@ -22,7 +22,7 @@ class Remote(Protocol):
     """
 
     def bucket(self, folder: str = "") -> Bucket:
-        """Return the objects below a folder of the location, without sending a request."""
+        """Return a `Bucket` for a folder of this location, without sending a request."""
         ...
 
     async def close(self) -> None:

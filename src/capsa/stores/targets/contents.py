@@ -31,25 +31,26 @@ from capsa.stores.targets.connections import LoginError
 from capsa.stores.targets.directory import DriveError, OutOfReachError
 
 _LOOK_SECONDS: Final = 20.0
-"""A disk that sleeps needs some of them to spin up."""
+"""The timeout for reading a target's descriptor. It allows for a sleeping disk to spin up."""
 _COPY_SECONDS: Final = 50.0
-"""The limit for the descriptor's copy. The drive may still be busy with a bad sector in the descriptor."""
+"""The timeout for reading the descriptor's spare copy, while the drive may still be busy with a bad sector."""
 _OPTIONS: Final = {"'capsa up --store-credentials FILE'": "--credentials", "--store-": "--", "--store ": "the address "}
-"""The options of a store in a bucket that errors name, and those of a target in their place."""
+"""Replacements that turn the option names in a bucket store's error hints into those of a target."""
 
 
 class Borrowed(Struct, frozen=True):
-    """A temporary disk on which another node's store can be opened, and the statements that its home was made with."""
+    """A temporary view of another node's data directory, through which its store can be opened without changing it."""
 
     disk: Disk
     statements: tuple[bytes, ...] = ()
+    """The signed membership statements with which that data directory was created."""
 
 
 class Places(Protocol):
-    """How targets are reached on this computer. The simulated world implements it, too."""
+    """The interface that opens targets by their addresses and owns their connections. The simulation implements it."""
 
     def open(self, address: TargetAddress, folder: str = "") -> Bucket:
-        """Return the objects below a folder at an address; sends nothing. Raises `UsageError` for a bad address."""
+        """Return a `Bucket` for a folder of a target, without any request. Raises `UsageError` for a bad address."""
         ...
 
     async def elsewhere(self, address: TargetAddress) -> Sequence[TargetAddress]:
@@ -97,10 +98,11 @@ class Subfolder:
 
 
 async def read_descriptor(places: Places, address: TargetAddress, *, is_glance: bool = False) -> Descriptor | None:
-    """Return which target is at an address, or None; raises `BucketError`, and as `Descriptor.parse`.
+    """Read the descriptor file that identifies the target at an address; None if there is no target.
 
-    If the descriptor is damaged, unreadable or missing, its copy is looked for. The same holds if a drive, or a bucket
-    that may lag, does not deliver it in time, unless this `is_glance` at a place where no target is expected.
+    If the descriptor is damaged, unreadable or missing, its spare copy is read. On a drive or an eventually consistent
+    service, that also happens after a timeout. `is_glance` turns this off, for a quick probe where no target is
+    expected. Raises `BucketError`, and the errors of `Descriptor.parse`.
     """
     try:
         return await _read_descriptor(places.open(address), is_glance=is_glance)
