@@ -16,17 +16,17 @@ _log = logging.getLogger(__name__)
 
 
 class FloodGuard:
-    """Counts for each owner what all their devices ask of this node. Its own owner's may ask for anything."""
+    """Rate-limits requests per member, across all of a member's devices. This node's own owner is exempt."""
 
     def __init__(self, own: OwnerId, name_of: Callable[[OwnerId], str]) -> None:
-        """`name_of` returns the name of an owner."""
+        """Create the guard. `own` is this node's owner, and `name_of` looks up a member's name for log messages."""
         self._own = own
         self._name_of = name_of
         self._floods = Floods(RATES)
         self._logged: set[OwnerId] = set()
 
     def admits(self, value: Record | Head) -> bool:
-        """Whether to take in a new record or head now; it comes again with the next lists, or a newer one does."""
+        """Whether the rate limit allows accepting a node record or catalog head. Gossip redelivers a rejected one."""
         owner, work = (value.owner, Work.HEADS) if isinstance(value, Head) else (value.values.owner, Work.RECORDS)
         if owner == self._own or self._floods.admits(OwnerId(owner), work, loop_time()):
             return True
@@ -49,13 +49,13 @@ class FloodGuard:
             await asyncio.sleep(seconds)
 
     def crowding(self, owners: Iterable[OwnerId]) -> None:
-        """Log the owners who have no more room for statements or heads."""
+        """Log a warning, once each, about members who have used up their quota of statements or catalog heads."""
         for owner in owners:
             if owner != self._own:
                 self._log_once(owner)
 
     def slowed(self) -> dict[OwnerId, list[Work]]:
-        """Return who asked too much within a day, and of what."""
+        """Return the members who exceeded a rate limit in the last day, with the kinds of requests concerned."""
         return self._floods.slowed(loop_time())
 
     def _log_once(self, owner: OwnerId) -> None:

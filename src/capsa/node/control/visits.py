@@ -14,7 +14,7 @@ from capsa.node.peer_stack import PeerStack
 
 
 class VisitHandlers(Component):
-    """Answers a restore whose holders are not online together."""
+    """Handles the requests of a restore that must collect blocks from holders that are online at different times."""
 
     def __init__(self, context: NodeContext, peers: PeerStack) -> None:
         super().__init__(context)

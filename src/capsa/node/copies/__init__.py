@@ -1,16 +1,20 @@
-"""Keep every block at its number of copies. `capsa.core.copies` decides; `stack` puts these modules together.
+"""Replication: maintain the wanted number of copies of every block.
 
-`survey` finds out who holds blocks, by proof. `copy_sender` chooses receivers, sends, and collects receipts. The jobs
-use these two, and only say which claim parts are due, and why:
+The decisions are made in `capsa.core.copies`, and `stack` wires these modules together. `survey` finds the holders of
+blocks by asking for proofs of storage. `copy_sender` chooses receivers, uploads blocks and collects receipts. The
+background jobs build on these two, and only select the claim parts to work on:
 
-- `replicator`: this home's own, when they are put or under-replicated; `audit` finds the losses.
-- `orphans`: those whose home is gone. `last_copies`: those whose other holders are about to be asleep.
-- `rebalancer`: others' that are to leave this node. `offload`: this home's own that are to. Only these two delete.
+- `replicator` copies this node's own blocks, after a put or after `audit` has found a loss.
+- `orphans` repairs blocks whose owner's node is gone.
+- `last_copies` adds a copy of blocks whose holders will soon all be offline.
+- `rebalancer` moves other owners' blocks off this node, and `offload` drops the local copies of this node's own blocks.
+  Only these two jobs delete anything.
 
-`inventories` compares sums to find honest losses, `releases` tells holders of ended claims, and `claim_recovery`
-counts the parts that a home from a backup gets back. The parts of the owner's revoked computers are this home's own,
-too: `inheritance_search` finds them, and `inheritance` counts them. `census` watches those of all other computers.
-`last_count` remembers what a command found when it compared all these claims with the catalog.
+`inventories` compares checksums to find accidental losses, `damage` subtracts known losses from the copy counts, and
+`releases` tells holders about released claims. `claim_recovery` rebuilds the copy records after the data directory was
+restored from a backup. This node also takes over the claims of its owner's revoked computers: `inheritance_search`
+finds them, and `inheritance` tracks their copies. `census` monitors the claims of the owner's other computers.
+`last_count` stores the result of the last comparison of all these claims with the catalog.
 
 May use, of the packages beside it: `blocks`, `peers`, `state`.
 """

@@ -1,7 +1,7 @@
-"""Watch the holders of this home's copies: find those that are away too long, or came back without the blocks.
+"""Audit the holders of this node's blocks, to find those that have been offline too long or have lost blocks.
 
-What a holder gave a receipt for counts until then. The facts are in `capsa.node.state.copies`,
-`capsa.core.copies.holder_status` decides what they mean, and `capsa.node.copies.replicator` makes the missing copies.
+A copy with a receipt counts until such a finding. `capsa.node.state.copies` stores the records,
+`capsa.core.copies.holder_status` interprets them, and `capsa.node.copies.replicator` makes the missing copies.
 """
 
 from __future__ import annotations
@@ -36,22 +36,28 @@ from capsa.runtime import Signal, wait_at_most
 
 _log = logging.getLogger(__name__)
 _KEEP_SECONDS: Final = 60.0
-"""How often the nodes that are away are recorded."""
+"""How often the list of offline nodes is saved to disk."""
 _SEEN_SECONDS: Final = 600.0
-"""By how much the time may be off at which a node was heard last, after this one was killed."""
+"""How often the last-seen times of online nodes are saved, and so how stale they can be after a crash."""
 _SAMPLED: Final = 16
-"""Parts, and blocks of each, that a holder proves each time: a loss of 2 % hides with less than 1 % probability."""
+"""The number of claim parts sampled in an audit, and of blocks sampled in each.
+
+A loss of 2% of a holder's blocks goes unnoticed with a probability below 1%.
+"""
 _SAMPLED_IF_METERED: Final = 2
-"""The same for a store in a bucket, which finds lost objects by listing them. More would exceed daily free quotas."""
+"""The smaller audit sample for a holder whose store is a bucket, so that it stays within daily free quotas.
+
+Such a holder finds lost objects itself, by listing the bucket.
+"""
 _TRIES_MAX: Final = 100
-"""How often a node is asked that has just started, and adds up its sums."""
+"""How many times to ask for inventory checksums while a node that has just started is still computing them."""
 _RENEWED_AT_ONCE: Final = 16
 _AT_ONCE: Final = 64
-"""Parts that are counted anew in one transaction: puts go on in between."""
+"""The number of claim parts recounted in one transaction. Puts can proceed between the transactions."""
 
 
 class Auditor(Component):
-    """Keeps the record of this home's copies true."""
+    """Periodically asks the holders of this node's blocks for proofs of storage, and corrects the copy records."""
 
     def __init__(
         self,
@@ -77,20 +83,20 @@ class Auditor(Component):
         self._comparer = InventoryComparer(context, peers)
         self._begun = False
         self._rule: CopyRule | None = None
-        """The rule by which all parts are counted."""
+        """The replication setting for which all copy counts are up to date; None until a recount has finished."""
         self._renewing = asyncio.Lock()
         self._comparing_rules = asyncio.Lock()
         self._has_new_rule = False
-        """Whether the last comparison with the stored rule found a difference. Each start of the node makes one."""
+        """Whether the replication setting differed from the stored one at the last check, which runs at every start."""
         self._gone = set[tuple[NodeId, HolderStatus]]()
         self._recounted = asyncio.Event()
         self._met: set[NodeId] = set()
-        """The nodes that opened a session since they were asked last."""
+        """The nodes that have reconnected since their last audit."""
         self._first_heard: set[NodeId] = set()
-        """The nodes whose first answer this node has tried to record."""
+        """The nodes for which this node has already tried to save that they were seen for the first time."""
         self._asked_at: dict[NodeId, float] = {}
         self._audited: set[NodeId] = set()
-        """The nodes that are being asked: a loss that two audits find at the same time would count twice."""
+        """The nodes that are being audited now. Two concurrent audits of one node would count a loss twice."""
         self._audits = 0
         """How many audits are under way, including the comparisons that follow them."""
         self._audit_ended = Signal()
@@ -103,7 +109,7 @@ class Auditor(Component):
         self._met.add(node)
 
     async def run(self) -> None:
-        """Watch until cancelled."""
+        """Run the audits and record which nodes are online, until cancelled."""
         async with self._group:
             self._group.create_task(self._keep_presence())
             worker = PeriodicWorker(self._look, pause=None, log=_log, failure="could not check copies")
@@ -134,7 +140,10 @@ class Auditor(Component):
     # --- what was signed before copies were counted
 
     async def _adopt(self) -> None:
-        """Count the copies of earlier puts. The nodes that should hold them are assumed to, until they are asked."""
+        """Create the copy records for claims that were stored before copies were tracked.
+
+        The nodes that placement selects are assumed to hold the blocks until they are audited.
+        """
         if await self._on_disk(self._copies.are_counted):
             return
         parts = await self._storage.store.parts(self._config.owner)
@@ -159,7 +168,10 @@ class Auditor(Component):
     # --- how many copies are wanted
 
     async def follow_rule(self) -> None:
-        """Count all parts anew if the owner has chosen another number of copies; after a crash, from the beginning."""
+        """Recount all claims if the owner has changed the wanted number of copies.
+
+        An interrupted recount starts over.
+        """
         async with self._renewing:
             while (rule := self._storage.copy_rule(self._config.owner)) != self._rule:
                 self._rule = None
@@ -177,7 +189,7 @@ class Auditor(Component):
     # --- which nodes count
 
     async def _look(self) -> None:
-        """Count anew the copies of nodes that were lost or came back, and audit the nodes that are due."""
+        """Recount the copies on nodes that were lost or have come back, and start the audits that are due."""
         if not self._begun:
             await self._begin()
         gone = self._long_absent()
@@ -211,9 +223,9 @@ class Auditor(Component):
         self._group.create_task(self._confirm(node))
 
     async def catch_up(self) -> bool:
-        """Wait a moment if copies still count on a node that is lost or revoked; return whether none do.
+        """Wait briefly for the copies on lost or revoked nodes to be discounted; return whether the counts are current.
 
-        False, too, while they are counted anew for another number of copies.
+        Also returns False during a recount for a changed number of copies.
         """
         if not self._long_absent() <= self._gone:
             self._recounted.clear()
@@ -239,7 +251,7 @@ class Auditor(Component):
         return self._asked_at.get(node, -math.inf) + pause
 
     async def _recount(self, node: NodeId) -> None:
-        """Count the copies of the parts that a node has blocks of once more."""
+        """Recompute the copy counts of all claim parts of which a node holds blocks."""
         parts = await self._on_disk(self._copies.parts_of, node)
         await self._in_batches([part.digest for part in parts], self._copies.recount)
         if parts:
@@ -248,17 +260,17 @@ class Auditor(Component):
     async def _in_batches(
         self, parts: Sequence[bytes], count: Callable[[Sequence[bytes], Mapping[NodeId, HolderStatus]], None]
     ) -> None:
-        """Have these parts counted, a few at a time: puts go on in between."""
+        """Apply a recount function to claim parts in batches, so that puts can proceed, then schedule their repair."""
         for some in batched(parts, _AT_ONCE):
             await self._on_disk(count, some, self._liveness.holders())
         self._replicator.check(parts)
 
     async def given_up(self, node: NodeId, part: bytes, indexes: Sequence[int], *, at_once: bool = True) -> None:
-        """Note that a node says it no longer holds these blocks of a part.
+        """Record that a holder is deleting the given blocks of a claim part, and arrange for replacement copies.
 
-        Others proved to it that they do. They may not be known here, as members that joined later: they are asked, so
-        that nothing is sent in place of copies that exist. Unless `at_once`, missing copies are made a little later:
-        the node still has the blocks, and may have to keep them.
+        Other nodes have proven to the holder that they have the blocks. They may be unknown here, for example because
+        they joined later, so they are looked for first to avoid needless uploads. If `at_once` is false, the repair is
+        slightly delayed, because the holder still has the blocks and may have to keep them.
         """
         collecting = self._replicator.discount(node, part, indexes)
         held = await self._on_disk(self._copies.held, part)
@@ -274,7 +286,9 @@ class Auditor(Component):
             self._replicator.check([part], at_once=False)
 
     async def _find_others(self, giver: NodeId, digest: bytes, indexes: Sequence[int]) -> dict[NodeId, HeldBlocks]:
-        """Ask the nodes that may hold blocks of a part, but for one; return what they prove."""
+        """Ask the likely holders other than `giver` to prove blocks of a claim part, and return what each has
+        proven.
+        """
         part = await self._storage.load_part(digest)
         present = set(self._liveness.present()) - {giver}
         preferring = self._placement.preferring(part.home, avoid={giver})
@@ -288,7 +302,7 @@ class Auditor(Component):
     # --- which blocks they still have
 
     async def _confirm(self, node: NodeId) -> None:
-        """Audit a holder, and compare what it has with what it should have, unless blocks were missing."""
+        """Audit a holder by sampling and, if it passes, compare its whole inventory with its receipts."""
         try:
             try:
                 whole = await self._audit(node)
@@ -305,9 +319,9 @@ class Auditor(Component):
             self._ticks.note_change()  # the node may be distrusted now, or be due again
 
     async def _audit(self, node: NodeId) -> Sequence[PartHeld]:
-        """Ask a holder for proof of some blocks; if one is missing, for a list of its claims, and proof of all.
+        """Ask a holder to prove a random sample of its blocks, and all of them if the sample shows a loss.
 
-        Returns what it should have, if nothing was missing.
+        Returns the holder's recorded holdings if it passed, and an empty sequence otherwise.
         """
         known = await self._on_disk(self._copies.parts_of, node)
         sample = self._sample(known, _SAMPLED_IF_METERED if self._peers.features.can(node, METERED) else _SAMPLED)
@@ -334,7 +348,9 @@ class Auditor(Component):
         return ()
 
     async def _still_claimed(self, node: NodeId, parts: Sequence[PartHeld]) -> dict[bytes, int]:
-        """Return the blocks that a node should have kept of parts that it has dropped, as bits by their digests."""
+        """Return the blocks that a node should have kept of the claim parts it dropped, as a bitmask per part
+        digest.
+        """
         claimed = {}
         for known in parts:
             part = await self._storage.readable_part(known.digest)
@@ -343,7 +359,7 @@ class Auditor(Component):
         return claimed
 
     async def _unreleased(self, node: NodeId, part: ClaimPart, lacking: int) -> int:
-        """Return those blocks that a node is `lacking` for which it can show no release, as bits by index.
+        """Filter a bitmask of the blocks that a node lacks down to the blocks whose claims were not released.
 
         Another computer of the owner may have released their claims while this one was off.
         """
@@ -354,7 +370,7 @@ class Auditor(Component):
         return bits_of(index for index in indexes if part.blocks[index][2].claim not in released)
 
     async def _compare(self, node: NodeId, parts: Sequence[PartHeld]) -> None:
-        """Find blocks that a node lost, by its own word. That is no failed audit: it did not deceive."""
+        """Find a holder's lost blocks by comparing inventory checksums. Such admitted losses do not fail an audit."""
         known = {part.digest: part for part in parts}
 
         async def expected(part: ClaimPart) -> list[int]:
@@ -385,9 +401,9 @@ class Auditor(Component):
         return int.from_bytes(self._entropy.take(8), "big") % number
 
     async def _prove(self, node: NodeId, parts: Sequence[PartHeld]) -> tuple[int, int]:
-        """Have a node prove that it holds these blocks, and note what it lacks.
+        """Ask a node to prove that it holds the given blocks, and record those that it lacks.
 
-        Returns how many of those it had confirmed, and for how many of these it is to blame.
+        Returns the number of missing blocks for which it had signed receipts, and how many of those are its fault.
         """
         lost, missing = set[BlockId](), set[BlockId]()
         for known in parts:
@@ -411,9 +427,10 @@ class Auditor(Component):
         return len(lost), len(missing)
 
     async def _blamed(self, node: NodeId, part: ClaimPart, claims: set[ClaimId]) -> set[ClaimId]:
-        """Return those claims for which a holder that lacks blocks has failed.
+        """Return the claims whose missing blocks count against a holder's reputation.
 
-        It may hand inherited ones to other nodes without a word. Of those that are not here, `_try_one` finds lies.
+        A holder may move a revoked computer's blocks to other nodes without telling anyone. For blocks without a local
+        copy, `_try_one` detects cheating instead.
         """
         if not self._peers.members.is_inherited(part):
             return claims
@@ -423,7 +440,10 @@ class Auditor(Component):
         return short - await self._on_disk(self._state.offloaded.of_part, part.digest)
 
     async def _try_one(self, node: NodeId, parts: Sequence[PartHeld]) -> int:
-        """Have a node send one of these blocks that is not here: no proof of it can be checked. 1 if it lacks it."""
+        """Spot-check a holder by downloading one block whose proof cannot be verified for lack of a local copy.
+
+        Returns 1 if the holder has lost a block that it had confirmed, and 0 otherwise.
+        """
         for known in parts:
             if (part := await self._storage.readable_part(known.digest)) is None:
                 continue

@@ -1,10 +1,11 @@
-"""Find out where the blocks are that the owner's other computers stored, whether these answer, sleep or are lost.
+"""Track the copies of the blocks that the owner's other computers stored, whether those are online, offline or lost.
 
-The node has no receipts for them. It fetches their claim parts from the members and keeps them in its store, so that it
-misses what all members lose later. Members are taken at their word, which costs them no reading: most of the blocks are
-not here to check a proof against. They are asked again only for parts whose sums changed. Nothing is repaired here.
+This node has no receipts for such blocks. It downloads their claim parts from other nodes and stores them, so that it
+notices even a loss on all holders. Holders are believed without proofs, which spares them the reads; most of the blocks
+have no local copy to check a proof against anyway. They are asked again only about claim parts whose checksums have
+changed. Nothing is repaired here.
 
-What the silent members have is learnt from the owner's other computers (`capsa.core.copies.watched`).
+The owner's other computers report what offline nodes hold (`capsa.core.copies.watched`).
 """
 
 from __future__ import annotations
@@ -53,7 +54,7 @@ from capsa.runtime import loop_time, wait_at_most
 
 _log = logging.getLogger(__name__)
 _MEMBER_SECONDS: Final = 600.0
-"""For all questions to one member: its list may never end."""
+"""The timeout for all queries to one node together, since a faulty node could send an endless listing."""
 _LACKING: Final = (Grade.SHORT, Grade.ALONE)
 _PASSED_MAX: Final = 1 << 18
 _RANGES: Final = """
@@ -69,28 +70,36 @@ _ASKED: Final = "SELECT ranges.* FROM carray(?1) AS asked CROSS JOIN ranges ON c
 
 
 class Fault(Struct, frozen=True):
-    """Claims of a part that are not safe: their worst grade, the copies that they want, and the holders in words."""
+    """A group of claims in one claim part that are not safely replicated."""
 
     part: bytes
+    """The digest of the claim part."""
     grade: Grade
+    """The worst replication grade among the claims."""
     copies: int
+    """The number of remote copies that the claims should have."""
     holders: str
+    """A text that encodes each holder's status and blocks, so that any change makes two faults unequal."""
     home: NodeId
+    """The node that stored the claims."""
 
 
 class WatchedCopies(Struct, frozen=True):
-    """The copies of a watched claim."""
+    """The copy counts of a claim that another of the owner's computers stored."""
 
     status: CopyStatus = CopyStatus(0, 0)
     blocks: int = 0
-    """How many of its blocks are known."""
+    """The number of the claim's blocks that appear in known claim parts."""
     is_offloaded: bool = False
     silent: frozenset[NodeId] = frozenset()
     """The holders that do not answer, and whose copies count."""
 
 
 class Census(Component):
-    """Watches the owner's claim parts that `state.db` does not count. It works only when it is asked to."""
+    """Monitors, on demand, the copies of claims that the owner's other computers stored.
+
+    It covers all claim parts of the owner for which `state.db` has no copy records.
+    """
 
     def __init__(self, context: NodeContext, peers: PeerStack, releases: PendingReleases) -> None:
         super().__init__(context)
@@ -98,25 +107,26 @@ class Census(Component):
         self._releases = releases
         self._worker = PeriodicWorker(self._look, pause=None, log=_log, failure="could not look for copies")
         self._ranges: Database | None = None
-        """The claims of the parts, in a temporary database: they may be millions."""
+        """An index from claims to their blocks in claim parts. It is a temporary database, as there may be millions."""
         self._parts: dict[bytes, WatchedPart] = {}
         self._short: dict[bytes, list[Fault]] = {}
-        """The faults by which the table `short` was filled, by part."""
+        """The replication faults that the temporary table `short` currently reflects, by claim part digest."""
         self._counting = asyncio.Lock()
         self._passed = set[bytes]()
-        """Parts that members listed, and that are not to be watched."""
+        """The digests of claim parts that other nodes listed but that need no monitoring, and are not fetched again."""
         self._met = set[NodeId]()
         self._idle = asyncio.Event()
         self._idle.set()
         self._heads: dict[NodeId, bytes] = {}
+        """The digests of the other computers' catalog heads at the start of the last poll."""
         self._tried = set[NodeId]()
-        """The digests of the other computers' heads, and the nodes that were there, when the last look began."""
+        """The nodes that were online at the start of the last poll."""
         self._missed: list[NodeId] = []
-        """The members that did not answer then."""
+        """The nodes that were offline at the start of the last poll."""
         self._looked_at = self._asked_all_at = self._rest_until = self._glance_until = -math.inf
         self._glance = (False, False)
         self.heard: dict[NodeId, bytes | None] = {}
-        """The nodes that answered the last look; computers of the owner with the digest of their head before it."""
+        """The nodes that answered the last poll. The owner's computers map to their catalog head's digest before it."""
         self.empty_catalogs: dict[NodeId, bytes] = {}
         """For each of the owner's other computers, the hash of the catalog heads that it last reported as empty."""
 
@@ -125,7 +135,7 @@ class Census(Component):
         self._met.add(node)
 
     async def run(self) -> None:
-        """Look whenever `catch_up` asks for it, until cancelled."""
+        """Poll the holders whenever `catch_up` requests it, until cancelled."""
         try:
             await self._worker.run()
         finally:
@@ -133,9 +143,9 @@ class Census(Component):
                 await self._on_disk(self._ranges.close)
 
     async def catch_up(self, *, doubtful: bool) -> bool:
-        """Have the members asked if that is due, and wait a moment; return whether what is known is recent.
+        """Start a poll of the holders if one is due, wait briefly, and return whether the results are up to date.
 
-        They are asked more often while copies lack, or the caller is `doubtful`.
+        Polls are more frequent while copies are missing, or if `doubtful` says that the caller suspects a loss.
         """
         if not self.other_heads():
             return True
@@ -143,7 +153,8 @@ class Census(Component):
         doubtful = doubtful or has_faults or self._tried != self.heard.keys()
         pause = self._timing.confirm_returned if doubtful else self._timing.confirm
         if is_being_copied and not self.unanswered():
-            pause = min(pause, self._timing.hedge)  # that home is making the copies, and counts them at once
+            # The computer that stored the files is making the copies, and its counts change quickly.
+            pause = min(pause, self._timing.hedge)
         changed = not self._is_recent() or self._there() - (self._tried - self._met) or self._absent() != self._missed
         if (changed or loop_time() >= self._looked_at + pause) and loop_time() >= self._rest_until:
             if self._idle.is_set():
@@ -153,9 +164,9 @@ class Census(Component):
         return self._is_recent()
 
     def _glance_at_faults(self) -> tuple[bool, bool]:
-        """Return whether any claim is not safe, and whether the home of one that lacks copies answers.
+        """Return whether any claim is unsafe, and whether a computer with under-replicated claims is online.
 
-        The result is kept for a moment: it takes a pass over all parts, and a command may ask once for each file.
+        The result is cached briefly, because it takes a pass over all claim parts, and a command may ask for each file.
         """
         if loop_time() >= self._glance_until:
             faults = self.faults()
@@ -168,7 +179,7 @@ class Census(Component):
         return set(self.heard) if self._heads == self.other_heads() else set()
 
     def unanswered(self) -> set[NodeId]:
-        """Return the nodes that were online at the last look, and did not answer it."""
+        """Return the nodes that were online during the last poll, but did not answer it."""
         return self._tried - self.heard.keys()
 
     def _is_recent(self) -> bool:
@@ -192,7 +203,10 @@ class Census(Component):
         return len(self._parts)
 
     def faults(self) -> list[Fault]:
-        """Return what is not safe. The claims of a part that want the same copies are graded as one."""
+        """Return the groups of monitored claims that are not safely replicated.
+
+        The claims of one claim part that want the same number of copies are graded together.
+        """
         statuses, faults, rule = self._peers.liveness.holders(), [], self._storage.copy_rule(self._config.owner)
         me, computers = self._config.node, self._peers.members.other_computers()
         for digest, part in sorted(self._parts.items()):
@@ -277,7 +291,7 @@ class Census(Component):
         return found
 
     async def count(self, claims: Sequence[bytes], *, only_part: bytes = b"") -> dict[bytes, WatchedCopies]:
-        """Return the copies of those of these claims that are watched and live, as their homes count them."""
+        """Return the copy counts of the given monitored, unreleased claims, as the computer that stored them counts."""
         ranges, found = await self._ranges_of(claims), dict[bytes, WatchedCopies]()
         statuses = {**self._peers.liveness.holders(), self._config.node: HolderStatus.PRESENT}
         rule = self._storage.copy_rule(self._config.owner)
@@ -296,7 +310,10 @@ class Census(Component):
         return found
 
     async def locate(self, claims: Sequence[bytes], blocks: Set[BlockId]) -> dict[BlockId, tuple[set[NodeId], bool]]:
-        """Return the holders of some blocks of claims, and whether each is shed, if the home's receipts are known."""
+        """Return the holders of each given block, and whether it is meant to have no local copy.
+
+        Blocks are omitted unless the computer that stored them has reported its receipts.
+        """
         statuses, found = self._peers.liveness.holders(), dict[BlockId, tuple[set[NodeId], bool]]()
         for digest, known, one in await self._ranges_of(claims):
             if known.has_receipts and (part := await self._storage.readable_part(digest)):
@@ -309,7 +326,7 @@ class Census(Component):
         return found
 
     async def spans(self, claims: Sequence[bytes]) -> list[ClaimSpan]:
-        """Return all spans of those claims that are watched."""
+        """Return the ranges of blocks that the given claims occupy in the monitored claim parts."""
         return [ClaimSpan(one.claim, digest, one.first, one.blocks) for digest, _, one in await self._ranges_of(claims)]
 
     async def _ranges_of(self, claims: Sequence[bytes]) -> list[tuple[bytes, WatchedPart, ClaimRange]]:
@@ -322,11 +339,11 @@ class Census(Component):
         ]
 
     def claimed_blocks(self) -> dict[bytes, int]:
-        """Return the blocks of the claims that are not released, as bits by the digest of each part that has any."""
+        """Return a bitmask of the blocks with unreleased claims for each monitored claim part that has any."""
         return {digest: sum(part.claimed.values()) for digest, part in self._parts.items() if part.claimed}
 
     async def strike(self, claims: Sequence[bytes], lacking: Mapping[NodeId, Set[BlockId]]) -> None:
-        """Note that nodes lack blocks of these claims. The next look asks them again."""
+        """Record that nodes lack blocks of the given claims. The next poll asks those nodes again."""
         rows = await self._on_disk(self._ranges.among, _ASKED, claims) if self._ranges else []
         for digest in sorted({digest for _, digest, *_ in rows if isinstance(digest, bytes)}):
             if (known := self._parts.get(digest)) and (part := await self._storage.readable_part(digest)):
@@ -338,7 +355,7 @@ class Census(Component):
                     known.sums.pop(node, None)
 
     async def report_holders(self, session: Session, message: GetPartHolders) -> PartHolders:
-        """Tell another computer of the owner what is known here; `RefusedError` for any other node."""
+        """Report the known holders of claim parts to another of the owner's computers; others get `RefusedError`."""
         if self._peers.members.roster.owner_of(session.peer.node) != self._config.owner:
             raise RefusedError("Only the computers of this node's owner may ask where its copies are.")
         parts = [self._parts.get(digest) or await self._on_disk(self._read_own, digest) for digest in message.parts]
@@ -385,7 +402,7 @@ class Census(Component):
             self._idle.set()
 
     async def _list(self, node: NodeId) -> set[bytes]:
-        """Return the owner's parts that a member has; store those of the other computers that are not here."""
+        """Return the digests of the owner's claim parts on a node, and store any new parts of the other computers."""
         session, owner = await self._peers.links.session(node), self._config.owner
         known, timeout = set(await self._storage.store.parts(owner)), self._timing.ask
         without = self._passed.union(await self._storage.store.parts())
@@ -398,7 +415,7 @@ class Census(Component):
         return {digest async for digest in list_parts(session, owner, timeout=timeout) if digest in known}
 
     async def _watch_parts(self) -> set[bytes]:
-        """Watch those parts in the store that are not counted, and no others; return them."""
+        """Monitor exactly those stored claim parts of the owner that have no copy records, and return their digests."""
         digests = await self._on_disk(self._state.copies.unknown, await self._storage.store.parts(self._config.owner))
         self._parts = {digest: self._parts[digest] for digest in digests if digest in self._parts}
         for digest in digests:
@@ -406,7 +423,7 @@ class Census(Component):
         return set(self._parts)
 
     async def _watch(self, digest: bytes) -> None:
-        """Begin to watch a part, or leave out the claims that were released since."""
+        """Start monitoring a claim part, or update its entry to exclude newly released claims."""
         released, known = set(await self._storage.segments.released_in(digest)), self._parts.get(digest)
         if known is not None and known.released == len(released):
             return
@@ -431,7 +448,10 @@ class Census(Component):
         ranges.write(lambda: ranges.each("INSERT OR IGNORE INTO ranges VALUES(?,?,?,?,?)", lines))
 
     async def _ask(self, node: NodeId, listed: Set[bytes], due: Set[bytes]) -> set[bytes]:
-        """Note what a node has of the parts that it `listed`, if they are new or `due`; return those that changed."""
+        """Update the record of which blocks a node holds, and return the digests of the claim parts that changed.
+
+        `listed` contains the claim parts that the node has. Only those that are new or in `due` are queried.
+        """
         changed, asked = set[bytes](), list[bytes]()
         for digest, part in self._parts.items():
             if digest not in listed:
@@ -449,7 +469,7 @@ class Census(Component):
         return changed
 
     async def _sums(self, node: NodeId, parts: Sequence[bytes]) -> Sequence[int | None]:
-        """Return the sums of these parts on a node; None if it is too old to tell."""
+        """Return a node's inventory checksum for each claim part; None for each if its release has no checksums."""
         if node == self._config.node:
             return await self._storage.segments.sums_of(parts)
         if not self._peers.features.can(node, SUMS):
@@ -459,7 +479,7 @@ class Census(Component):
         return unpack_sums(reply.sums, len(parts))
 
     async def _find(self, node: NodeId, digest: bytes) -> int:
-        """Return which blocks of a part a node has, as bits by index."""
+        """Return a bitmask of the blocks of a claim part that a node says it has."""
         ids = (await self._storage.load_part(digest)).ids
         if node == self._config.node:
             missing = set(await self._storage.store.missing(ids))
@@ -469,7 +489,7 @@ class Census(Component):
         return bits_of(reply.indexes)
 
     async def _share_knowledge(self, digests: Sequence[bytes], heard: Set[NodeId], absent: Sequence[NodeId]) -> None:
-        """Ask the home of each part for its report; if the home gives none, ask all the owner's computers."""
+        """Ask the computer that stored each claim part who holds it; failing that, ask all the owner's computers."""
         computers, unreported = sorted(self._peers.members.other_computers() & heard), set(digests)
         for node in computers:
             own = [digest for digest in digests if self._parts[digest].home == node]
@@ -481,7 +501,7 @@ class Census(Component):
                 part.assume_no_local_copy()
 
     async def _ask_for_reports(self, node: NodeId, digests: Sequence[bytes], absent: Sequence[NodeId]) -> set[bytes]:
-        """Learn what a computer knows of parts; return those on which it has reported."""
+        """Ask one of the owner's computers who holds some claim parts; return the digests on which it reported."""
         reported, silent = set[bytes](), set(absent)
         if not self._peers.features.can(node, GROWTH):  # capsa 0.1.0
             return reported
@@ -508,7 +528,7 @@ class Census(Component):
 
 @asynccontextmanager
 async def _patiently(node: NodeId) -> AsyncIterator[None]:
-    """Go on after the context if a member fails in it, or takes too long."""
+    """Limit the time for the queries to one node, and log and suppress their errors and timeouts."""
     try:
         async with asyncio.timeout(_MEMBER_SECONDS):
             yield
@@ -517,7 +537,7 @@ async def _patiently(node: NodeId) -> AsyncIterator[None]:
 
 
 def _kind_of(claim: ClaimRange, holdings: Sequence[int]) -> Hashable:
-    """Return all that the grade of a claim within a part depends on. The thousand files of a part are mostly alike."""
+    """Return a cache key with everything that a claim's grade depends on. Most claims of a claim part share one."""
     every = (1 << claim.blocks) - 1
     held = tuple([bits >> claim.first & every for bits in holdings])
     return claim.blocks, claim.copies, claim.offloaded, claim.without_local_copy, held

@@ -1,7 +1,8 @@
-"""Count the copies of claim parts that another copy of this home signed, as after a restore from a backup.
+"""Rebuild the copy records of this node's claims after its data directory was restored from an older backup.
 
-Holders leave repair to a part's home while that is present, and a home repairs only what it counts.
-`capsa.node.store.refill` fetches the parts and their blocks.
+This concerns claim parts that another instance of the data directory signed. Holders leave repairs to the owner's node
+while it is online, and that node repairs only the claims for which it has copy records. `capsa.node.store.refill`
+downloads the claim parts and their blocks.
 """
 
 from __future__ import annotations
@@ -22,7 +23,7 @@ from capsa.node.state.copies import HeldBlocks
 
 
 class ClaimRecovery(Component):
-    """Finds out what `state.db` would have said of a part: which claims are released, and which offloaded."""
+    """Reconstructs the lost `state.db` records of this node's claims: their copies, releases and offloading."""
 
     def __init__(self, context: NodeContext, peers: PeerStack, survey: Survey, releases: PendingReleases) -> None:
         super().__init__(context)
@@ -32,9 +33,10 @@ class ClaimRecovery(Component):
 
     @asynccontextmanager
     async def taking(self, part: ClaimPart) -> AsyncIterator[Set[ClaimId]]:
-        """Count the copies of a part that is stored within the context; yield the claims that keep no blocks.
+        """Create the copy records for a recovered claim part, which the caller stores within the context.
 
-        Counting comes first: a refill that is interrupted does not return to a part that is in the store.
+        Yields the released claims, whose blocks need not be downloaded. The records are created first, because an
+        interrupted refill does not revisit a claim part that is already stored.
         """
         if part.home != self._config.node or not self._peers.members.chain.foreign:
             yield frozenset()
@@ -51,9 +53,9 @@ class ClaimRecovery(Component):
         await self._on_disk(self._state.claims.end, await self._storage.segments.released_in(part.digest))
 
     async def uncounted(self) -> set[bytes]:
-        """Return the stored parts of this home that have live claims, and still have to pass through `taking`.
+        """Return the digests of this node's stored claim parts that have unreleased claims but no copy records yet.
 
-        Reconciliation may fetch a part before this node hears of the head that another copy of this home signed.
+        Reconciliation may fetch a claim part before this node learns that its data directory was rolled back.
         """
         if not self._peers.members.chain.foreign:
             return set()
@@ -67,15 +69,15 @@ class ClaimRecovery(Component):
         return found
 
     async def under_replicated(self) -> set[bytes]:
-        """Return the parts whose missing copies members may have: another copy of this home got the receipts."""
+        """Return the claim parts that may only seem under-replicated, since a rollback lost their receipts."""
         if not self._peers.members.chain.foreign:
             return set()
         return set(await self._on_disk(self._state.copies.under_replicated_parts))
 
     async def count_copies_at(self, node: NodeId, part: ClaimPart) -> None:
-        """Have a member that stores a part of this home prove its blocks. Raises what keeps it from answering.
+        """Ask a holder to prove its unrecorded copies of a recovered claim part, and record them.
 
-        Repair cannot be left to find these copies, since it does not ask members that are full.
+        Raises if the request fails. Repair would not find all these copies, because it does not ask full nodes.
         """
         if part.home != self._config.node or not self._peers.members.chain.foreign:
             return
@@ -91,15 +93,16 @@ class ClaimRecovery(Component):
             await self._survey.record(part.digest, {node: HeldBlocks(held, held, asking)})
 
     async def review(self) -> None:
-        """Stop counting the claims that another copy of this home released, of the parts that are counted here."""
+        """Ask other nodes for releases of all tracked claims, which a rolled-back data directory may have forgotten."""
         for digest in await self._on_disk(self._state.copies.known_parts):
             with suppress(IntegrityError, NotFoundError):  # the refill takes it from others, and asks then
                 await self._releases.learn_all(await self._storage.load_part(digest))
 
     async def _find_offloaded(self, part: ClaimPart, claims: Set[ClaimId]) -> dict[ClaimId, Sequence[int]]:
-        """Return the claims whose missing blocks have the home's copy on another node, with the sizes of these blocks.
+        """Infer which claims had been offloaded, and return the sizes of their locally missing blocks.
 
-        They may not fit on this disk. Only nodes that answer count: a silent one may never have had a copy.
+        Such blocks have an extra remote copy in place of the local one, and may not fit on this disk. Only nodes that
+        answer count, because an offline node may never have had a copy.
         """
         missing = set(await self._storage.store.missing(part.ids))
         having = await self._survey.find(part, claims)

@@ -1,7 +1,7 @@
-"""Make copies: choose the nodes that get a claim part's blocks, send what they lack, and check their receipts.
+"""Make copies: choose the nodes for a claim part's blocks, upload the blocks they lack, and verify their receipts.
 
-Every job that makes copies sends them here. `capsa.node.blocks.sender` carries the bytes, and remembers the nodes that
-are silent or refuse this home's own blocks: puts pass over these, too.
+Every job that makes copies uses this module. `capsa.node.blocks.sender` transfers the data, and remembers the nodes
+that time out or refuse this node's blocks, so that puts skip them too.
 """
 
 from __future__ import annotations
@@ -34,7 +34,10 @@ _WINDOW_SECONDS: Final = 300.0
 """The time over which `CopyProgress` measures the rate."""
 _STEP_SECONDS: Final = 5.0
 _TELLING: Final = 8 * 1024 * 1024
-"""So many bytes tell how fast the rest goes, or one in `_SHARE` if that is less: the first few come slowly."""
+"""The bytes that must be sent before the remaining time is estimated, because the first bytes are slow.
+
+For a small job, one `_SHARE`th of the remaining bytes is enough.
+"""
 _SHARE: Final = 50
 
 
@@ -43,26 +46,27 @@ class _PausedError(Exception):
 
 
 class Delivery:
-    """An attempt to give nodes blocks of a part, and its result. It uses the line for a `share` of the time."""
+    """One attempt to copy blocks of a claim part to other nodes, with its accumulated results."""
 
     def __init__(
         self, part: ClaimPart, *, share: float = 1.0, progress: CopyProgress | None = None, is_requested: bool = False
     ) -> None:
         self.part = part
         self.is_requested = is_requested
-        """Whether a command of the owner waits for it: then it goes on during an automatic pause."""
+        """Whether a command is waiting for these copies, in which case they are sent even during an automatic pause."""
         self.share = share
+        """The fraction of the time that the uploads may use the network."""
         self.progress = progress
         self.size = 0
         """The bytes sent to nodes that took all their blocks."""
         self.failed = set[NodeId]()
         """The nodes that did not confirm all their blocks."""
         self.errors: dict[NodeId, CapsaError] = {}
-        """Those of them that are at fault. For the others, a pause began, or a block is `unread` here."""
+        """The error of each node that failed by its own fault, and not because of a pause or an unreadable block."""
         self.unread: CapsaError | None = None
         self.asked: defaultdict[NodeId, int] = defaultdict(int)
         self.held: defaultdict[NodeId, int] = defaultdict(int)
-        """The blocks that each node gave a receipt for, of those that it was `asked` for, as bits by index."""
+        """For each node, a bitmask of the blocks for which it signed a receipt."""
 
     @property
     def holders(self) -> set[NodeId]:
@@ -70,7 +74,7 @@ class Delivery:
         return {node for node, held in self.held.items() if held}
 
     def answers(self) -> dict[NodeId, HeldBlocks]:
-        """Return what the nodes confirmed, for `Survey.record`."""
+        """Return the blocks that each node was asked to hold and those it confirmed, for `Survey.record`."""
         return {node: HeldBlocks(asked, self.held[node]) for node, asked in self.asked.items()}
 
 
@@ -96,7 +100,7 @@ class CopySender(Component):
     # --- as a holder
 
     def takers(self, refusals: Refusals, owner: OwnerId | None = None) -> set[NodeId]:
-        """Return the nodes that take copies of an owner's blocks now; without an owner, of all blocks."""
+        """Return the nodes that currently accept copies of an owner's blocks, or of everyone's if `owner` is None."""
         if self._blocks.is_background_paused:
             return set()
         return (self._placement.takers() & self._blocks.willing()) - refusals.nodes(owner)
@@ -108,7 +112,7 @@ class CopySender(Component):
         return plan(needs, self.takers(refusals, part.owner) - without)
 
     async def send(self, delivery: Delivery, planned: Plan, refusals: Refusals) -> None:
-        """Send blocks of this store to one node after the other; add those that refuse the owner to `refusals`."""
+        """Upload the planned local blocks to one node after another. Nodes that refuse are added to `refusals`."""
         for node, indexes in planned.items():
             error = await self._deliver(delivery, node, indexes, as_home=False)
             if isinstance(error, NoSpaceError | RefusedError):  # it may take other owners' blocks
@@ -117,12 +121,13 @@ class CopySender(Component):
             elif error is not None:
                 self._blocks.notice_failure(node, error)
 
-    # --- as a holder or a home
+    # --- as a holder or as the owner's node
 
     async def share_part(self, part: ClaimPart, node: NodeId, indexes: Sequence[int]) -> None:
-        """Make sure that a node which has these blocks keeps them under this part; raise `CapsaError` if it does not.
+        """Give a claim part to a node that already has its blocks, so that it keeps them; raise if that fails.
 
-        It may have them under another claim alone, as a snapshot's are a file's, and delete them when that one ends.
+        Otherwise the node may keep the blocks only for another claim, and delete them when that claim is released. For
+        example, a snapshot shares its blocks with its files.
         """
         session = await self._links.session(node)
         try:
@@ -133,15 +138,15 @@ class CopySender(Component):
         if lacking:
             raise NotFoundError("A holder lacks blocks that it was expected to have.")
 
-    # --- as the home
+    # --- as the owner's node
 
     async def send_own(
         self, delivery: Delivery, needs: Mapping[int, Need], takers: Container[NodeId], alike: Mapping[int, list[int]]
     ) -> Plan:
-        """Choose nodes for blocks of this home, and send to all of them at once; return what was planned.
+        """Choose holders for this node's own blocks, upload to all of them concurrently, and return the plan.
 
-        Blocks that are not here are fetched. A pick gets its block even if another node stood in for it. Each need
-        stands for the indexes that are `alike`.
+        Blocks without a local copy are downloaded first. A preferred holder gets its block even if another node stood
+        in for it. `alike` maps each index in `needs` to all the block indexes that it represents.
         """
 
         async def deliver(node: NodeId, indexes: Sequence[int]) -> None:
@@ -202,7 +207,7 @@ class CopySender(Component):
         *,
         fetch: bool,
     ) -> int:
-        """Send blocks, equal ones once; return the bytes sent. Those that cannot be read are added to `unread`."""
+        """Upload each distinct block once, and return the bytes sent. Unreadable blocks are added to `unread`."""
         part, first = delivery.part, dict[BlockId, int]()
         for index in indexes:
             first.setdefault(part.ids[index], index)
@@ -251,7 +256,7 @@ class CopySender(Component):
 
 
 class CopyProgress:
-    """How far a job is with its copies: the bytes that are `left`, and those `sent` since it began."""
+    """The progress of a repair job, in bytes sent and bytes remaining, with an estimate of the remaining time."""
 
     def __init__(self) -> None:
         self.left = 0
@@ -260,16 +265,16 @@ class CopyProgress:
         """Bytes sent since the node started."""
         self._last = 0.0
         self._samples: deque[tuple[float, int]] = deque()
-        """What was sent at some times of the last minutes."""
+        """Recent pairs of a time and the bytes sent until then, from which the rate is computed."""
 
     def begin(self, left: int) -> None:
-        """Begin anew, or end with 0."""
+        """Reset the progress for a job with `left` bytes to send. Pass 0 when the job has ended."""
         self.left, self.sent = left, 0
         self._samples.clear()
         self._note(0)
 
     def add(self, size: int) -> None:
-        """Note that so many bytes were sent."""
+        """Record that `size` more bytes were sent."""
         self.left = max(0, self.left - size)
         before = self.sent
         self.sent += size
@@ -285,7 +290,7 @@ class CopyProgress:
 
     @property
     def remaining_s(self) -> int:
-        """Return the seconds that the rest takes at the rate of the last minutes; 0 if too little was sent in these."""
+        """Return the estimated seconds remaining at the recent rate, or 0 if too little was sent for an estimate."""
         now = asyncio.get_running_loop().time()
         if not self._samples or now - self._last >= _WINDOW_SECONDS:
             return 0

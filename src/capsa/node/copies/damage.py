@@ -25,7 +25,7 @@ from capsa.node.state.copies import HeldBlocks, OpenQuestion
 
 
 class KnownDamage(Component):
-    """Records the blocks that holders have lost, and counts copies without these and without damaged local ones."""
+    """Records the blocks that holders have lost, and excludes lost and damaged copies from the copy counts."""
 
     def __init__(self, context: NodeContext, peers: PeerStack, replicator: Replicator, census: Census) -> None:
         super().__init__(context)
@@ -36,7 +36,10 @@ class KnownDamage(Component):
         self._census = census
 
     async def strike(self, lacking: Mapping[NodeId, Set[BlockId]], asking: OpenQuestion) -> None:
-        """Remove blocks from all receipts of the nodes that answered, while `asking`, that they lack them."""
+        """Remove blocks that nodes reported as missing from all their recorded receipts, and schedule the repair.
+
+        `asking` identifies the query that found the loss, so that receipts that arrived after it began stay valid.
+        """
         claims = await self._claims_on(sorted(set[BlockId]().union(*lacking.values())))
         await self._census.strike(claims, lacking)
         async for part in self._parts_of(claims):
@@ -52,14 +55,16 @@ class KnownDamage(Component):
     async def count(
         self, claims: Sequence[bytes], statuses: Mapping[NodeId, HolderStatus]
     ) -> tuple[list[CopyStatus | None], set[NodeId]]:
-        """Return `CopyRecords.statuses` by the owner's goal, without local copies that are known to be damaged."""
+        """Return the copy counts of claims, excluding damaged local copies, and the offline holders that were
+        counted.
+        """
         damaged: dict[bytes, int] = {}
         if blocks := set(await self._damaged_here()):
             damaged = {part.digest: _bits_in(part, blocks) async for part in self._parts_of(claims)}
         return await self._on_disk(self._copies.statuses, claims, statuses, damaged, self._storage.own_rule)
 
     async def summarize(self) -> list[CopyStatus]:
-        """Return the copies of all claims that lack some, and that use a damaged block of this store."""
+        """Return the copy counts of the under-replicated claims that use a locally damaged block."""
         claims = await self.claims_on_local_damage()
         found = (await self.count(claims, self._liveness.holders()))[0] if claims else []
         return [status for status in found if status is not None and status.under_replicated]
@@ -69,12 +74,12 @@ class KnownDamage(Component):
         return await self._claims_on(await self._damaged_here())
 
     async def count_own_blocks(self) -> int:
-        """Return how many of this store's damaged blocks only claims of its owner keep."""
+        """Return the number of damaged local blocks that are claimed only by this node's owner."""
         batches = batched(await self._damaged_here(), LIST_MAX)
         return sum([len(await self._segments.claims_on(some, self._config.owner)) for some in batches])
 
     async def find_held_otherwise(self, claims: Sequence[bytes], members: Container[NodeId]) -> set[ClaimId]:
-        """Return those claims of which each block is here, or in a receipt that a member gave for any claim.
+        """Return the claims whose blocks are all stored locally or confirmed by a holder, even if for another claim.
 
         A new claim on stored blocks has no receipts of its own while their holders are offline or full.
         """

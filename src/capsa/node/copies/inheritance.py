@@ -1,8 +1,9 @@
-"""Count the claim parts of computers that the owner revoked like this home's own, and fetch those that lack copies.
+"""Take over the claims of the owner's revoked computers: track their copies, and fetch under-replicated blocks.
 
-Nothing is signed, so this takes no keys, and each of the owner's computers does it by itself. A claim whose blocks are
-not all here is *adopted* (`capsa.node.state.offloaded`): it wants one more copy on other nodes, as the holders make it
-for a lost home (`capsa.node.copies.orphans`). They go on copying and moving such blocks, and tell no heir of it.
+Nothing is signed, so this needs no keys, and each of the owner's remaining computers does it independently. A claim
+whose blocks are not all stored locally is *adopted* (`capsa.node.state.offloaded`). It needs one extra remote copy,
+just as holders make one when the owner's node is lost (`capsa.node.copies.orphans`). The holders continue to copy and
+move such blocks, without notifying the remaining computers.
 """
 
 from __future__ import annotations
@@ -27,7 +28,10 @@ _FETCHED_AT_ONCE: Final = 8
 
 
 class Inheritance(Component):
-    """Keeps the records of inherited parts. `capsa.node.copies.inheritance_search` finds these."""
+    """Tracks the copies of claim parts that this node took over from the owner's revoked computers.
+
+    `capsa.node.copies.inheritance_search` finds those claim parts.
+    """
 
     def __init__(
         self,
@@ -50,17 +54,19 @@ class Inheritance(Component):
         self._sender = sender
         self._releases = releases
         self.silent = set[NodeId]()
-        """The nodes that left a question of `recount` unanswered, since the search last cleared this."""
+        """The nodes that failed to answer during `recount`. `InheritanceSearch` clears this set before each round."""
 
     async def take(self, part: ClaimPart) -> bool:
-        """Store an inherited part, and count its copies from now on; return False if they are counted already."""
+        """Store a revoked computer's claim part and start tracking its copies; return False if it is tracked
+        already.
+        """
         if is_new := bool(await self._on_disk(self._copies.unknown, [part.digest])):
             await self._store.claim(part)  # from now on nothing of it is deleted here
             await self.count(part)
         return is_new
 
     async def count(self, part: ClaimPart) -> None:
-        """Count all claims of a stored part that are not released, and ask the members for copies that they lack."""
+        """Start tracking the unreleased claims of a stored claim part, and ask other nodes for unrecorded copies."""
         async with self._storage.offloading:
             released = await self._storage.segments.released_in(part.digest)
             known = {*released, *await self._on_disk(self._copies.counted_claims, part.digest)}
@@ -73,11 +79,11 @@ class Inheritance(Component):
             await self.recount(part)
 
     async def recount(self, part: ClaimPart) -> set[ClaimId]:
-        """Ask the members for releases and copies of a part; return the claims whose blocks may all be had.
+        """Ask other nodes for releases and copies of a claim part; return the claims that may be fully recoverable.
 
-        Some may be at members that are offline: repair then does what it can now, and the rest at their next visit.
-        A block in a holder's bin counts as gone: capsa 0.1.0 does not tell of releases, and removed files must not come
-        back.
+        Some blocks may be on offline nodes: repair then does what it can now, and the rest when they return. A block in
+        a holder's bin counts as gone, because capsa 0.1.0 does not report releases, and deleted files must not
+        reappear.
         """
         released = await self._releases.learn_all(part) | {*await self._storage.segments.released_in(part.digest)}
         await self._on_disk(self._state.claims.end, sorted(released))
@@ -109,7 +115,7 @@ class Inheritance(Component):
         return claims - {part.blocks[index][2].claim for index in gone}
 
     async def confirm_part_at(self, node: NodeId, digest: bytes) -> None:
-        """Give a part, if it is inherited, to a node that counts for it; stop counting a node that refuses it.
+        """Send a revoked computer's claim part to a recorded holder, and stop counting the holder if it refuses.
 
         capsa 0.3.0 also counted nodes that kept the blocks under another claim alone.
         """
@@ -121,16 +127,18 @@ class Inheritance(Component):
                 await self._survey.record(digest, {node: HeldBlocks(held[node], 0)})
 
     async def may_gain(self, part: ClaimPart, takers: Set[NodeId]) -> bool:
-        """Whether one of the `takers`, or this disk, could take a missing copy: `recount` has holders read much."""
+        """Whether this disk or a node in `takers` could store a missing copy, so that a costly `recount` is
+        worthwhile.
+        """
         short = set(await self._on_disk(self._copies.under_replicated_claims, part.digest))
         lacking = bits_of(index for index, (_, _, item) in enumerate(part.blocks) if item.claim in short)
         held = await self._on_disk(self._copies.held, part.digest)
         return any(lacking & ~held.get(node, 0) for node in takers) or bool(await self._fitting(part, short))
 
     async def bring_home(self, part: ClaimPart, claims: Set[ClaimId]) -> int:
-        """Fetch those of these claims that are adopted and lack copies, while the disk has room to spare for them.
+        """Download local copies of adopted, under-replicated claims, as far as the spare disk space allows.
 
-        Returns the bytes that were to be fetched.
+        Returns the total size of the blocks that were requested.
         """
         chosen = await self._fitting(part, claims)
         ids = [block for item in chosen for block in item.ids]
@@ -141,13 +149,13 @@ class Inheritance(Component):
         blocks = [(block, item.claim) for item in chosen for block in item.ids if block in sizes and block not in small]
         skipping = (NoSpaceError, NotFoundError, UnreachableError)
         await self._fetcher.fetch_into(self._store, blocks, at_once=_FETCHED_AT_ONCE, skipping=skipping)
-        # Snapshots, also those that this home made meanwhile, claim the same blocks.
+        # Snapshots claim the same blocks, including snapshots that this node has made in the meantime.
         for digest in (part.digest, *await self._storage.segments.parts_sharing(part.digest, ids)) if ids else ():
             await self.count_here(digest)
         return sum(sizes.values())
 
     async def _fitting(self, part: ClaimPart, claims: Set[ClaimId]) -> list[ClaimItem]:
-        """Return those of these claims that are wanted here, as many as there is room for."""
+        """Select as many of the given claims that need a local copy as fit in the spare disk space."""
         if not (due := claims & await self._wanted_here(part.digest)):
             return []
         missing, spare, chosen = set(await self._store.missing(part.ids)), await self._store.room_to_spare(), []
@@ -164,7 +172,7 @@ class Inheritance(Component):
         return adopted.intersection(await self._on_disk(self._copies.under_replicated_claims, digest))
 
     async def count_here(self, digest: bytes) -> None:
-        """Count this home's copy of a part's adopted claims that lack copies, if all their blocks are here."""
+        """Record a local copy for each adopted, under-replicated claim of a claim part whose blocks are all local."""
         if (wanted := await self._wanted_here(digest)) and (part := await self._storage.readable_part(digest)):
             async with self._storage.offloading:
                 missing = set(await self._store.missing(part.ids))

@@ -34,14 +34,16 @@ _BEGINNING: Final = "inherited since"
 _PROGRESS_SIZE_MAX: Final = 4 * 1024 * 1024
 _POLL_SECONDS: Final = 0.25
 _MEMBER_SECONDS: Final = 3600.0
-"""How long one member is asked before the others have their turn: one that lies can list parts without end."""
+"""The timeout for querying one node, because a dishonest node could list claim parts forever."""
 
 
 class SearchProgress(Struct, frozen=True, array_like=True):
-    """The `causes` of a search (see `_causes`), and the nodes, this one included, that are still to be asked."""
+    """The saved state of the search for the claims of the owner's revoked computers."""
 
     causes: frozenset[bytes] = frozenset()
+    """The ids of the revoked computers and rejoined nodes that triggered the search."""
     unasked: frozenset[bytes] = frozenset()
+    """The ids of the nodes that have not been queried yet, possibly including this node."""
 
 
 class _Beginning(Struct, frozen=True, array_like=True):
@@ -51,7 +53,7 @@ class _Beginning(Struct, frozen=True, array_like=True):
 
 
 class InheritanceSearch(Component):
-    """Asks the members that answer at once, and the others when they are back."""
+    """Queries every node for claims of the owner's revoked computers. Offline nodes are queried when they return."""
 
     def __init__(
         self, context: NodeContext, peers: PeerStack, inheritance: Inheritance, replicator: Replicator
@@ -74,16 +76,16 @@ class InheritanceSearch(Component):
 
     @property
     def under_way(self) -> bool:
-        """Whether members that answer are still to be asked."""
+        """Whether the search still has online nodes to query."""
         return self._asking or self._is_outdated()
 
     @property
     def unasked(self) -> list[NodeId]:
-        """Return the members that may have parts which are not counted here."""
+        """Return the nodes that have not been queried yet, and so may hold claim parts that are unknown here."""
         return [node for node in self._members.others() if node in self._progress.unasked]
 
     def awaited(self) -> list[NodeId]:
-        """Return those of the `unasked` that do not count as lost, and so are expected to answer.
+        """Return the nodes that have not been queried yet, and are expected to return because they are not lost.
 
         No node counts as lost while no other one answers, so the wait also ends by the clock.
         """
@@ -93,7 +95,7 @@ class InheritanceSearch(Component):
         return [node for node in self.unasked if statuses.get(node) is not HolderStatus.LOST]
 
     def awaits_sleepers(self) -> bool:
-        """Whether one of the `unasked` has been off for a short time only: it may have copies, and a later catalog."""
+        """Whether a node that was not queried yet is only briefly offline. It may have copies, or a newer catalog."""
         statuses = self._peers.liveness.holders()
         return any(statuses.get(node) is HolderStatus.OFFLINE for node in self.unasked)
 
@@ -108,7 +110,7 @@ class InheritanceSearch(Component):
         self._worker.wake()
 
     async def open(self) -> None:
-        """Recall which members were asked."""
+        """Load the search's saved progress."""
         self._progress = (
             await self._load_value(_PROGRESS, SearchProgress, size_max=_PROGRESS_SIZE_MAX) or SearchProgress()
         )
@@ -116,7 +118,7 @@ class InheritanceSearch(Component):
         self._asking = bool(self._progress.unasked)  # until it is known which of them answer
 
     async def run(self) -> None:
-        """Ask members until cancelled."""
+        """Run the search in the background until cancelled."""
         await self._worker.run(at_once=True)
 
     def _causes(self) -> frozenset[NodeId]:
@@ -126,7 +128,10 @@ class InheritanceSearch(Component):
         return revoked.union(filter(self._members.roster.has_rejoined, self._members.others()))
 
     def _is_outdated(self) -> bool:
-        """Whether all must be asked again: for a new cause, or if an unasked member left, and handed on its parts."""
+        """Whether the search must start over: a node was revoked or rejoined, or left before it was queried.
+
+        A node that leaves hands its claim parts to other nodes, which may have been queried already.
+        """
         causes, nodes = self._causes(), {self._config.node, *self._members.others()}
         return bool(causes) and (causes != self._progress.causes or not self._progress.unasked <= nodes)
 
@@ -141,7 +146,8 @@ class InheritanceSearch(Component):
         self._worker.pause = self._timing.replicate  # should this fail
         await self._peers.gossiper.catch_up()
         if self._is_outdated():
-            await self._peers.gossiper.ask_all()  # a new home may not know all members yet
+            # A newly recovered computer may not know all members yet.
+            await self._peers.gossiper.ask_all()
             nodes = frozenset((self._config.node, *self._members.others()))
             self._progress = SearchProgress(self._causes(), nodes)
             self._beginning = _Beginning(int(self._clock.now()))
@@ -156,7 +162,7 @@ class InheritanceSearch(Component):
             self._worker.pause = self._timing.confirm
 
     async def _ask_each(self, nodes: list[NodeId]) -> None:
-        """Take the inherited parts of these nodes. One that fails is asked again after ever longer pauses."""
+        """Collect the revoked computers' claim parts from each node. Failing nodes are retried with growing delays."""
         earlier = await self._on_disk(self._copies.known_parts)
         seen = set(earlier)
         self._inheritance.silent.clear()
@@ -198,9 +204,10 @@ class InheritanceSearch(Component):
             seen.add(part.digest)
 
     async def _revisit(self) -> None:
-        """Have the inherited parts that lack copies looked at: holders may have made some, or the disk got room.
+        """Retry the repair of revoked computers' claims, since holders may have made copies or disk space was freed.
 
-        So are this home's snapshots of files that are not here: an heir may have fetched these meanwhile.
+        This node's snapshots of files without a local copy are retried too, because one of the owner's computers may
+        have downloaded those files in the meantime.
         """
         self._revisited_at, due = loop_time(), []
         for digest in await self._on_disk(self._copies.under_replicated_parts):

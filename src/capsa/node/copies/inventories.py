@@ -1,7 +1,7 @@
-"""Compare what another node holds with what it should: list its claim parts, and compare sums over their blocks.
+"""Compare a node's inventory with what it should hold, by listing its claim parts and comparing checksums.
 
-A node's sums are compared with those of the last time and, only where they changed, with what is expected. That finds
-what an honest node lost; only proofs find a node that lies.
+A node's checksums are first compared with its previous ones, and only the changed ones with the expected values. This
+finds the losses of an honest node. Only proofs of storage detect a node that lies.
 """
 
 from __future__ import annotations
@@ -28,28 +28,29 @@ from capsa.node.periodic import PeriodicWorker
 
 _log = logging.getLogger(__name__)
 _SUMMING_RATE: Final = 10_000
-"""Blocks a second that are added up for other nodes, at most: about 1 % of a processor."""
+"""The maximum blocks per second for computing this node's inventory checksums: about 1% of a processor."""
 _COMPARING_RATE: Final = 3_000
-"""Blocks a second whose expected sums are made, at most, for all nodes together: about 1 % of a processor."""
+"""The maximum blocks per second for computing the checksums expected of all other nodes: about 1% of a processor."""
 _PART_COST: Final = 10
-"""Blocks that take as long as a claim part takes besides its own."""
+"""The fixed cost of processing a claim part, expressed as a number of blocks, for rate limiting."""
 SEEN_MAX: Final = 4096
-"""Owners on nodes whose sums are remembered, with 2 KiB each. The others are compared in full each time."""
+"""The maximum number of (node, owner) pairs with cached checksums, at 2 KiB each. Others are always fully compared."""
 _DAMAGED_MAX: Final = 64
-"""Claims that a node may list and not have; with more of them it is not worth asking on."""
+"""How many listed claim parts a node may fail to send before the download of its claim parts is aborted."""
 
 Expected: TypeAlias = Callable[[ClaimPart], Awaitable[Iterable[int] | None]]
-"""Tell which blocks of a part, by index, a node should hold; None if that does not matter here."""
+"""A callback that returns the indexes of a claim part's blocks that a node should hold, or None to skip the part."""
 Check: TypeAlias = Callable[[Sequence[bytes]], Awaitable[bool]]
-"""Look into parts, given by their digests; whether nothing is left to be done."""
+"""A callback that investigates the claim parts whose checksums differ, and returns whether all are resolved."""
 
 
 async def list_parts(
     session: Session, owner: bytes = b"", *, timeout: float, after: bytes = b""
 ) -> AsyncIterator[bytes]:
-    """Yield the digests of a node's claim parts in order, from `after` on; `ProtocolError` if they may never end.
+    """Yield the digests of a node's claim parts in ascending order, starting after the digest `after`.
 
-    With an `owner`, a node leaves out those of others, unless it is too old for that.
+    `owner` restricts the listing to one owner, but older releases ignore it. Raises `ProtocolError` if the listing is
+    out of order, since it might then never end.
     """
     while True:
         reply = await session.call(Inventory(after, owner), timeout=timeout)
@@ -67,9 +68,9 @@ async def list_parts(
 async def fetch_parts(
     session: Session, network: NetworkId, owner: bytes = b"", *, without: Container[bytes], timeout: float
 ) -> AsyncIterator[ClaimPart]:
-    """Yield all claim parts that a node has, but those with the digests in `without`; raises as `list_parts`.
+    """Download and yield a node's claim parts, except those whose digests are in `without`.
 
-    A few that it cannot send are skipped: others may have them.
+    A few claim parts that the node cannot send are skipped, since others may have them. Raises like `list_parts`.
     """
     damaged = 0
     async for digest in list_parts(session, owner, timeout=timeout):
@@ -89,10 +90,10 @@ async def fetch_parts(
 
 
 class InventorySums(Component):
-    """Adds up what this node holds of each owner's claims, each `Timing.confirm`, for the nodes that compare it."""
+    """Periodically computes checksums of the blocks that this node holds for each owner, for other nodes to compare."""
 
     def __init__(self, context: NodeContext, rate: float = _SUMMING_RATE) -> None:
-        """`rate` is in blocks a second."""
+        """Create the component. `rate` limits the checksum computation, in blocks per second."""
         super().__init__(context)
         self._segments = context.storage.segments
         self._rate = rate
@@ -100,12 +101,12 @@ class InventorySums(Component):
         self._asked = asyncio.Lock()
 
     async def run(self) -> None:
-        """Renew the sums until cancelled."""
+        """Recompute the inventory checksums periodically, until cancelled."""
         failure = "could not add up what this node holds"
         await PeriodicWorker(self.add_up, pause=self._timing.confirm, log=_log, failure=failure).run(at_once=True)
 
     async def add_up(self) -> None:
-        """Renew the sums now."""
+        """Recompute the inventory checksums of all owners."""
         sums: defaultdict[OwnerId, GroupSums] = defaultdict(GroupSums)
         position = 0
         while parts := await self._segments.sums(position):
@@ -116,7 +117,7 @@ class InventorySums(Component):
         self._sums = {owner: groups.packed() for owner, groups in sums.items()}
 
     async def tell(self, session: Session, message: GetSums, payload: memoryview) -> Answer:
-        """Answer with an owner's sums."""
+        """Answer a peer's request for the checksums of the blocks that this node holds for an owner."""
         if self._sums is None:
             return Sums(b""), ()
         sums = self._sums.get(OwnerId(message.owner)) or GroupSums().packed()
@@ -124,25 +125,28 @@ class InventorySums(Component):
         return Sums(root, b"" if root == message.root else sums), ()
 
     async def tell_parts(self, session: Session, message: GetPartSums, payload: memoryview) -> Answer:
-        """Answer with the sums of some claim parts, as they are now."""
+        """Answer a peer's request for the current inventory checksums of individual claim parts."""
         async with self._asked:  # a small request costs much: others keep their share of the processor
             return PartSums(pack_sums(await self._segments.sums_of(message.parts))), ()
 
 
 class InventoryComparer(Component):
-    """Remembers, until a restart, the sums of other nodes that its one user checked."""
+    """Finds the claim parts for which another node's inventory checksums differ from the expected ones.
+
+    Checksums that were examined are cached in memory, so each job needs its own instance.
+    """
 
     def __init__(
         self, context: NodeContext, peers: PeerStack, rate: float = _COMPARING_RATE, seen_max: int = SEEN_MAX
     ) -> None:
-        """`rate` is in blocks a second."""
+        """Create the comparer. `rate` limits its work in blocks per second, and `seen_max` the size of its cache."""
         super().__init__(context)
         self._rate = rate
         self._seen_max = seen_max
         self._links = peers.links
         self._features = peers.features
         self._seen: dict[tuple[NodeId, OwnerId], bytes] = {}
-        """Sums in which every difference was checked."""
+        """The last inventory checksums of each node and owner for which all differences were resolved."""
         self._returns = Counter[NodeId]()
         """How often each node has returned. A comparison that began before the last return is not remembered."""
         self._comparing: set[tuple[NodeId, OwnerId]] = set()
@@ -151,10 +155,10 @@ class InventoryComparer(Component):
     async def compare(
         self, node: NodeId, owner: OwnerId, parts: Sequence[bytes], expected: Expected, check: Check
     ) -> bool:
-        """Have those of an owner's claim parts checked of which a node holds other blocks than expected.
+        """Call `check` with the claim parts for which a node holds different blocks than `expected` returns.
 
-        What was checked is not checked again while it stays the same. Returns False if the node has not added up its
-        sums yet; raises what keeps it from answering.
+        A checksum that was examined before is skipped until it changes. Returns False if the node has not computed its
+        checksums yet. Raises if a request fails.
         """
         if (node, owner) in self._comparing:
             return True
@@ -180,12 +184,15 @@ class InventoryComparer(Component):
             self._comparing.discard((node, owner))
 
     def forget(self, node: NodeId, owner: OwnerId) -> None:
-        """Compare all parts next time. A node that has lost its store may report the same sums as before it filled."""
+        """Discard a node's cached checksums for an owner, to force a full comparison.
+
+        A node that has lost its store may report the same checksums as it did before it received the blocks.
+        """
         self._seen.pop((node, owner), None)
         self._returns[node] += 1
 
     async def _different(self, node: NodeId, parts: Sequence[bytes], expected: Expected) -> list[bytes]:
-        """Return those of at most `SUMMED_MAX` parts that have another sum on a node than they should."""
+        """Return the claim parts, of at most `SUMMED_MAX`, whose checksum on a node differs from the expected one."""
         wanted = {digest: found for digest in parts if (found := await self._sum(digest, expected)) is not None}
         if not wanted:
             return []
@@ -195,7 +202,7 @@ class InventoryComparer(Component):
         return [digest for digest, found in zip(wanted, held, strict=True) if found != wanted[digest]]
 
     async def _sum(self, digest: bytes, expected: Expected) -> int | None:
-        """Return the sum that a part should have on the node."""
+        """Return the inventory checksum that a holder should report for a claim part, or None to skip the part."""
         if (part := await self._storage.readable_part(digest)) is None:
             return None  # there is nothing to compare with until other nodes have sent it
         async with self._pausing:

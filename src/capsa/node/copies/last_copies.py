@@ -1,8 +1,8 @@
-"""Make one copy more of blocks that would be on no node that is up, once this one has left.
+"""Make an extra copy of blocks that would become unavailable when this node goes offline.
 
-Copies on nodes that are away count until `repair_after`, for home machines sleep. But where all others that hold a
-block are away, and this node usually leaves before they are back, the block goes at once to a node that stays. That
-copy is kept: when the same nodes sleep again, nothing is sent.
+Copies on offline nodes count until `repair_after`, because personal computers are often switched off. But if all other
+holders of a block are offline, and this node usually shuts down before they return, the block is copied at once to a
+node that stays online. That copy is kept, so nothing is sent the next time.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ _log = logging.getLogger(__name__)
 
 
 class LastCopies(Component):
-    """Keeps each block on a node that is up, as far as nodes come and go as usual."""
+    """Uses the nodes' usual uptimes to keep at least one copy of each block on an online node."""
 
     def __init__(
         self, context: NodeContext, peers: PeerStack, placement: Placement, survey: Survey, sender: CopySender
@@ -39,12 +39,12 @@ class LastCopies(Component):
         self._sender = sender
         self._uptime = UptimeHistory(context, peers)
         self._made_up = set[NodeId]()
-        """The nodes that are back late, and whose blocks have been looked at."""
+        """The offline nodes, expected back only after this node shuts down, whose blocks have already been handled."""
         self._refusals = Refusals()
-        """The nodes that took no copies since others went away."""
+        """The nodes that failed to accept extra copies during the current absence of other holders."""
 
     async def run(self) -> None:
-        """Watch nodes come and go, and copy the blocks that would be left alone, until cancelled."""
+        """Record when nodes are online, and copy the blocks that would become unavailable, until cancelled."""
         await self._uptime.open()
         failure = "copies of what other nodes have that are away postponed"
         await PeriodicWorker(self._observe, pause=self._uptime.every_s, log=_log, failure=failure).run()
@@ -73,7 +73,10 @@ class LastCopies(Component):
                 self._made_up = late
 
     async def _find_own(self, part: ClaimPart, late: Set[NodeId]) -> dict[int, Need]:
-        """Return the blocks of this home's part that, by the receipts, only it and nodes in `late` hold."""
+        """Return the blocks of this node's claim part whose remote holders are all in `late`, judging by receipts.
+
+        `late` contains the offline nodes that are not expected back before this node shuts down.
+        """
         statuses = self._peers.liveness.holders()
         released = set(await self._storage.segments.released_in(part.digest))
         away = there = 0
@@ -91,7 +94,7 @@ class LastCopies(Component):
         }
 
     async def _find_held(self, part: ClaimPart, late: Set[NodeId], receivers: Set[NodeId]) -> dict[int, Need]:
-        """Return the blocks of another home's part that only this node and those in `late` hold.
+        """Return the blocks of another node's claim part that only this node and the offline nodes in `late` hold.
 
         Other nodes are asked for a block only if none of them should have it.
         """

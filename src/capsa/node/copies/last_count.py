@@ -1,4 +1,6 @@
-"""Remember the last count of the owner's files: without keys, it is all that the node knows of what is needed.
+"""Store the last file count, in which a command checked the files of the owner's catalog against their claims.
+
+The node cannot decrypt the catalog, so this result is all that it knows about which data is needed.
 
 The claims of a revoked computer can differ from what its catalog needs in both directions. Needed claims may have been
 lost with their holders, and a computer that was lost during a put leaves claims that nothing needs. A target is filled
@@ -32,7 +34,7 @@ _KEPT_SIZE_MAX: Final = 1024 * 1024
 
 
 class LastCount(Component):
-    """The `KeptCount` in `state.db`, and what follows from it for the claims of revoked computers."""
+    """Stores the last check of the catalog's files against the claims, and applies it to revoked computers' claims."""
 
     def __init__(self, context: NodeContext, peers: PeerStack, census: Census, search: InheritanceSearch) -> None:
         super().__init__(context)
@@ -50,7 +52,10 @@ class LastCount(Component):
         return self._kept
 
     def _upgrade(self, kept: KeptCount) -> KeptCount:
-        """Return `kept` with the heads of revoked computers unchecked, if a lost catalog may have gone unreported."""
+        """Migrate a file count that an older release stored, by marking revoked computers' catalogs as unchecked.
+
+        Those releases did not report lost catalogs.
+        """
         if kept.reports_lost_catalogs:
             return kept
         revoked = {head.digest for head in self._find_revoked_heads()}
@@ -64,7 +69,7 @@ class LastCount(Component):
         return [head for head in heads if head.device in revoked]
 
     async def remember(self, *, checked: set[bytes], count: FileCount | None = None) -> None:
-        """Add to the heads that are checked, and keep a new count; on a disk that takes nothing, until a restart."""
+        """Mark catalog heads as checked, and save a new file count. If the disk fails, both are kept in memory only."""
         is_discovery = count is not None and await self._is_discovery(count)
         async with self._writing:
             before = await self.recall()
@@ -86,7 +91,7 @@ class LastCount(Component):
         return replace(reply, empty_catalog=count.marks.heads if count and count.is_empty else b""), ()
 
     async def acknowledge(self, heads: Iterable[bytes]) -> None:
-        """Remember that the owner accepts the loss of these catalogs. Raises if the disk does not take that."""
+        """Record that the owner accepts the loss of the catalogs with these head digests. Raises if the write fails."""
         async with self._writing:
             before = await self.recall()
             after = replace(before, acknowledged=tuple(dict.fromkeys((*before.acknowledged, *heads)))[-LIST_MAX:])
@@ -110,21 +115,24 @@ class LastCount(Component):
         return True
 
     async def _is_discovery(self, count: FileCount) -> bool:
-        """Whether a new count has met files that earlier updates of targets may have missed."""
+        """Whether a new file count has found files that earlier updates of the targets may have missed."""
         before = (await self.recall()).count
         if await self.has_returned_pages(before):
             return True
         return bool(count.unclaimed) and not self._search.unasked
 
     async def has_returned_pages(self, count: FileCount | None) -> bool:
-        """Whether one of a count's lost pages is here now. A target gives it without claims, and without a new head."""
+        """Whether a catalog page that a file count reported as lost is now stored locally.
+
+        A target can supply such a page without any change to the claims or the catalog head.
+        """
         with suppress(DiskError):  # `status` reports a failed disk
             pages = [BlockId(page) for page in count.lost_pages] if count else []
             return bool(pages) and len(await self._storage.store.missing(pages)) < len(pages)
         return False
 
     async def lacks_claims(self) -> bool:
-        """Whether a revoked computer's catalog may need claims that this node does not count."""
+        """Whether a revoked computer's catalog may refer to claims whose copies this node does not track."""
         count = (await self.recall()).count
         if await self.has_returned_pages(count):
             return bool(self._members.revoked_devices())
@@ -138,10 +146,9 @@ class LastCount(Component):
         return len(await self._storage.segments.released(self._config.owner, missing)) < len(missing)
 
     async def find_unneeded(self, part: ClaimPart) -> Set[ClaimId]:
-        """Return the claims of an inherited part that have lost a block, and that the last count shows to be unneeded.
+        """Return a revoked computer's damaged claims that no file needs, according to the last file count.
 
-        These are the claims that a command had the node disregard. If the catalog needed one of them, the count would
-        have found a loss.
+        A command told the node to disregard these claims. If the catalog needed one, the count would show a loss.
         """
         if not self._members.is_inherited(part) or not await self._accounts_for_everything():
             return frozenset()

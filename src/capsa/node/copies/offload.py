@@ -1,12 +1,13 @@
-"""Offload files of this home: other nodes have all their copies, and this disk is freed of them.
+"""Offload this node's files: delete their local copies once other nodes hold all the wanted copies.
 
-A block is deleted here only after as many nodes as there should be copies proved, at that moment, that they hold it.
-Before that, the claims are noted as offloaded (`capsa.node.state.offloaded`), so that what is lost elsewhere from then
-on is made again there. A node that dies in between frees the blocks at its next start. Claims that are to be
-shed wait at home until their copies are proven, and are not fetched back when they lack some: they may not fit.
+A block is deleted only after the wanted number of nodes have just proven that they hold it. Before that, its claims are
+recorded as offloaded (`capsa.node.state.offloaded`), so that any later remote loss is repaired remotely. If the node
+crashes in between, it deletes the blocks at its next start.
 
-The holders of shed claims need not be online together. One must prove a block at the moment of its deletion, and recent
-proofs count for the others. A block that lacks a copy is carried on this disk from one holder's visit to the next.
+An offloaded claim needs one extra remote copy. A claim that is stored *without a local copy* does not. Its blocks stay
+on this disk until their copies are proven, and are not downloaded again when copies are missing, because they may not
+fit. Its holders need not be online together: one must prove a block when it is deleted, and recent proofs count for the
+others. An under-replicated block is staged on this disk between the times at which two holders are online.
 """
 
 from __future__ import annotations
@@ -43,13 +44,13 @@ from capsa.node.state.tables import EMPTIED, REFILLING
 
 _log = logging.getLogger(__name__)
 _STEP_SECONDS: Final = 300.0
-"""Within which a command is answered, though there may be more to do."""
+"""The time limit for one offload request. After it the node replies, and the command asks again to continue."""
 _FETCHED_AT_ONCE: Final = 8
 _NOT_GIVEN: Final = (NotFoundError, UnreachableError)
 
 
 class TargetsAsHolders(Protocol):
-    """The targets of this computer. While the network has no other node, they take the place of its local copy."""
+    """The interface through which blocks are offloaded to backup targets while the network has no other node."""
 
     @property
     def replace_holders(self) -> bool: ...
@@ -60,7 +61,7 @@ class TargetsAsHolders(Protocol):
 
 
 class Offloader(Component):
-    """Frees this disk of files, and fetches them back."""
+    """Deletes the local copies of this node's files once they are safe elsewhere, and restores them when needed."""
 
     def __init__(
         self,
@@ -93,22 +94,28 @@ class Offloader(Component):
             self._use_visits, pause=self._timing.replicate, log=_log, failure="dropping local copies postponed"
         )
         self._unproven = set[bytes]()
-        """The parts with blocks that stay here until more holders have proven them."""
+        """The digests of the claim parts whose local blocks cannot be deleted until more holders have proven them."""
         self._reviewed: dict[bytes, dict[NodeId, int]] = {}
-        """By part: the receipts of the holders that were present at its last review."""
+        """For each claim part, the block bitmasks of the holders that were online when it was last examined."""
         self._present_holders: dict[NodeId, int] = {}
         self._carried: dict[bytes, int] = {}
-        """By part: the bytes that are here only until a node that is offline takes a copy."""
+        """For each claim part, the bytes that are staged locally until an offline node returns to receive a copy."""
         self._turn = context.storage.offloading
         self._relied_on: bytes = b""
-        """The part whose blocks other nodes are proving: none of them may delete any now."""
+        """The digest of the claim part that is being offloaded right now.
+
+        Holders may not delete its blocks meanwhile.
+        """
         self.in_doubt = frozenset[BlockId]()
         """Blocks that may be about to be deleted here: another computer of the owner must not rely on them now."""
         self.targets: TargetsAsHolders | None = None
         self.handlers: Handlers = {Offload: self._offload, offload.TellRoom: self._tell_room}
 
     async def run(self) -> None:
-        """Free what an earlier process left, or a rebuilt index found again, and fetch back what others cannot keep."""
+        """Delete leftover local copies of offloaded files, and fetch back under-replicated ones, until cancelled.
+
+        Leftovers come from an interrupted process, or from a rebuilt index that found the blocks again.
+        """
         async with asyncio.TaskGroup() as group:
             group.create_task(self._visits.run())
             await self._worker.run()
@@ -133,7 +140,9 @@ class Offloader(Component):
                 await self._free(part)
 
     async def _use_visits(self) -> None:
-        """Review unfinished parts when a holder comes or takes blocks: it may be gone again before the next review."""
+        """Resume unfinished offloading as soon as a holder comes online or receives blocks, as it may leave again
+        soon.
+        """
         if not self._offloaded.drops_local_copies:
             return
         present = self._liveness.present()
@@ -154,9 +163,10 @@ class Offloader(Component):
         self._reviewed, self._present_holders = reviewed, holders
 
     async def _carry(self, part: ClaimPart) -> None:
-        """Fetch the shed blocks that lack a copy which only a node that is offline can take.
+        """Temporarily download under-replicated blocks whose missing copy only a currently offline node can store.
 
-        The replicator sends them when that node is back. All carried blocks take at most half of the spare disk space.
+        This applies to files without a local copy. The replicator uploads the blocks when that node returns. Together,
+        such blocks use at most half of the spare disk space.
         """
         self._carried.pop(part.digest, None)
         without_local_copy, recent = (
@@ -187,7 +197,7 @@ class Offloader(Component):
             self._replicator.check([part.digest])
 
     async def _return_short(self) -> None:
-        """Fetch back the files that too few other nodes have, where no node takes the missing copies."""
+        """Restore the local copies of under-replicated offloaded files, if no node accepts their missing copies."""
         short = set[ClaimId]()
         parts = await self._on_disk(self._offloaded.parts)
         for digest in parts:
@@ -212,7 +222,7 @@ class Offloader(Component):
         return offload.RoomReply(room, 0, await self._has_left_for_targets(message.claims), to_targets=True), ()
 
     async def _has_left_for_targets(self, claims: Sequence[bytes]) -> bool:
-        """Whether blocks of these claims are only on targets, by their first part."""
+        """Whether blocks of the given claims were moved to targets. Only their first claim part is examined."""
         for digest in (await self._on_disk(self._copies.parts_with, claims))[:1] if claims else ():
             if part := await self._storage.readable_part(digest):
                 blocks = [block for block, _, item in part.blocks if item.claim in claims]
@@ -270,7 +280,10 @@ class Offloader(Component):
         part: ClaimPart,
         freed: int = 0,
     ) -> OffloadReply:
-        """Tell which claims too few nodes have; `found` is how many proved to have each block that lacks some."""
+        """Build the reply to an offload request, which lists the under-replicated claims.
+
+        `found` maps the index of each under-replicated block to its number of proven copies.
+        """
         places = {claim: place for place, claim in enumerate(message.claims)}
         short = {places[item.claim] for index in found if (item := part.blocks[index][2]).claim in places}
         without_local_copy = set(message.claims) if message.step is OffloadStep.DROP_LOCAL_COPY else set()
@@ -287,9 +300,9 @@ class Offloader(Component):
         )
 
     async def _spread(self, part: ClaimPart, ranges: Sequence[PartRange]) -> dict[int, int]:
-        """Have other nodes hold all copies of these claims, and note those claims of which they prove it.
+        """Make the remote copies that offloading needs, and mark the claims whose copies are proven as offloaded.
 
-        Return how many nodes have each block that too few have.
+        Returns the number of proven copies of each block that still has too few, by index.
         """
         wanted = {one.blocks.claim for one in ranges if not one.blocks.offloaded}
         if not wanted:
@@ -322,9 +335,9 @@ class Offloader(Component):
         return short
 
     async def _free(self, part: ClaimPart) -> tuple[int, dict[int, int]]:
-        """Delete the blocks of a part that only offloaded claims keep, and that all wanted nodes have proven.
+        """Delete a claim part's local blocks that only offloaded claims use, and whose remote copies are proven.
 
-        Return the bytes freed, and how many nodes have each block that too few have.
+        Returns the bytes freed, and the number of proven copies of each block that has too few, by index.
         """
         claims = await self._on_disk(self._offloaded.of_part, part.digest)
         sizes = freed_blocks(part, claims, self._config.page_size)
@@ -359,7 +372,9 @@ class Offloader(Component):
         return sum(sizes[block] for block in free), short
 
     async def _find_shared(self, part: ClaimPart, kept_by: Mapping[BlockId, Set[ClaimId]]) -> dict[BlockId, Redundancy]:
-        """Return the blocks that would be `_unneeded` but for claims of other computers that have enough copies."""
+        """Return the offloaded blocks that stay local only for other computers' claims that have enough copies
+        anyway.
+        """
         if not kept_by or all(head.device == self._config.node for head in self._members.own_heads()):
             return {}
         surplus, their_claims = await self._rebalancer.find_surplus(part, kept_by.keys())
@@ -368,8 +383,11 @@ class Offloader(Component):
     async def _unneeded(
         self, kept_by: Mapping[BlockId, Set[ClaimId]], *, waiting: bool = False
     ) -> tuple[dict[BlockId, Redundancy], set[ClaimId]]:
-        """Return those blocks that are `kept_by` offloaded claims alone, with the copies that each
-        should have; and these claims. With `waiting`, so do claims that are still to be shed."""
+        """Return the blocks that only offloaded claims use, with their wanted redundancy, and those claims.
+
+        `kept_by` maps each block to its claims. If `waiting` is true, claims that still wait to lose their local copy
+        count as offloaded too.
+        """
         claims = sorted(set[ClaimId]().union(*kept_by.values()))
         whole = await self._on_disk(self._offloaded.whole, claims)
         whole |= await self._dropping(claims) if waiting else {}
@@ -388,7 +406,10 @@ class Offloader(Component):
         return {block for block, claim in covering if claim in dropping}
 
     async def follow(self, part: ClaimPart, absent: Set[ClaimId]) -> set[ClaimId]:
-        """Shed the new claims of snapshots and moves on shed files, too; return the `absent` ones of them."""
+        """Make new snapshot or move claims keep no local copy if the files that they refer to keep none.
+
+        Returns those of the affected claims that are in `absent`, the claims whose blocks are not stored locally.
+        """
         without_local_copy = await self.blocks_without_local_copy(part.ids)
         claims = {item.claim for item in part.items if item.copies and offload.is_copy_of(item.ids, without_local_copy)}
         if claims:
@@ -396,14 +417,17 @@ class Offloader(Component):
         return claims & set(absent)
 
     async def complete(self, part: ClaimPart, missing: Sequence[BlockId]) -> bool:
-        """Fetch the `missing` blocks of a new part if all were shed while a put counted on them; return if so."""
+        """Download blocks whose local copies were dropped while a put relied on them; return whether all arrived.
+
+        Nothing is downloaded if any block in `missing` is absent for another reason.
+        """
         if not (without_local_copy := await self.blocks_without_local_copy(missing)).issuperset(missing):
             return False
         blocks = [(block, item.claim) for block, _, item in part.blocks if block in without_local_copy]
         return not await self._fetcher.fetch_into(self._store, blocks, at_once=_FETCHED_AT_ONCE, skipping=_NOT_GIVEN)
 
     async def take_back(self, part: ClaimPart, claims: set[ClaimId]) -> None:
-        """Keep those of these claims of a part at home again that were offloaded."""
+        """Restore the local copies of those given claims that were offloaded."""
         async with self._turn:
             if offloaded := claims & await self._on_disk(self._offloaded.of_part, part.digest):
                 await self._fetch_back(part, offloaded)
@@ -421,7 +445,7 @@ class Offloader(Component):
     # --- for what repairs this store
 
     async def without_unneeded(self, blocks: Sequence[BlockId]) -> list[BlockId]:
-        """Return these damaged blocks but for those that this home offloaded: they are not wanted back."""
+        """Filter a list of damaged blocks, removing the offloaded ones, whose local copies need no repair."""
         unneeded: set[BlockId] = set()
         for some in batched(blocks, LIST_MAX):
             kept_by = await self._segments.claims_on(some, self._config.owner)
@@ -431,10 +455,10 @@ class Offloader(Component):
     # --- for other nodes
 
     async def given_up(self, node: NodeId, digest: bytes, indexes: Sequence[int]) -> None:
-        """Let a node delete these blocks of a part; `RefusedError` if too few others have what is not at home.
+        """Handle a holder's request to delete blocks of a claim part.
 
-        Of what was offloaded, another node gets a copy in its place; a store that was lost is refilled. The node may
-        ask again.
+        Raises `RefusedError` if blocks without a local copy would have too few copies. The holder may ask again later,
+        when another node has received a replacement copy, or when a lost local store has been refilled.
         """
         refused = RefusedError("Too few other nodes have these blocks, which have no local copy.", "Ask again later.")
         if digest == self._relied_on or await self._on_disk(self._state.value, REFILLING) == EMPTIED:
@@ -464,9 +488,10 @@ class Offloader(Component):
         without: NodeId | None = None,
         drop_goals: Mapping[int, int] | None = None,
     ) -> dict[int, int]:
-        """Return how many of the nodes that gave receipts prove now that they hold each of these blocks, by index.
+        """Ask the online holders for proofs of storage, and return the number of proven copies by block index.
 
-        `drop_goals` has the copies that shed blocks want. If one node proves such a block now, recent proofs count too.
+        The node `without` is left out. The last argument gives the wanted copies of blocks that keep no local copy. If
+        one holder proves such a block now, recent proofs by other holders count too.
         """
         held, answering = await self._on_disk(self._copies.held, part.digest), self._liveness.present()
         present = [node for node in held if node != without and node in answering]
@@ -480,7 +505,7 @@ class Offloader(Component):
         return {index: len(found.holders[index]) for index in indexes}
 
     async def _add_recent_proofs(self, part: ClaimPart, indexes: Sequence[int], found: Findings) -> None:
-        """Record the proofs that were `found`, and add the holders of these blocks whose earlier proofs still count."""
+        """Save the new proofs in `found`, and add to it the holders whose earlier proofs are still recent enough."""
         passed = {(part.ids[index], node) for index in indexes for node in found.holders[index]}
         failed = {(part.ids[index], node) for node, lacking in found.lacking.items() for index in lacking}
         recent = await self._on_disk(self._state.proofs.update, list(part.sizes), passed, failed, self._clock.now())
@@ -494,6 +519,6 @@ class Offloader(Component):
 
 
 def _offloaded(part: ClaimPart, index: int, without_local_copy: Collection[bytes] = ()) -> Redundancy:
-    """Return the copies that a block should have while it is not at home."""
+    """Return the redundancy that a block needs while it has no local copy."""
     item = part.blocks[index][2]
     return Redundancy(item.copies, at_home=False, without_local_copy=item.claim in without_local_copy)

@@ -1,11 +1,12 @@
-"""Make missing copies of blocks whose homes are gone, or no longer count them: orphans.
+"""Repair orphans: blocks whose owner's node is gone, or no longer tracks their copies.
 
-A home makes the missing copies of its own files (`capsa.node.copies.replicator`). When it is gone, or too old to do so,
-the holders of its blocks do it: they keep the signed claims, for which any node accepts copies. All holders, the home
-included, do it for claims that were released and are still retained. Of the holders of a block, the first in
-placement order sends it. Two that both believe to be first make no more copies than wanted, because they choose the
-same receivers. An interrupted repair is found again by asking. The state only records the lost nodes whose copies were
-all made again, so that a restart does not ask for everything.
+A node normally repairs its own files (`capsa.node.copies.replicator`). If it is gone, or runs a release that cannot,
+the holders take over: they have the signed claims, for which any node accepts copies. All holders, including the
+owner's node, also repair claims that were released but are still retained.
+
+The first holder of a block in placement order sends it. If two holders both believe that they are first, they make no
+surplus copies, because they choose the same receivers. An interrupted repair is rediscovered by asking the holders.
+Only the lost nodes whose copies were all replaced are saved, so that a restart does not check everything.
 """
 
 from __future__ import annotations
@@ -38,36 +39,38 @@ from capsa.node.periodic import PeriodicWorker
 
 _log = logging.getLogger(__name__)
 _MADE_UP: Final = "made up for"
-"""Under which the state notes the ids of the lost nodes whose copies were all made again."""
+"""The `state.db` key for the ids of the lost nodes whose copies have all been replaced."""
 _OUTDATED_TIMES: Final = 24 * 7
-"""For how many times `Timing.confirm` an outdated node gets no copies for an owner because it did not keep some."""
+"""How many audit intervals to skip a node with an old release, after it failed to keep an owner's copies."""
 _SAMPLED: Final = 8
-"""Claim parts that are checked each time when nothing seems to lack copies."""
+"""The number of claim parts that are spot-checked in each round while no copies are known to be missing."""
 
 
 class Shortage(Struct, frozen=True):
-    """The copies of a part's blocks that this node has to make.
-
-    `least` is how many copies the block has that has the fewest. `lacking` has the nodes that were asked and lack some,
-    with their indexes. `unsure` says that more may be missing, as a node did not answer; `waiting`, that no node
-    takes some copies.
-    """
+    """The missing copies of a claim part's blocks that this node is responsible for making."""
 
     part: ClaimPart
     planned: Plan
     least: int
+    """The number of copies of the least replicated block."""
     lacking: Mapping[NodeId, Set[int]]
+    """For each node that was asked, the indexes of the blocks that it does not have."""
     unsure: bool
+    """Whether more copies may be missing, for example because a node did not answer."""
     waiting: bool
+    """Whether some copies cannot be made, because no node accepts them."""
 
     def size(self, seen: defaultdict[NodeId, set[BlockId]]) -> int:
-        """Return the bytes to send, without the packs that each node gets with other parts (`sum_once`)."""
+        """Return the bytes to upload.
+
+        `seen` tracks the packs already counted for each node, so that each counts once.
+        """
         part, planned = self.part, self.planned.items()
         return sum(sum_once(part, dict(part.blocks[i][:2] for i in indexes), seen[node]) for node, indexes in planned)
 
 
 class OrphanRepair(Component):
-    """Finds the blocks here that lack copies and have no home to make them, and has them sent."""
+    """Finds under-replicated local blocks whose owner's node cannot repair them, and copies them to other nodes."""
 
     def __init__(
         self, context: NodeContext, peers: PeerStack, survey: Survey, sender: CopySender, releases: PendingReleases
@@ -81,16 +84,19 @@ class OrphanRepair(Component):
         self._comparer = InventoryComparer(context, peers)
         self._refusals = Refusals(self._timing.confirm)
         self._lost: set[NodeId] = set()
+        """The nodes that counted as lost in the previous round."""
         self._takers: set[NodeId] = set()
-        """The nodes that were lost, and those that took blocks, when all parts were looked at last."""
+        """The nodes that accepted blocks at the time of the last full scan."""
         self._made_up: set[NodeId] = set()
-        """What the state says of lost nodes for which all copies were made again."""
+        """The lost nodes whose copies have all been replaced, as saved in `state.db`."""
         self._looked_at = -math.inf
         self._unfinished = False
         self._waiting = False
         """Whether copies can be made only once another node takes blocks: until then, looking again is in vain."""
         self._sent: dict[bytes, dict[NodeId, int]] = {}
-        """Which blocks of a part nodes got from here, as bits by index, until it is seen that they kept them."""
+        """Bitmasks of the blocks sent, by claim part and node, kept until a later check shows that the node has
+        them.
+        """
         self.progress = CopyProgress()
         self.sent_for: Counter[OwnerId] = Counter()
         """Bytes of copies made since the node started, by owner."""
@@ -99,16 +105,16 @@ class OrphanRepair(Component):
             self._attend, pause=self._timing.replicate, log=_log, failure="copies for offline owners postponed"
         )
         self._hurried: dict[OwnerId, asyncio.Event] = {}
-        """Owners for whom `hurry` was called, and what to set afterwards."""
+        """The owners with a pending request for immediate repair, each with the event that signals its completion."""
         self._in_a_hurry = False
 
     async def open(self) -> None:
-        """Recall for which lost nodes all copies were made again."""
+        """Load the saved list of lost nodes whose copies have all been replaced."""
         packed = await self._on_disk(self._state.value, _MADE_UP) or b""
         self._lost = self._made_up = {NodeId(packed[at : at + ID_SIZE]) for at in range(0, len(packed), ID_SIZE)}
 
     async def hurry(self, owner: OwnerId) -> None:
-        """Make the missing copies of an owner's blocks now, as far as this node has to; return afterwards."""
+        """Repair the owner's blocks for which this node is responsible immediately, and wait until that is done."""
         if self._config.serving:  # else nothing runs that would do it
             done = self._hurried.setdefault(owner, asyncio.Event())
             self._worker.wake()
@@ -138,7 +144,10 @@ class OrphanRepair(Component):
                 done.set()
 
     async def _look(self) -> None:
-        """Look at all parts when another node is lost, and when what lacked copies may get some; else at a sample."""
+        """Run one round of repair, over all claim parts or only a random sample.
+
+        All are checked when a node has been lost, and when an unfinished repair may be able to continue.
+        """
         lost = {node for node, status in self._peers.liveness.holders().items() if status in LONG_ABSENT}
         takers, now = self._sender.takers(self._refusals), asyncio.get_running_loop().time()
         is_time = now - self._looked_at >= self._timing.confirm
@@ -159,7 +168,7 @@ class OrphanRepair(Component):
         return [parts[place] for place in sorted(drawn)]
 
     async def _compare_inventories(self) -> None:
-        """Look at the parts of absent owners of which other nodes, by their own word, lack blocks they should hold."""
+        """Compare other nodes' inventory checksums for absent owners with placement, and repair the differences."""
         statuses = self._peers.liveness.holders()
         there = {node for node, status in statuses.items() if status not in LONG_ABSENT}
         present = [node for node, status in statuses.items() if status is HolderStatus.PRESENT]
@@ -177,7 +186,7 @@ class OrphanRepair(Component):
         return await self._repair(parts)
 
     async def _expected_on(self, node: NodeId, part: ClaimPart) -> list[int] | None:
-        """Return which blocks of a part, by index, a node should hold; None unless the part's home is gone."""
+        """Return the indexes of a claim part's blocks that a node should hold; None unless the owner's node is gone."""
         layout = self._survey.layout(part)
         if self._peers.members.is_own(part) or layout.home not in LONG_ABSENT:
             return None
@@ -199,7 +208,8 @@ class OrphanRepair(Component):
         if is_orphan and not self._peers.members.is_own(part):
             here = [*await self._survey.claimed_here(part), *retained]
         elif not retained:
-            return None  # the home repairs what it stored, until that is released
+            # The owner's node repairs its own claims until they are released.
+            return None
         found = Findings()
         if as_first:
             await self._survey.prove(part.ids, {index: self._before_me(layout.order(index)) for index in here}, found)
@@ -225,7 +235,9 @@ class OrphanRepair(Component):
         )
 
     def _before_me(self, order: Sequence[NodeId]) -> list[NodeId]:
-        """Return the nodes that repair a block if they hold it."""
+        """Return the nodes that precede this node in a block's placement order, and so have priority in repairing
+        it.
+        """
         before = takewhile(lambda node: node != self._config.node, order)
         return [node for node in before if self._peers.features.can(node, REPAIR)]
 
@@ -260,7 +272,7 @@ class OrphanRepair(Component):
             return whole
 
     async def _examine(self, digest: bytes, *, as_first: bool) -> Shortage | None:
-        """Find a part's shortage, and pass over the nodes that did not keep what they were sent of it."""
+        """Find a claim part's missing copies, and back off from nodes that did not keep blocks sent to them earlier."""
         if (shortage := await self._find(digest, as_first=as_first)) is not None:
             for node, sent in self._sent.pop(digest, {}).items():
                 if sent & bits_of(shortage.lacking.get(node, ())):
@@ -289,9 +301,10 @@ class OrphanRepair(Component):
         return not delivery.errors
 
     async def _give_parts(self, node: NodeId, digests: Sequence[bytes]) -> None:
-        """Give a node those of these parts of which it proves blocks.
+        """Send a node each of the given claim parts of which it proves that it holds blocks.
 
-        It may have them under another part alone. Nothing would seem to lack, and it would delete them with that one.
+        Otherwise it may keep those blocks only for another claim, and delete them when that claim is released, although
+        no copy had seemed to be missing.
         """
         for digest in digests:
             if (part := await self._storage.readable_part(digest)) is not None:

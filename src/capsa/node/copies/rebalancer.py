@@ -1,9 +1,11 @@
-"""Move copies of other owners' blocks away from this node: surplus ones when space is short, all of an owner whom the
-operator evicts, and everything before this node leaves the network.
+"""Move other owners' blocks off this node.
 
-A block is deleted here only after other nodes proved, at that moment, that they hold all copies that are wanted. While
-they are asked, this node says that it does not hold the block, so that two nodes never rely on each other, and both
-delete. An index that is made anew from the segments may find such blocks again, which does no harm.
+Surplus copies are deleted when space is short, all blocks of an owner are moved when the operator evicts that owner,
+and everything is moved before this node leaves the network.
+
+A block is deleted only after other nodes have just proven that they hold all wanted copies. While they are asked, this
+node denies holding the block, so that two nodes never rely on each other and both delete it. An index that is rebuilt
+from the segments may find deleted blocks again, which is harmless.
 """
 
 from __future__ import annotations
@@ -42,21 +44,21 @@ _log = logging.getLogger(__name__)
 _EVICTED: Final = "evicted"
 _LEAVING: Final = "leaving"
 _CROWDED_PERCENT: Final = 90
-"""How full the space for others may be before surplus copies go."""
+"""The usage of the space offered to other owners above which surplus copies are deleted."""
 _ROOMY_PERCENT: Final = 80
 
 
 class Backlog(Struct):
-    """Bytes for others that are here: still to be `moving`, and `stuck`, as no other node takes them.
-
-    `looked` says whether all was tried at least once. Others were found to hold the blocks `left_behind`, which are
-    still here.
-    """
+    """The progress of moving other owners' blocks away before this node leaves the network."""
 
     moving: int = 0
+    """The bytes that this node has not tried to move yet."""
     stuck: int = 0
+    """The bytes that cannot be moved, because no other node accepts them."""
     looked: bool = False
+    """Whether every block has been tried at least once."""
     left_behind: set[BlockId] = field(default_factory=set)
+    """Blocks that are safe on other nodes, but are still stored here."""
 
     @property
     def done(self) -> bool:
@@ -65,17 +67,18 @@ class Backlog(Struct):
 
 
 class _Elsewhere(Struct, frozen=True):
-    """Blocks of a part, by index: those that are `ready` to go, as other nodes proved all copies, and those `needed`
-    here. `needs` has those that could go once more nodes hold them.
-
-    With `counts_home`, one of the copies is the home's, as long as that does not object. `holders` proved each block.
-    """
+    """The result of checking which local blocks of a claim part have enough copies on other nodes."""
 
     ready: Sequence[int]
+    """The indexes of the blocks that may be deleted, because other nodes have proven all wanted copies."""
     needed: Sequence[int]
+    """The indexes of the blocks that must stay on this node."""
     needs: Mapping[int, Need]
+    """The missing copies, by index, of the blocks that could be deleted once more nodes hold them."""
     counts_home: bool
+    """Whether the copy on the owner's node was counted, in which case that node must agree to the deletion."""
     holders: Mapping[int, Set[NodeId]]
+    """The nodes that proved each block, by index."""
 
     def only_ready(self, indexes: Set[int]) -> _Elsewhere:
         """Return a result in which only ready blocks with these indexes may be deleted, and the rest is needed."""
@@ -84,7 +87,7 @@ class _Elsewhere(Struct, frozen=True):
 
 
 class Rebalancer(Component):
-    """Frees space of others' blocks that other nodes hold."""
+    """Frees disk space by deleting other owners' blocks, after making sure that other nodes hold enough copies."""
 
     def __init__(
         self, context: NodeContext, peers: PeerStack, survey: Survey, sender: CopySender, pause: Pause
@@ -100,25 +103,28 @@ class Rebalancer(Component):
             self._rebalance, pause=first, log=_log, failure="moving copies to other nodes postponed"
         )
         self._refusals = Refusals()
-        """Nodes that take nothing of an owner, such as others that evicted them, until all is looked at again."""
+        """Nodes that refused an owner's blocks in the current pass, for example because they evicted that owner too."""
         self._in_doubt = frozenset[BlockId]()
         """Blocks that may be about to be deleted here."""
         self.evicted: set[OwnerId] = set()
         self._stuck = set[OwnerId]()
-        """Evicted owners of whom the last try left blocks here, while nothing has moved since."""
+        """Evicted owners whose remaining blocks could not be moved in the last attempt."""
         self.departure: Backlog | None = None
         """What is left to move before this node leaves the network; None if it stays."""
         self.handlers: Handlers = {Evict: self._evict}
 
     async def open(self) -> None:
-        """Recall who was evicted."""
+        """Load the saved list of evicted owners, and whether this node is leaving the network."""
         packed = await self._on_disk(self._state.value, _EVICTED) or b""
         self.evicted |= {OwnerId(packed[at : at + ID_SIZE]) for at in range(0, len(packed), ID_SIZE)}
         if await self._on_disk(self._state.value, _LEAVING):
             self.departure = Backlog()
 
     async def depart(self, *, undo: bool = False) -> None:
-        """Take nothing more for others, and move everything away, also after a restart; or do so no longer."""
+        """Start leaving the network: refuse new blocks and move all blocks away, across restarts.
+
+        `undo` cancels that.
+        """
         if undo or self.departure is None:
             await self._on_disk(self._state.set_value, _LEAVING, b"" if undo else b"yes")
         # Others may have lost copies since all was looked at last.
@@ -154,7 +160,7 @@ class Rebalancer(Component):
             raise RefusedError("The operator of this node stores nothing for this owner.", "Other nodes do.")
 
     def is_leaving(self, block: BlockId) -> bool:
-        """Whether other nodes must not count on a block here."""
+        """Whether a local block is about to disappear, so that other nodes must not count this copy."""
         return block in self._in_doubt or (self.departure is not None and block in self.departure.left_behind)
 
     # --- which parts are due
@@ -210,7 +216,7 @@ class Rebalancer(Component):
             _log.info("%d bytes of others' blocks were deleted here: other nodes hold them", freed)
 
     async def _move_everything(self, departure: Backlog) -> None:
-        """Move all that is here for others, as far as others take it, and count what only this node would keep."""
+        """Move all blocks held for others to other nodes, and record in `departure` how many bytes cannot be moved."""
         sizes, seen = dict[bytes, int](), set[BlockId]()
         for digest in await self._store.parts():
             if (part := await self._storage.readable_part(digest)) is None:
@@ -236,10 +242,13 @@ class Rebalancer(Component):
     # --- which blocks may go
 
     async def _find_elsewhere(self, part: ClaimPart, among: Container[BlockId], *, surplus: bool) -> _Elsewhere:
-        """Survey a part's blocks here, `among` some. With `surplus`, those that belong on this node are needed."""
+        """Check which local blocks of a claim part have enough proven copies on other nodes to be deleted.
+
+        Only blocks in `among` are checked. If `surplus` is true, blocks that placement assigns to this node must stay.
+        """
         here = [index for index in await self._survey.claimed_here(part) if part.ids[index] in among]
         layout = self._survey.layout(part, without_me=True)
-        # A home that is offline cannot say whether it offloaded its copy.
+        # An owner's node that is offline cannot say whether it has offloaded its copy.
         wanted = {i: Redundancy(part.blocks[i][2].copies, at_home=layout.home is HolderStatus.PRESENT) for i in here}
         if surplus:
             order = self._survey.layout(part).order
@@ -247,11 +256,11 @@ class Rebalancer(Component):
         return await self._prove(part, layout, here, wanted)
 
     async def _find_left_behind(self, part: ClaimPart) -> _Elsewhere:
-        """Survey the blocks that stay on this node until it has left the network.
+        """Check the remote copies of the blocks that a departing node keeps on disk until it has left.
 
-        They are retained after a release, or other claims keep them, too, or they are of another device of this owner.
-        Those that this home claims are not looked at: it counts their copies. Inherited ones are: two heirs that leave
-        together would count on each other.
+        Such blocks are retained after a release, are used by other claims too, or belong to another computer of this
+        owner. Blocks that this node claims itself are skipped, because it tracks their copies. A revoked computer's
+        blocks are checked, because two remaining computers that leave together would rely on each other.
         """
         is_home = part.home == self._config.node
         retained = await self._survey.retained_here(part)
@@ -265,7 +274,10 @@ class Rebalancer(Component):
     async def _prove(
         self, part: ClaimPart, layout: Layout, here: Sequence[int], wanted: Mapping[int, Redundancy]
     ) -> _Elsewhere:
-        """Ask for the blocks in `wanted`; only proofs that are given now count. The others `here` are needed."""
+        """Ask for fresh proofs of the blocks in `wanted`, and classify the local blocks as deletable or needed.
+
+        `here` lists the indexes of all local blocks. Those that are not in `wanted` are always needed.
+        """
         asked = {index: layout.likely_holders(index, one.before_drop) for index, one in wanted.items()}
         holders = (await self._survey.prove(part.ids, asked)).holders
         needs = {
@@ -280,11 +292,11 @@ class Rebalancer(Component):
     async def _handed_over(
         self, part: ClaimPart, find: Callable[[], Awaitable[_Elsewhere]], *, send: bool = True
     ) -> AsyncIterator[_Elsewhere]:
-        """Send other nodes what they lack of a part, and yield what they prove then.
+        """Upload a claim part's missing copies to other nodes, and yield which local blocks can then be deleted.
 
-        Blocks that seem ready to go are asked for a second time. Meanwhile, and within the context, this node says
-        that it does not hold them. Of two nodes that move the same blocks at the same time, at least one then sends a
-        third a copy, or sees the other stay. It never denies the other blocks: their home would count them as lost.
+        Blocks that seem deletable are proven a second time. During that check and within the context, this node denies
+        holding them. If two nodes move the same blocks at once, at least one therefore sends a copy to a third node, or
+        sees that the other keeps its copy. Other blocks are never denied, or their owner would count them as lost.
         """
         failed = set[NodeId]()
         while True:
@@ -333,7 +345,7 @@ class Rebalancer(Component):
     async def find_surplus(
         self, part: ClaimPart, blocks: Set[BlockId], *, hand_over: bool = False
     ) -> tuple[set[BlockId], set[ClaimId]]:
-        """Return those blocks of an own part that the owner's other computers do not need here, and their claims.
+        """Return the given blocks that the owner's other computers do not need on this node, and their claims on them.
 
         This node stores all claims of those computers in order to count their copies. Such a claim keeps any block that
         this computer stores with the same content, even if this node was never meant to hold it.
@@ -362,7 +374,7 @@ class Rebalancer(Component):
         return free, {item.claim for other, _ in surveyed for item in other.items if not item.retain_until}
 
     async def _leave_behind(self, part: ClaimPart, departure: Backlog) -> set[int]:
-        """Have others hold what is not deleted here, such as retained blocks; return the indexes that too few hold."""
+        """Replicate the blocks that a departing node does not delete; return the indexes that still lack copies."""
         async with self._handed_over(part, partial(self._find_left_behind, part)) as found:
             needed = set(found.needed)
             new = [index for index in found.ready if part.ids[index] not in departure.left_behind]
@@ -378,7 +390,10 @@ class Rebalancer(Component):
             return needed
 
     async def _let_go(self, part: ClaimPart, found: _Elsewhere, indexes: Sequence[int]) -> None:
-        """Give a part to the nodes that hold these blocks in this one's place, and tell its home; raise on failure."""
+        """Prepare to delete blocks: send the claim part to their other holders, and notify the owner's node.
+
+        Raises if any step fails, in which case the blocks must be kept.
+        """
         held = defaultdict[NodeId, list[int]](list)
         for index in indexes:
             for node in sorted(found.holders.get(index, ())):
@@ -389,12 +404,12 @@ class Rebalancer(Component):
             await self._tell_home(part, indexes)
 
     def _can_tell(self, home: NodeId) -> bool:
-        """Whether a home is gone, or can be told that it has to count without this node."""
+        """Whether an owner's node is lost, or can be notified that this node is deleting its copies."""
         lost = self._peers.liveness.holders().get(home, HolderStatus.LOST) is HolderStatus.LOST
         return lost or self._peers.features.can(home, REPAIR)
 
     async def _tell_home(self, part: ClaimPart, indexes: Sequence[int]) -> None:
-        """Tell a home to count without this node. Raises if it does not agree, as for blocks that it offloaded."""
+        """Notify the owner's node that blocks will be deleted here. Raises if it objects, as for offloaded blocks."""
         session = await self._peers.links.session(part.home)
         if self._peers.features.can(part.home, REPAIR):  # an older one offloads nothing
             await session.call(GivenUp(part.digest, tuple(indexes)), timeout=self._timing.ask)
@@ -402,7 +417,7 @@ class Rebalancer(Component):
 
 @contextmanager
 def _staying() -> Iterator[None]:
-    """Go on with the next part after an error: this one's home may not answer, while others do."""
+    """Log and suppress an error in moving one claim part, so that one unreachable owner does not block the others."""
     try:
         yield
     except CapsaError as error:
@@ -410,7 +425,7 @@ def _staying() -> Iterator[None]:
 
 
 def _size_of_new(part: ClaimPart, indexes: Iterable[int], seen: set[BlockId]) -> int:
-    """Return the bytes of those blocks that were not `seen`, and add them: a snapshot's are also a file's."""
+    """Return the size of the given blocks that are not in `seen`, and add them, so that shared blocks count once."""
     new = _blocks_at(part, indexes) - seen
     seen |= new
     return sum(part.sizes[block] for block in new)

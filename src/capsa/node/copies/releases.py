@@ -1,8 +1,8 @@
-"""Hand the releases of this home's claims to all nodes: at once, or once another node has the catalog without them.
+"""Deliver the releases of this node's claims to all nodes, but only once the matching catalog is replicated.
 
-Were blocks deleted while the newest head that others can read still names them, the loss of this home would leave a
-catalog that names files which are gone. The commands sign such releases along with the head; they are withheld until
-it is out, with its pages.
+If blocks were deleted while the newest catalog on other nodes still refers to them, losing this computer would leave a
+catalog of files that are gone. Commands sign such releases together with the new catalog head, and the node withholds
+them until another node has that head and its catalog pages.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ _REVIEW_SECONDS: Final = 120.0
 
 
 class PendingReleases(Component):
-    """The releases that some node, this one included, has not confirmed yet."""
+    """Queues the releases of claims until every node has confirmed them, and fetches releases that this node missed."""
 
     def __init__(self, context: NodeContext, peers: PeerStack, sender: BlockSender) -> None:
         super().__init__(context)
@@ -46,28 +46,28 @@ class PendingReleases(Component):
             self._hand_on, pause=self._timing.replicate, log=_log, failure="releases postponed"
         )
         self._waiting_since = math.inf
-        """Since when, by the event loop, releases have waited for pages to be copied."""
+        """The event loop time since which releases have been waiting for catalog pages to be replicated."""
         self._to_review = set[NodeId]()
-        """The members that are still to be asked to review their claims of this home's owner."""
+        """The nodes that still have to be asked to check for missed releases of this owner's claims."""
         self._reviewing = set[OwnerId]()
         self.has_targets: Callable[[], bool] = lambda: False
         """Returns whether this computer has targets, which get the releases of other computers only later."""
 
     def parse(self, signed: bytes) -> ReleaseNote:
-        """Return a release that a command hands in. `RefusedError` on another owner's, else as `ReleaseNote.parse`."""
+        """Parse and verify a signed release from a command. Raises `RefusedError` if it is another owner's."""
         note = ReleaseNote.parse(signed, self._config.network)
         if note.owner != self._config.owner:
             raise RefusedError("This node releases only claims of its own owner.")
         return note
 
     def wake(self) -> None:
-        """Look at once for nodes that can be told."""
+        """Trigger the delivery of queued releases now."""
         self._worker.wake()
 
     async def release(self, note: ReleaseNote) -> None:
-        """Keep a release, and hand it to all members; those that are away get it when they are back.
+        """Apply a release locally, and queue it for all other nodes. Offline nodes receive it when they return.
 
-        This home is one of them, so that a crash between its journal and its store leaves nothing half released.
+        It is queued for this node too, so that a crash between the journal and the store leaves nothing half released.
         """
         nodes = (*self._peers.members.others(), self._config.node)
         await self._on_disk(self._claims.release, note, nodes)
@@ -75,9 +75,9 @@ class PendingReleases(Component):
         self.wake()
 
     async def release_withheld(self, *, told: int) -> bool:
-        """Release what is withheld if `told` members have the newest head and can read it, or there are no others.
+        """Send the withheld releases if the newest catalog is replicated, or if the network has no other node.
 
-        Returns whether nothing is left withheld.
+        `told` is the number of nodes that have the newest catalog head. Returns whether no release is still withheld.
         """
         while True:
             notes, only_here = await self._on_disk(self._read_withheld)
@@ -95,9 +95,9 @@ class PendingReleases(Component):
         return notes, bool(notes) and self._claims.has_pages_only_here()
 
     def _waits_for_pages(self) -> bool:
-        """Whether it is worth waiting for a node that takes the pages that are only here.
+        """Whether releases should keep waiting for unreplicated catalog pages to reach another node.
 
-        It is not if a node refuses them because it is full: the releases may be what makes room there.
+        They should not if a full node refuses the pages, because the releases may be what frees space there.
         """
         if self._sender.is_background_paused:
             self._waiting_since = math.inf
@@ -112,12 +112,14 @@ class PendingReleases(Component):
         return bool(self._sender.takers(pages=True)) and now - self._waiting_since < self._timing.repair_after
 
     async def ended(self, note: ReleaseNote, *, is_explained: bool = False) -> None:
-        """Take note of a release that another node sent, and that is in the store already.
+        """Update this node's records for a release that came from another node, and is already in the block store.
 
-        Unless it `is_explained` by a catalog that the targets get, they wait until the removal is copied into one.
+        `is_explained` says that a catalog that the targets receive already shows the deletion. Otherwise the release is
+        withheld from the targets until the deletion is copied into such a catalog.
         """
         self._storage.released.set()
-        if note.owner == self._config.owner:  # another device may have released what this home claimed
+        # Another of the owner's computers may have released this node's claims.
+        if note.owner == self._config.owner:
             must_wait = self.has_targets() and not is_explained
             await self._on_disk(partial(self._claims.end_from_elsewhere, note, has_targets=must_wait))
 
@@ -134,12 +136,14 @@ class PendingReleases(Component):
         return ended
 
     async def learn_all(self, part: ClaimPart) -> set[ClaimId]:
-        """Ask all nodes within reach for releases of all claims of a part, as `learn` does."""
+        """Fetch and store any releases of a claim part's claims from all reachable nodes; return the released
+        claims.
+        """
         everything = frozenset(range(len(part.blocks)))
         return await self.learn(part, dict.fromkeys(self._peers.links.within_reach(), everything))
 
     async def learn_own(self, claims: Set[ClaimId]) -> set[ClaimId]:
-        """Ask all nodes within reach for releases of these claims of this home's owner, as `learn` does."""
+        """Fetch and store any releases of this owner's given claims from all reachable nodes; return those released."""
         ended = set[ClaimId]()
         for node in self._peers.links.within_reach():
             with suppress(CapsaError):
@@ -147,7 +151,7 @@ class PendingReleases(Component):
         return ended
 
     async def review(self, node: NodeId, owner: OwnerId) -> None:
-        """Ask a node for the releases of all claims of its owner that are live here; one review of an owner at a time.
+        """Ask an owner's node for any missed releases of that owner's claims, unless such a check is already running.
 
         A release is sent once to each member of that time. So a node misses it if it joins later, or loses its store,
         and then gets a claim part for the sake of its other claims.
@@ -164,10 +168,12 @@ class PendingReleases(Component):
             self._reviewing.discard(owner)
 
     async def request_reviews(self) -> None:
-        """Have all members `review` this owner's claims: those within reach now, and the others when they return.
+        """Ask all nodes to check for missed releases of this owner's claims.
 
-        Also fetch the claims of this home that only members have, so that reconciliation can release them: a disk image
-        does not know those of a later command that died before it signed a head.
+        Offline nodes are asked when they return.
+
+        Also fetch this node's claims that only other nodes have, so that reconciliation can release them. A restored
+        disk image does not know the claims of a later command that crashed before it signed a catalog head.
         """
         self._to_review = set(self._peers.members.others())
         await self._request_due_reviews()
@@ -192,7 +198,7 @@ class PendingReleases(Component):
                 await store.claim(part)
 
     async def _ask(self, node: NodeId, owner: OwnerId, claims: Set[ClaimId], ended: set[ClaimId]) -> None:
-        """Add those of the claims to `ended` that a node has releases for, and keep these."""
+        """Fetch and store a node's releases of the given claims, and add the released claims to `ended`."""
         while left := claims - ended:
             reply = await self._peers.links.ask(node, GetReleases(owner, tuple(sorted(left))))
             if not isinstance(reply, Releases):
@@ -211,11 +217,11 @@ class PendingReleases(Component):
                 return
 
     async def run(self) -> None:
-        """Hand on releases, also those of an earlier start, until cancelled."""
+        """Deliver queued releases, including those from before a restart, until cancelled."""
         await self._worker.run(at_once=True)
 
     async def _spread_head(self) -> int:
-        """Spread this home's newest head once more; return how many members have it."""
+        """Send this node's newest catalog head to the connected nodes again; return how many have it."""
         own = self._peers.members.chain.own.device
         newest = [head for head, _ in self._peers.members.own_newest() if head.device == own]
         news = Learned(heads=tuple(newest)).news()

@@ -1,7 +1,7 @@
-"""Bring this home's own blocks to their copies: when a claim part is signed, and whenever it is under-replicated.
+"""Replicate this node's own blocks: when a claim part is signed, and whenever it becomes under-replicated.
 
-Most blocks have arrived ahead of their part (`capsa.node.blocks.arrivals`). `replicate` collects the receipts for it,
-and has sent what a holder lacks; `run` returns to the parts that `state.db` lists as under-replicated.
+Most blocks reach their holders before the claim part does (`capsa.node.blocks.arrivals`). `replicate` collects the
+receipts, and uploads any blocks that a holder lacks. `run` retries the under-replicated claim parts in `state.db`.
 """
 
 from __future__ import annotations
@@ -36,13 +36,13 @@ from capsa.node.periodic import PeriodicWorker
 from capsa.runtime import wait_at_most
 
 _STALL_SECONDS: Final = 300.0
-"""If no part is finished for so long, a repair for another computer goes on without being waited for."""
+"""How long `repair_all` waits without any claim part finishing before it leaves the repair to the background."""
 _log = logging.getLogger(__name__)
 _GAVE_UP_SECONDS: Final = 24 * 3600.0
 
 
 class Replicator(Component):
-    """Knows which of this home's parts are worth another attempt, and what each of their blocks needs."""
+    """Copies this node's blocks to other nodes until each has its wanted copies, and decides when a retry can help."""
 
     def __init__(
         self,
@@ -71,26 +71,29 @@ class Replicator(Component):
         )
         self._replicating: set[bytes] = set()
         self._asked: dict[bytes, set[NodeId]] = {}
-        """By part: the nodes that were there at the last attempt, and did not fail. The next one waits for others."""
+        """For each claim part, the nodes that its last attempt used without failure. A retry waits for a new node."""
         self._gave: dict[bytes, set[NodeId]] = {}
-        """By part: the nodes that gave a receipt for any of it. They are asked again, even if they are full now."""
+        """For each claim part, the nodes that signed any receipt for it. They are asked again even if they are full."""
         self._of_pages = set[bytes]()
-        """The under-replicated parts that claim catalog pages: nodes without room take these, too."""
+        """The digests of the under-replicated claim parts that cover catalog pages, which even full nodes accept."""
         self._gave_up = Refusals(_GAVE_UP_SECONDS)
-        """By part: the nodes that gave up blocks of it. If they were sent these again, they would do so once more."""
+        """For each claim part, the nodes that chose to delete its blocks, and would delete them again if resent."""
         self._deliveries: dict[bytes, Delivery] = {}
-        """By part: the receipts that are being collected, and not recorded yet."""
+        """For each claim part, the running upload whose receipts have not been recorded yet."""
         self._has_attended = asyncio.Event()
         self._hurried: dict[bytes, int] = {}
-        """By part: how often `hurry` was called for it, until it was attended to since."""
+        """The claim parts that await an urgent repair, each with the number of times that it was requested."""
         self._revisited = set[bytes]()
-        """The parts that are worth one more attempt, whichever nodes are there."""
+        """The claim parts that get one more repair attempt, even if no new node is available."""
         self.returning = deque[bytes](maxlen=LIST_MAX)
-        """The last claims whose blocks came from bins: full nodes are asked for them too, since they may have them."""
+        """The claims most recently restored from the bin.
+
+        Full nodes are asked too, as they may still have the blocks.
+        """
         self.progress = CopyProgress()
-        """Of missing copies, not of puts."""
+        """The progress of background repairs. Uploads for running puts are not included."""
         self.awaits_sleepers: Callable[[], bool] = lambda: False
-        """Whether members that are off for the night may have inherited blocks: nothing is sent in their place."""
+        """Returns whether briefly offline nodes may hold a revoked computer's blocks, whose repair then waits."""
         self._counted = False
 
     def wake(self) -> None:
@@ -98,8 +101,10 @@ class Replicator(Component):
         self._worker.wake()
 
     def check(self, parts: Iterable[bytes], *, at_once: bool = True) -> None:
-        """Try these parts again if they are under-replicated, now or with the next ones: copies were lost, or count
-        again."""
+        """Schedule claim parts for a new repair attempt, because their copy counts have changed.
+
+        If `at_once` is false, the attempt waits for the next periodic round.
+        """
         for digest in parts:
             self._asked.pop(digest, None)
             self._gave_up.forget(digest)
@@ -112,13 +117,13 @@ class Replicator(Component):
         self.wake()
 
     def replace(self, node: NodeId, digest: bytes) -> None:
-        """Try a part again if it is under-replicated, without a node that gave up blocks of it."""
+        """Schedule a claim part for repair, avoiding a node that has just deleted its blocks."""
         self._gave_up.add(node, digest)
         self._asked.pop(digest, None)
         self.wake()
 
     def discount(self, node: NodeId, digest: bytes, indexes: Iterable[int]) -> bool:
-        """Take back a node's receipts for these blocks of a part; return whether any are being collected."""
+        """Remove blocks from a node's receipts in a running upload of a claim part; return whether one is running."""
         if (delivery := self._deliveries.get(digest)) is None:
             return False
         if taken_back := delivery.held[node] & bits_of(indexes):
@@ -127,7 +132,7 @@ class Replicator(Component):
         return True
 
     def hurry(self, parts: Iterable[bytes]) -> None:
-        """Make the missing copies of these parts before all others, and as fast as the line allows."""
+        """Repair the given claim parts before all others, and without throttling."""
         parts = tuple(parts)
         for node in self._blocks.refusing() if parts and not self._hurried else ():
             self._blocks.met(node)  # the owner may be repairing because that node has just made room
@@ -137,7 +142,7 @@ class Replicator(Component):
         self.check(parts)
 
     async def repair_all(self) -> None:
-        """Hurry all parts that lack copies, and wait until as many copies are made as can be; not during a pause."""
+        """Repair all under-replicated claim parts urgently, and wait for the result. Does nothing during a pause."""
         if self._blocks.is_background_paused:
             return
         self.hurry(await self._on_disk(self._copies.under_replicated_parts))
@@ -148,7 +153,7 @@ class Replicator(Component):
 
     @property
     def hurrying(self) -> bool:
-        """Whether parts are left that `hurry` was called for."""
+        """Whether any urgent repair is still pending."""
         return bool(self._hurried)
 
     def tried_in_vain(self, part: bytes) -> bool:
@@ -166,10 +171,10 @@ class Replicator(Component):
     # --- when a part is signed
 
     async def replicate(self, part: ClaimPart, elsewhere: Collection[ClaimId] = ()) -> list[int]:
-        """Bring a part and its blocks to all wanted holders; return the durable copies of each item, the home counted.
+        """Send a locally stored claim part and its blocks to their holders, and collect the receipts.
 
-        The part is in this store already. `run` makes the copies that are missing then. The blocks of claims in
-        `elsewhere` need not be here: they are offloaded from the start.
+        Returns each claim's number of durable copies, including the local one. `run` later makes any missing copies.
+        The claims in `elsewhere` are offloaded from the start, so their blocks need not be stored locally.
         """
         if not (self._members.others() or elsewhere):  # there is no other node to send to
             await self._on_disk(self._copies.expect, part, self._liveness.holders())
@@ -186,13 +191,15 @@ class Replicator(Component):
             self._replicating.discard(part.digest)
 
     async def replicate_later(self, part: ClaimPart, elsewhere: Collection[ClaimId] = ()) -> list[int]:
-        """Leave a part, which is in this store already, to `run`, also of a later start; return the copies as above."""
+        """Queue a locally stored claim part, durably, for background replication; return each claim's current
+        copies.
+        """
         await self._on_disk(self._offloaded.expect, part, elsewhere, self._liveness.holders())
         self.wake()
         return [int(item.claim not in elsewhere) for item in part.items]
 
     async def replicate_further(self, part: ClaimPart, claims: Collection[ClaimId]) -> None:
-        """Have other nodes hold one copy more of these claims of a part: this home is to do without its own."""
+        """Make one extra remote copy of the given claims, so that their local copy can be deleted."""
         self._replicating.add(part.digest)
         try:
             self._asked[part.digest] = set()
@@ -210,10 +217,10 @@ class Replicator(Component):
         held: Mapping[NodeId, int],
         offloaded: Collection[ClaimId] = (),
     ) -> dict[ClaimId, CopyStatus]:
-        """Bring the blocks of these claims of a part to their holders, and note who has them.
+        """Upload the blocks of the given claims to their holders, record the receipts, and return the copy counts.
 
-        `held` are the blocks that nodes gave receipts for before. Those of nodes that are offline count: home machines
-        sleep, and nothing is sent in their place. Of `offloaded` claims, one more node gets a copy.
+        `held` has a bitmask of the blocks that each node confirmed earlier. Copies on offline nodes count, and are not
+        replaced, because personal computers are often switched off. Claims in `offloaded` get one extra remote copy.
         """
         pages, digest = part.is_of_pages, part.digest
         there = self._placement.takers() | (self._placement.full() if pages else set())
@@ -272,9 +279,9 @@ class Replicator(Component):
     async def _collect_receipts(
         self, delivery: Delivery, claims: Container[ClaimId], held: Mapping[NodeId, int], offloaded: Collection[ClaimId]
     ) -> set[NodeId]:
-        """Ask until every block has the receipts it wants, or no node is left to ask.
+        """Upload blocks and request receipts until every block has enough holders, or no candidate is left.
 
-        Returns the nodes that could be asked last, without those that came back later.
+        Returns the nodes that were available in the last round, which excludes any that came online after it.
         """
         part, statuses = delivery.part, self._liveness.holders()
         without_local_copy = await self.claims_without_local_copy(part.digest)
@@ -291,7 +298,8 @@ class Replicator(Component):
         }
         gave = self._gave.get(part.digest, set())
         having = await self._survey.find(part, {claim for claim in offloaded if claim in claims})
-        # Other heirs get offloaded blocks last, and only by a command: two would pass them back and forth.
+        # The owner's other remaining computers get offloaded blocks last, and only at a command's request, because two
+        # of them would pass the blocks back and forth.
         owner_of, by_command = self._members.roster.owner_of, part.digest in self._replicating
         remaining_computers = (
             {node for node in statuses if owner_of(node) == part.owner} if self._members.is_inherited(part) else ()
@@ -362,7 +370,8 @@ class Replicator(Component):
         try:
             for digest in sorted(parts, key=lambda digest: digest not in self._hurried):
                 if self._hurried and digest not in self._hurried:
-                    return  # they came meanwhile, and woke us
+                    # Urgent claim parts have arrived meanwhile, and have already triggered the next round.
+                    return
                 times = self._hurried.get(digest, 0)
                 try:
                     if self._can_gain(digest) and not self._has_to_wait(digest):
@@ -373,7 +382,10 @@ class Replicator(Component):
             self.progress.begin(0)
 
     async def _missing_size(self, digest: bytes, seen: set[BlockId]) -> int:
-        """Return how much is to be sent for a part; 0 if that cannot be told. `seen` is as for `missing_size`."""
+        """Return the bytes to upload to repair a claim part, or 0 if it is unreadable.
+
+        `seen` collects the packs already counted, so that a pack shared between claim parts counts once.
+        """
         if (part := await self._storage.readable_part(digest)) is None:
             return 0
         claims = await self._on_disk(self._copies.under_replicated_claims, digest)
@@ -384,7 +396,7 @@ class Replicator(Component):
         )
 
     def _attended(self, digest: bytes, times: int) -> None:
-        """Forget that a part was hurried, unless `hurry` was called for it again meanwhile."""
+        """Mark a claim part's urgent repair as done, unless it was requested again after the count `times` was read."""
         if self._hurried.get(digest) == times:
             del self._hurried[digest]
             self._has_attended.set()
@@ -404,7 +416,8 @@ class Replicator(Component):
         try:
             part = await self._storage.load_part(digest)
         except NotFoundError:
-            return  # a home that lost its segments gets the part back when it refills
+            # A node that lost its segments gets the claim part back when it refills its store.
+            return
         except IntegrityError as error:
             _log.warning("missing copies of a claim part cannot be made: %s", error.message)
             return
@@ -423,9 +436,10 @@ class Replicator(Component):
             await self._inheritance.bring_home(part, set(claims))
 
     async def _complete_inherited(self, part: ClaimPart) -> None:
-        """Make the missing copy here, which takes no upload; but on other nodes if all that is missing is much.
+        """Repair a revoked computer's claim part, preferably by making a local copy, which needs no upload.
 
-        It is if it would take over half of the free space. Then only what no other node takes is fetched.
+        If all missing copies together would take over half of the free disk space, other nodes are preferred, and only
+        the blocks that none of them accepts are downloaded.
         """
         takers = self._blocks.takers(pages=part.is_of_pages)
         hurried = part.digest in self._hurried

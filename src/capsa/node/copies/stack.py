@@ -32,7 +32,7 @@ from capsa.node.peer_stack import PeerStack
 
 
 class ReplicationStack:
-    """The components that move blocks, and those that know where they are."""
+    """Creates, connects and runs the components that transfer blocks, track their copies and repair them."""
 
     def __init__(self, context: NodeContext, peers: PeerStack, probe: MachineProbe | None = None) -> None:
         context.storage.copy_rule = peers.members.copy_rule
@@ -71,7 +71,7 @@ class ReplicationStack:
         self._peers = peers
 
     def met(self, session: Session) -> None:
-        """Continue with what waited for this node: a session with it opened."""
+        """Notify the replication jobs that a peer has connected, so that work that waited for it continues."""
         self.sender.met(session.peer.node)
         self.auditor.met(session.peer.node)
         self.census.met(session.peer.node)
@@ -85,12 +85,14 @@ class ReplicationStack:
         self.rebalancer.wake()
 
     def _accept_again(self) -> None:
-        """Resume, and renew all sessions, so that the other nodes try at once what this one has refused."""
+        """Resume after an automatic pause, and reconnect to all peers so that they retry their refused uploads at
+        once.
+        """
         self._peers.links.renew(self._peers.members.roster.members)
         self._resume()
 
     async def open(self) -> None:
-        """Recall for whom this node stores nothing, which lost nodes were made up for, and which were asked."""
+        """Load the components' saved state: the pause, evictions, finished repairs and search progress."""
         await self.pause.open()
         await self.rebalancer.open()
         self._listeners.is_leaving = lambda: self.rebalancer.departure is not None
@@ -98,7 +100,7 @@ class ReplicationStack:
         await self.inheritance_search.open()
 
     async def run(self) -> None:
-        """Complete copies and hand on releases until cancelled."""
+        """Run all background jobs of replication until cancelled."""
         async with asyncio.TaskGroup() as group:
             group.create_task(self.arrivals.run())
             group.create_task(self.replicator.run())

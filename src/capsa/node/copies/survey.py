@@ -28,7 +28,7 @@ from capsa.node.state.copies import HeldBlocks
 
 NONCE_SIZE: Final = 16
 SPARE: Final = 2
-"""Nodes that are asked for a block beyond those that should hold it: they may have stood in for one that was away."""
+"""How many nodes beyond a block's preferred holders are asked for it, as they may have stood in for offline nodes."""
 _PLACED_AT_ONCE: Final = 128
 
 _K = TypeVar("_K")
@@ -36,24 +36,24 @@ _log = logging.getLogger(__name__)
 
 
 class Findings:
-    """What other nodes answered about some blocks, which are named by their index."""
+    """The results of asking nodes for proofs of storage. Blocks are identified by their index in the query."""
 
     def __init__(self) -> None:
         self.holders: defaultdict[int, set[NodeId]] = defaultdict(set)
         self.lacking: defaultdict[NodeId, set[int]] = defaultdict(set)
         self.silent = set[NodeId]()
         self.damaged = Counter[int]()
-        """The damaged copies that a deep survey found."""
+        """The number of corrupt copies of each block, by index, found by a deep check that reads whole blocks."""
         self.sampled = set[NodeId]()
-        """The nodes that are too old for a deep survey, and proved samples instead."""
+        """The nodes whose release cannot prove whole blocks, and that proved samples of them instead."""
 
     def lacking_among(self, blocks: Sequence[BlockId]) -> dict[NodeId, set[BlockId]]:
-        """Return `lacking` with the ids of the blocks that were asked for, in place of their indexes."""
+        """Return the ids of the blocks that each node lacks, given the list of blocks that was queried."""
         return {node: {blocks[index] for index in indexes} for node, indexes in self.lacking.items()}
 
 
 class Layout:
-    """Where the blocks of a part belong now, as a holder computes it: it has no receipts to go by."""
+    """The expected holders of a claim part's blocks, computed from placement by a node that has no receipts."""
 
     def __init__(
         self,
@@ -63,7 +63,11 @@ class Layout:
         preferring: Preference,
         remaining_computers: Container[NodeId] = (),
     ) -> None:
-        """The `remaining_computers` inherit the part: they may hold its blocks wherever these belong."""
+        """Create the layout from the nodes' statuses and a function that ranks the holders of a block.
+
+        The last argument names the computers that took over the claim part from a revoked computer. They may hold its
+        blocks regardless of placement.
+        """
         self.home = statuses.get(part.home, HolderStatus.LOST)
         self.present = {node for node, status in statuses.items() if status is HolderStatus.PRESENT}
         self.statuses = {**statuses, me: HolderStatus.PRESENT}
@@ -73,11 +77,11 @@ class Layout:
         self._orders: dict[BlockId, list[NodeId]] = {}
 
     def wanted(self, index: int) -> int:
-        """Return how many holders a block should have: they make up for the copy of a lost home."""
+        """Return how many holders a block should have, including an extra one if the owner's node is lost."""
         return Redundancy(self._part.blocks[index][2].copies, at_home=self.home is not HolderStatus.LOST).elsewhere
 
     def order(self, index: int) -> list[NodeId]:
-        """Return all nodes that may hold a block, full ones included, its picks first."""
+        """Return all candidate holders of a block in order of preference, including full nodes."""
         if (block := self._part.ids[index]) not in self._orders:
             self._orders[block] = self._preferring(block, self.statuses)
         return self._orders[block]
@@ -87,17 +91,17 @@ class Layout:
         return self.order(index)[: self.wanted(index)]
 
     def likely_holders(self, index: int, wanted: int) -> list[NodeId]:
-        """Return the nodes to ask for a block that so many should hold."""
+        """Return the online nodes that probably hold a block, given its wanted number of holders."""
         likely = [node for node in self.order(index)[: wanted + SPARE] if node in self.present]
         return [*likely, *(node for node in self._remaining_computers if node not in likely)]
 
     def need(self, index: int, wanted: int, holders: set[NodeId]) -> Need:
-        """Return what `plan` has to know of a block."""
+        """Return a block's input for the copy planner: its wanted copies, current holders and ranked candidates."""
         return Need(wanted, holders, self._preferring(self._part.ids[index], holders))
 
 
 class Survey(Component):
-    """Asks for proofs, and checks them against the blocks that are here."""
+    """Asks other nodes for proofs of storage, and verifies the proofs against the local copies of the blocks."""
 
     def __init__(self, context: NodeContext, peers: PeerStack, placement: Placement, fetcher: Fetcher) -> None:
         super().__init__(context)
@@ -107,7 +111,10 @@ class Survey(Component):
         self._fetcher = fetcher
 
     def layout(self, part: ClaimPart, *, retained: bool = False, without_me: bool = False) -> Layout:
-        """Return where a part's blocks belong: not on lost nodes, nor, if `retained`, on those too old to keep them."""
+        """Return the expected holders of a claim part's blocks, excluding lost nodes.
+
+        `retained` also excludes nodes whose release does not support retention, and `without_me` excludes this node.
+        """
         me, statuses = self._config.node, self._peers.liveness.holders()
         avoid = {
             node
@@ -121,7 +128,9 @@ class Survey(Component):
         return Layout(part, statuses, me, preferring, remaining_computers)
 
     async def record(self, digest: bytes, answers: Mapping[NodeId, HeldBlocks]) -> dict[ClaimId, CopyStatus]:
-        """Keep what nodes confirmed of one of this home's parts; return the copies of its claims."""
+        """Save which blocks of this node's claim part the holders confirmed; return the new copy counts of its
+        claims.
+        """
         statuses = self._peers.liveness.holders()
         return await self._on_disk(self._state.copies.note, digest, answers, statuses, self._clock.now())
 
@@ -155,11 +164,14 @@ class Survey(Component):
         here: set[BlockId] | None = None,
         deep: bool = False,
     ) -> Findings:
-        """Have nodes prove that they hold blocks; `asked` has the nodes for each index in `blocks`.
+        """Ask nodes concurrently for proofs of storage. `asked` lists the nodes to ask for each index in `blocks`.
 
-        The answers are added to those `found` before, which are not asked for again. With `deep`, the nodes read
-        whole blocks. `here` is as in `held_by`, and shared by all nodes: one failed read spares the others their proof.
-        So leave it out where a deletion depends on the result; then every block is looked for here, for each node.
+        Results are added to `found`, and anything already answered there is not asked again. If `deep` is true, the
+        nodes read whole blocks instead of samples.
+
+        `here` is the set of blocks with a local copy, as in `held_by`. It is shared between the nodes, so after one
+        failed local read, all their proofs of that block go unchecked. Therefore omit it if a deletion depends on the
+        result: every block is then read locally for each node.
         """
         found = found or Findings()
 
@@ -198,11 +210,11 @@ class Survey(Component):
     async def find(
         self, part: ClaimPart, claims: Container[ClaimId], silent: set[NodeId] | None = None
     ) -> dict[int, set[NodeId]]:
-        """Return which nodes say that they have the blocks of these offloaded claims, whoever stored them, by index.
+        """Return the nodes that say they have each block of the given offloaded claims, by block index.
 
-        Blocks that neither they nor this home have are left out. Asked first are the likely holders, and the owner's
-        other nodes; all others only for blocks that too few of these have. Nodes that are asked and do not answer are
-        added to `silent`.
+        Blocks that are neither local nor on any node are omitted. The likely holders and the owner's other nodes are
+        asked first, and the remaining nodes only for blocks with too few holders. Nodes that do not answer are added to
+        `silent`.
         """
         wanted: dict[BlockId, int] = {}
         for block, _, item in part.blocks:
@@ -239,10 +251,11 @@ class Survey(Component):
     # --- one node
 
     async def held_by(self, node: NodeId, blocks: Sequence[BlockId], here: set[BlockId]) -> set[int]:
-        """Return the indexes of the blocks that a node proves to hold. Raises what keeps it from answering.
+        """Return the indexes of the blocks that a node proves that it holds. Raises if the request fails.
 
-        Its word alone counts for blocks that are not `here` to check the proof against; a block that cannot be read is
-        taken out of `here`. Where the samples differ, both nodes read the whole block: either copy may be damaged.
+        `here` is the set of blocks with a local copy to check the proof against; unreadable blocks are removed from it.
+        For other blocks, the node is believed. If a sample differs, both nodes read the whole block, because either
+        copy may be damaged.
         """
         nonce, asked = self._entropy.take(NONCE_SIZE), tuple(dict.fromkeys(blocks))
         reply = await self._peers.links.ask(node, Have(asked, nonce))
@@ -258,9 +271,9 @@ class Survey(Component):
         return _places(blocks, set(held))
 
     async def _read_both(self, node: NodeId, blocks: Sequence[BlockId], here: set[BlockId]) -> set[int]:
-        """Read blocks here and have the node read them, too; return the indexes of those that it has.
+        """Resolve mismatching proofs by reading the whole blocks on both nodes; return the indexes that the peer has.
 
-        Each store takes out of service what it finds damaged, and gets it back from others.
+        Each store quarantines the blocks that it finds damaged, and downloads them again.
         """
         for block in blocks:
             try:
@@ -274,10 +287,10 @@ class Survey(Component):
         return held
 
     async def _read_by(self, node: NodeId, blocks: Sequence[BlockId]) -> tuple[set[int], set[int]]:
-        """Have a node read whole blocks; return the indexes of those that it has, and of damaged ones.
+        """Ask a node for proofs over whole blocks; return the indexes of its intact blocks and of its damaged blocks.
 
-        Raises what keeps it from answering, `UnknownKindError` if it is too old. Its word alone counts for blocks that
-        cannot be read here.
+        The node is believed for blocks that cannot be read locally. Raises if the request fails, with
+        `UnknownKindError` if the node's release does not support it.
         """
         session = await self._peers.links.session(node)
         held, damaged = set[BlockId](), set[BlockId]()
@@ -295,7 +308,10 @@ class Survey(Component):
         return _places(blocks, held), _places(blocks, damaged)
 
     async def sends(self, node: NodeId, block: BlockId) -> bool:
-        """Whether a node can send a block, which proves that it has one that is not here. Raises as `held_by`."""
+        """Whether a node returns a block's correct content, which is a proof that needs no local copy.
+
+        Raises if the request fails.
+        """
         session = await self._peers.links.session(node)
         try:
             reply = await session.call(Get(block), timeout=self._timing.transfer, while_moving=True)

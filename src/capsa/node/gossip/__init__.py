@@ -1,7 +1,8 @@
-"""What nodes spread among all members: `gossiper` exchanges the signed values.
+"""Spread signed membership statements, node records and catalog heads to all nodes.
 
-The others act on some of these: the `features` of each node, the `rotation` of the secret, the `succession` of leaders,
-and `publications`.
+`gossiper` exchanges the values. The other modules act on particular kinds: `features` on the formats that nodes
+support, `rotation` on changes of the network secret, `succession` on changes of leader, and `publications` on published
+folders.
 
 May use, of the packages beside it: `members`, `peers`.
 """

@@ -19,7 +19,7 @@ from capsa.node.members.node_lists import name_nodes
 
 
 class NodeFeatures(Component):
-    """What each member's node can read, by its hello while it is connected, else by its last statement."""
+    """Tracks the protocol features and formats that each node supports, from its handshake or its last statement."""
 
     def __init__(self, context: NodeContext, pool: Pool, members: Members, gossiper: Gossiper) -> None:
         super().__init__(context)
@@ -27,15 +27,15 @@ class NodeFeatures(Component):
         self._members = members
         self._gossiper = gossiper
         self._said: dict[NodeId, Collection[str]] = {}
-        """By each node in its last hello."""
+        """The features that each node announced in its last handshake."""
 
     def met(self, session: Session) -> None:
-        """Note what a node says in its hello: in a large network, its session may end, and it is still there."""
+        """Record the features from a peer's handshake. In a large network, a node may stay online without a session."""
         if session.hello is not None:
             self._said[session.peer.node] = session.hello.features
 
     async def tell(self) -> None:
-        """Sign and spread what this node can read, and how long its bin lasts, unless that is what it said last."""
+        """Publish this node's supported features and its bin's retention period, if they have changed."""
         said = said_features(self._members.gossip.statements()).get(self._config.node)
         names = (*FEATURES, bin_feature(self._timing.bin_days))
         if not self._members.admitted or (said is not None and set(said.names) == set(names)):
@@ -45,11 +45,11 @@ class NodeFeatures(Component):
         self._gossiper.pass_on(await self._members.learn(statements=(encode_signed(signed),)), None)
 
     def can(self, node: NodeId, feature: str) -> bool:
-        """Whether a node that is there said in its hello that it has a feature."""
+        """Whether a node is online and announced a feature in its handshake."""
         return self._is_there(node) and feature in self._said.get(node, ())
 
     def lacks(self, node: NodeId, feature: str) -> bool:
-        """Whether a node that is there did not say so."""
+        """Whether a node is online and did not announce a feature in its handshake."""
         return self._is_there(node) and not self.can(node, feature)
 
     def without(self, *features: str) -> tuple[NamedNode, ...]:

@@ -36,18 +36,21 @@ from capsa.runtime import concurrently, loop_time, wait_at_most
 _log = logging.getLogger(__name__)
 _EXCHANGE_ROUNDS = 4
 _HEARING_ROUNDS = 64
-"""Exchanges within which a member has told all: far more than the bounds of what is kept need."""
+"""The maximum number of gossip exchanges in a full sync with one node. The largest allowed state needs far fewer."""
 _ASKED_AT_ONCE: Final = 64
-"""Members whose lists are asked for at the same time."""
+"""The maximum number of nodes with which a full sync runs concurrently."""
 _STREAM_SECONDS: Final = 0.5
 _STREAM_HEADS: Final = 16
 _INCARNATION = "incarnation"
 FANOUT: Final = 8
-"""Nodes that are told news at once in a large network. All but one in e^8 hear it so, the others by exchanged lists."""
+"""The number of nodes to which an update is forwarded in a large network.
+
+This reaches all but one in e^8 nodes. The rest learn the update in the periodic exchanges.
+"""
 
 
 class Gossiper(Component):
-    """Keeps this node's statements, records and heads in step with its peers'."""
+    """Synchronises membership statements, node records and catalog heads with the peers by gossip."""
 
     def __init__(self, context: NodeContext, pool: Pool, members: Members, links: Links) -> None:
         super().__init__(context)
@@ -58,23 +61,27 @@ class Gossiper(Component):
         self._news: asyncio.Queue[tuple[Sync, NodeId | None]] = asyncio.Queue()
         self._telling: set[NodeId] = set()
         self._late: set[NodeId] = set()
-        """The nodes in `_telling` for which more news came up meanwhile."""
+        """The nodes that need another gossip exchange, because more updates arrived while one was being sent to
+        them.
+        """
         self._opened: asyncio.Queue[Session] = asyncio.Queue()
         self._retry_at: dict[str, tuple[float, float]] = {}
         self._untried = set(self._config.bootstrap)
         self._leads = set(self._config.bootstrap) - set(self._config.named)
-        """Addresses from the invite or card at which the network may yet be found; none once a member answered."""
+        """Bootstrap addresses from the invite or contact card that are still worth dialling; empty once a member
+        answers.
+        """
         self._answered: dict[str, NodeId] = {}
-        """The node that answered last at an address we were given."""
+        """The node that last answered at each bootstrap address."""
         self._heard_out: set[NodeId] = set()
         self._streams: dict[NodeId, tuple[float, int]] = {}
-        """When each peer sent its last head, and how many came in a row."""
+        """For each peer, when it last sent a catalog head, and how many it has sent in quick succession."""
         self._caught_up = asyncio.Event()
 
     # --- called by the pool and by requests
 
     def opened(self, session: Session) -> None:
-        """Exchange lists over a new session; in a large network, where sessions come and go, once for each node."""
+        """Schedule a gossip exchange on a new session. In a large network, only a node's first session gets one."""
         if session.peer.admitted:
             self.prober.opened(session)
             self._links.changed()
@@ -82,9 +89,10 @@ class Gossiper(Component):
                 self._opened.put_nowait(session)
 
     async def answer(self, session: Session, sync: Sync) -> Sync:
-        """Take in a peer's list, pass on what is news, and return what the peer lacks.
+        """Merge a peer's gossip message, forward anything new, and return the values that the peer lacks.
 
-        Heads that this makes us forget are told to their owner's devices: maybe another copy of a home signed them.
+        Catalog heads that the message displaces are sent back to their owner's devices, because a clone of a data
+        directory may have signed them.
         """
         learned = await self._members.absorb(sync)
         if not self._is_in_stream(learned, session.peer.node):
@@ -94,9 +102,9 @@ class Gossiper(Component):
         return replace(reply, heads=(*doubtful, *reply.heads)[:LIST_MAX]) if doubtful else reply
 
     def _is_in_stream(self, learned: Learned, node: NodeId) -> bool:
-        """Whether news is only one more of many heads in a row that a node sends of its own.
+        """Whether an update is only part of a rapid series of the sender's catalog heads, and needs no forwarding.
 
-        It tells all its peers itself, and the next exchange of lists brings the newest to any other.
+        The sender informs all its peers itself, and the next periodic exchange brings the newest head to the others.
         """
         has_more = learned.statements or learned.records or learned.others
         if has_more or [head.device for head in learned.heads] != [node]:
@@ -112,21 +120,23 @@ class Gossiper(Component):
         return all(node in self._pool.sessions or node in self.prober.tried for node in self._members.others())
 
     async def catch_up(self) -> None:
-        """Wait until every member that can be reached has told what it knows, once since this node started.
+        """Wait until this node has synchronised with every reachable node once since it started.
 
-        A home that was taken back to an older state learns so of its own newest head, before it signs another. Nodes
-        that answer nothing delay this by `Timing.ask` at the most.
+        That is how a node whose data directory was rolled back learns of its own newest catalog head before it signs
+        another. Unresponsive nodes delay this by at most `Timing.ask`.
         """
         await wait_at_most(self._timing.ask, self._caught_up)
         self._caught_up.set()
 
     def await_new_members(self) -> None:
-        """Have `catch_up` wait once more: members were learnt of that no node has told of, so none was dialled yet."""
+        """Make `catch_up` wait again, after this node has learnt, other than by gossip, of members it has not
+        dialled.
+        """
         self._caught_up.clear()
         self._members.ticks.note_change()
 
     async def ask_all(self) -> set[NodeId]:
-        """Exchange lists with every member that can be reached, until none has more; return those that answered."""
+        """Fully synchronise the gossip state with every reachable node, and return the nodes that answered."""
         await self.catch_up()
         answered: set[NodeId] = set()
         in_turn = asyncio.Semaphore(_ASKED_AT_ONCE)
@@ -144,7 +154,7 @@ class Gossiper(Component):
         return answered
 
     async def sync_with(self, node: NodeId) -> bool:
-        """Take in all lists of a node; return whether it answered."""
+        """Exchange gossip with a node until it has nothing new; return whether it answered."""
         try:
             session = self._pool.sessions.get(node) or await self._links.session(node)
         except CapsaError:
@@ -158,7 +168,7 @@ class Gossiper(Component):
         return True
 
     async def ask_for_own_heads(self) -> tuple[set[NodeId], set[Head]]:
-        """Return the nodes that answer, and the heads of this home's owner that they send. Nothing is learnt."""
+        """Ask all nodes for this owner's catalog heads, without storing them; return who answered, and the heads."""
         await self.catch_up()
         answered, heads, in_turn = set[NodeId](), dict[bytes, Head](), asyncio.Semaphore(_ASKED_AT_ONCE)
 
@@ -173,7 +183,7 @@ class Gossiper(Component):
         return answered, set(heads.values())
 
     async def _take_own_heads(self, node: NodeId, offer: Sync, heads: dict[bytes, Head]) -> None:
-        """Add those that a node has in one shard to `heads`, by their digests."""
+        """Fetch this owner's catalog heads in one shard of a node's gossip state, and add them to `heads` by digest."""
         for _ in range(_HEARING_ROUNDS):
             came = [head for head in heads.values() if within(head.digest, offer.shard, offer.shards)]
             marks = [HeadMark(head.owner, head.device, head.sequence, head.digest) for head in came]
@@ -212,7 +222,7 @@ class Gossiper(Component):
         return learned.news()
 
     async def spread(self, news: Sync) -> int:
-        """Tell all connected members now; return how many have the news."""
+        """Send a gossip update to all connected nodes now, and return how many acknowledged it."""
         return sum(await concurrently(self._tell(news, node) for node in self._links.connected()))
 
     async def publish(self, statements: Sequence[bytes]) -> int:
@@ -224,7 +234,9 @@ class Gossiper(Component):
     # --- tasks
 
     async def run(self) -> None:
-        """Ping, exchange, pass on and dial until cancelled."""
+        """Run the gossip tasks until cancelled: ping peers, synchronise, forward updates and dial bootstrap
+        addresses.
+        """
         async with asyncio.TaskGroup() as group:
             group.create_task(self.prober.run(group, self._look_around))
             group.create_task(self._exchange_with_new(group))
@@ -233,7 +245,10 @@ class Gossiper(Component):
             group.create_task(self._dial_bootstrap(group))
 
     def _look_around(self) -> None:
-        """Note what came about without a message: a handshake, too, may teach of a revocation."""
+        """Check whether the initial sync is complete, and disconnect revoked nodes.
+
+        This runs regularly, because a revocation can also arrive in a handshake, without any gossip message.
+        """
         self._look_whether_caught_up()
         self._end_revoked()
 
@@ -254,9 +269,9 @@ class Gossiper(Component):
                 await self._exchange(self._pool.sessions[connected[choice]])
 
     async def _exchange(self, session: Session) -> bool | None:
-        """Exchange lists until both sides agree, or for a few rounds: large sets go on next time.
+        """Synchronise the gossip state with a peer, for at most a few rounds; a large difference continues next time.
 
-        Return whether something was learnt; None if the other side does not answer.
+        Returns whether anything new was received, or None if the peer did not answer.
         """
         news = False
         try:
@@ -278,7 +293,9 @@ class Gossiper(Component):
         return news
 
     async def _compare_names(self, say: Sync, session: Session) -> bool:
-        """Send names and what the peer lacks, until neither lacks anything; return whether something was learnt."""
+        """Reconcile one shard of gossip with a peer by exchanging ids and missing values; return whether any were
+        new.
+        """
         news = False
         sent: set[bytes] = set()
         for _ in range(_EXCHANGE_ROUNDS):
@@ -300,7 +317,7 @@ class Gossiper(Component):
         return bool(learned)
 
     def pass_on(self, learned: Learned, source: NodeId | None) -> None:
-        """Tell all connected members but `source` what was learnt, as soon as may be."""
+        """Queue newly received gossip for forwarding to the connected nodes, except its source."""
         if learned.statements:
             self._end_revoked()
         if learned:
@@ -325,7 +342,9 @@ class Gossiper(Component):
                     group.create_task(self._tell_in_turn(news, node))
 
     def _some_connected(self) -> list[NodeId]:
-        """Return those to pass on news to: all that are connected; in a large network some, which pass it on."""
+        """Return the nodes to forward gossip to: all connected nodes, or a random `FANOUT` of them in a large
+        network.
+        """
         connected = self._links.connected()
         if not self._members.table.probing or len(connected) <= FANOUT:
             return connected
