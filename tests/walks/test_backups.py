@@ -17,6 +17,7 @@ from tests.stores.bucket.service import s3_service
 from tests.walks.disks import disks, plug_in
 from tests.walks.lan import Lan, lan
 from tests.walks.machines import Machine
+from tests.walks.outputs import matches
 from tests.walks.pages import Line, walk
 from tests.walks.results import answers, same_tree, the_phrase
 from tests.walks.walking import Walker, by_night, walking
@@ -80,7 +81,9 @@ def answers_to_recover(walker: Walker) -> dict[str, str]:
     return answers("ann") | {"24 recovery words: ": the_phrase(walker), "Enter for none: ": "1"}
 
 
-@pytest.mark.parametrize("blocks", [walk("first backup"), walk("disk")], ids=["README", "guide"])
+@pytest.mark.parametrize(
+    "blocks", [walk("first backup"), [*walk("disk"), *walk("recover from a disk")[:2]]], ids=["README", "guide"]
+)
 def test_a_disk_and_the_words_bring_a_folder_back(walker, street, media, blocks):
     ann = add(walker, plug_in(with_documents(street.machine("ann", answers("ann"))), media))
     walker.walk([block for block in blocks if block.on == "ann"])
@@ -90,6 +93,14 @@ def test_a_disk_and_the_words_bring_a_folder_back(walker, street, media, blocks)
         walker.machines["new laptop"].answers |= {"Enter for none: ": ""}
     walker.walk([block for block in blocks if block.on != "ann"])
     assert same_tree(ann / "Documents", new / "Documents")
+    if blocks != walk("first backup"):  # this reader has replaced the lost computer at once
+        recovered, restored = (typed.screen for _, _, typed in walker.typed[-2:])
+        assert matches(
+            "… files 5 usb was last updated on …; it has nothing newer. … This computer replaces Ann, which is revoked."
+            " … Documents was backed up without a schedule on Ann; …",
+            recovered,
+        )
+        assert matches("… restored 5 of 5 files, … Documents had no schedule, so none was added. …", restored)
 
 
 def test_a_friend_who_joins_gets_a_copy_of_the_first_backup(walker, street, media):
@@ -147,7 +158,7 @@ def test_a_folder_is_backed_up_scheduled_and_restored(walker, street):
     (ann / "bin" / "pg_dump").chmod(0o700)
     type_all(walker, "ann", "echo 'PATH=~/bin:$PATH' >> .bashrc", "capsa init --name Ann --copies 1")
     invite_ben(walker)
-    walker.walk(walk("backup"))
+    walker.walk([*walk("unattended backups"), *walk("backup")])
 
     assert 'at = "03:00"' in (ann / ".local" / "share" / "capsa" / "capsa.toml").read_text()
     assert (ann / "restored" / "2026.pdf").read_bytes() == DOCUMENTS["taxes/2026.pdf"]

@@ -18,7 +18,7 @@ from tests.walks.results import PHRASE, answers, same_tree, the_phrase
 from tests.walks.walking import walking
 
 pytestmark = pytest.mark.big
-PRINT_KIT, DRILL, RECOVER, START, RESUME, FETCH_ALL, *WITHOUT_KIT, REVOKE = walk("recover")
+RECOVER, START, RESUME, FETCH_ALL, *WITHOUT_KIT, REVOKE, PRINT_KIT, DRILL = walk("recover")
 
 
 @pytest.fixture
