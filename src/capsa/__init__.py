@@ -2,10 +2,10 @@
 
     import capsa
 
-    with capsa.Client() as home:
-        home.put("film.mkv", key="films/film.mkv")
+    with capsa.Client() as client:
+        client.put("film.mkv", key="films/film.mkv")
 
-What there is, is in `capsa.api`; errors are in `capsa.errors`.
+The full Python API is in `capsa.api`, and the exceptions are in `capsa.errors`.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Where the command begins: `capsa`, and `python -m capsa`."""
+"""The entry point of the `capsa` command and of `python -m capsa`."""
 
 from __future__ import annotations
 
@@ -8,14 +8,17 @@ import signal
 import sys
 from types import FrameType
 
-_INTERRUPTED = 130  # as `capsa.frontends.cli.exits` has it, which is not there yet
-_OPEN_FILES_MIN = 1024  # as `capsa.core.health.diagnosis.machine` has it
+# These values are repeated from `capsa.frontends.cli.exits` and `capsa.core.health.diagnosis.machine`, which are not
+# imported yet when the values are needed.
+_INTERRUPTED = 130
+# The smallest limit on open files that `capsa doctor` accepts.
+_OPEN_FILES_MIN = 1024
 _OBJECTS_BETWEEN_COLLECTIONS = 50_000
-"""With Python's 700, the garbage collector looks at the records of each batch of files many times."""
+"""The threshold of Python's garbage collector. At the default of 700, it would scan each batch of files many times."""
 
 
 def main() -> int:
-    """Run what was typed; the exit code."""
+    """Run the command line interface, and return its exit status."""
     gc.set_threshold(_OBJECTS_BETWEEN_COLLECTIONS)
     # numpy would start a busy thread on each core for linear algebra, which parity does not use. `putenv` leaves
     # `os.environ` as it is, so the user's hooks do not inherit this limit.
@@ -34,10 +37,10 @@ def main() -> int:
 
 
 def _interrupt(_: int, frame: FrameType | None) -> None:
-    """Raise `KeyboardInterrupt`, as Python does; but end at once where a module is being read.
+    """Handle SIGINT: raise `KeyboardInterrupt` as usual, but exit at once if a module is being imported.
 
-    Nothing is lost there, and a library written in C that was read by half crashes when it is read again, as it would
-    be in order to tell of the interruption.
+    Exiting loses nothing there. A half-imported C extension would crash when it is imported again to report the
+    interruption.
     """
     while frame is not None:
         if frame.f_code.co_filename.startswith("<frozen importlib"):

@@ -116,7 +116,7 @@ def join_advice(*hints: Hint) -> Advice:
 
 
 def _set_off(command: str) -> str:
-    """Return a command in quotation marks that cannot be confused with those around its arguments."""
+    """Wrap a command in quotation marks that cannot be confused with the quotes around its arguments."""
     return f"`{command}`" if "'" in command else f"'{command}'"
 
 

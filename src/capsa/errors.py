@@ -1,7 +1,8 @@
-"""One tree of errors.
+"""The hierarchy of capsa's exceptions.
 
-Each class has a `kind`, a word that crosses the wire and appears in `--json`, and says whether trying
-again can help. A message is one sentence that says what happened; a hint says what to do about it.
+Each class has a `kind`, an identifier that is sent to peers and appears in `--json` output, and `retryable`, which says
+whether trying again can help. An error's message is one sentence that says what happened; its hint says what to do
+about it.
 """
 
 from __future__ import annotations
@@ -16,8 +17,11 @@ from capsa.advice import Advice, Hint
 
 _ARMOURED: Final = re.compile(r"capsa\W{1,4}(cap|card|invite)\W{0,4}:\W{0,4}[a-z0-9]{4}(?:\S*[a-z0-9])?", re.IGNORECASE)
 _BARE: Final = re.compile(r"(?<![a-z0-9])(?=[a-z]*[2-7][2-7]*[a-z])[a-z2-7]{60,}(?![a-z0-9])", re.IGNORECASE)
-"""Armoured text without its beginning. Ids are shorter, hexadecimal checksums have other digits, too, and long names
-rarely have any."""
+"""Matches a cap, contact card or invite whose prefix is missing, so that it can be redacted.
+
+Other long words do not match: ids are shorter, hexadecimal checksums contain other digits, and names rarely contain
+digits.
+"""
 _NOUNS: Final = {"cap": "(a cap)", "card": "(a contact card)", "invite": "(an invite)"}
 
 
@@ -45,7 +49,7 @@ class CapsaError(Exception):
 
 
 def without_secrets(text: str) -> str:
-    """Return the text with a noun in place of each cap, card and invite: an error repeats what was typed."""
+    """Redact all caps, contact cards and invites in a text, because error messages may quote the user's input."""
     return _BARE.sub("(a secret)", _ARMOURED.sub(lambda found: _NOUNS[found[1].lower()], text))
 
 
@@ -56,25 +60,25 @@ class UsageError(CapsaError):
 
 
 class NotFoundError(CapsaError):
-    """It does not exist, or no node that was asked has it."""
+    """The requested file or other object does not exist, or no node that was asked has it."""
 
     kind = "not_found"
 
 
 class IntegrityError(CapsaError):
-    """Bytes are not what their name, tag or signature says."""
+    """Data does not match its hash, authentication tag or signature."""
 
     kind = "integrity"
 
 
 class FormatError(IntegrityError):
-    """Bytes that do not follow the format: too long, of unknown type, or not canonical."""
+    """Data is malformed: it is too long, of an unknown type, or not canonically encoded."""
 
     kind = "format"
 
 
 class SignatureError(IntegrityError):
-    """A signature does not hold, or its signer had no right to make it."""
+    """A signature is invalid, or its signer was not authorised."""
 
     kind = "signature"
 
@@ -99,24 +103,25 @@ class LostConnectionError(UnreachableError):
 
 
 class IncompleteError(UnreachableError):
-    """The newest list of files from another computer of the owner cannot be read; `devices` are the ids of those."""
+    """The newest catalog of another of the owner's computers cannot be read."""
 
     kind = "incomplete"
     devices: tuple[str, ...] = ()
+    """The device ids of the computers whose catalogs cannot be read."""
 
 
 class IncompleteWarning(UserWarning):
-    """A result was returned that may be incomplete or out of date, for the reason of an `IncompleteError`."""
+    """A result may be incomplete or out of date, because the newest catalog of another computer cannot be read."""
 
 
 class RefusedError(CapsaError):
-    """It exists already, is retained, or is not permitted."""
+    """An operation was refused: the file already exists or is under retention, or permission is missing."""
 
     kind = "refused"
 
 
 class SurpriseError(RefusedError):
-    """A key does not hold what its writer expects."""
+    """A conditional write failed, because the path does not hold the version that the writer expected."""
 
     def __init__(self, key: str) -> None:
         super().__init__(f"{key} is not as you expect.", "Look at it again.")
@@ -129,7 +134,7 @@ class NotMemberError(RefusedError):
 
 
 class NoSpaceError(CapsaError):
-    """The disk, or what it may hold for others, is full."""
+    """The disk is full, or its quota for other members' data is used up."""
 
     kind = "no_space"
 
@@ -148,7 +153,7 @@ class DiskError(CapsaError):
 
 
 class OverstrainedError(DiskError):
-    """The disk cannot be read or written just now, for want of descriptors or memory; it is not at fault."""
+    """A healthy disk cannot be used at the moment, because the process lacks file descriptors or memory."""
 
     kind = "overstrained"
     retryable = True
@@ -161,13 +166,13 @@ class LockedError(CapsaError):
 
 
 class HomeError(CapsaError):
-    """The home is absent, in use, or of a newer version."""
+    """The data directory is missing, is in use, or was written by a newer version of capsa."""
 
     kind = "home"
 
 
 class HomeInUseError(HomeError):
-    """Another process holds the home."""
+    """Another process has locked the data directory."""
 
     kind = "home_in_use"
     retryable = True
@@ -186,14 +191,17 @@ class UnknownKindError(CapsaError):
 
 
 class BusyError(CapsaError):
-    """The other side is at its bounds for now."""
+    """The other side has reached a limit on its load; try again later."""
 
     kind = "busy"
     retryable = True
 
 
 def _tree(root: type[CapsaError]) -> dict[str, type[CapsaError]]:
-    """Return the classes of errors by kind, without private ones, which inherit theirs and never cross the wire."""
+    """Map each error kind to its class, for `root` and all its subclasses.
+
+    Classes that inherit their kind are left out, because they are never sent to peers under their own name.
+    """
     found = {root.kind: root} if "kind" in vars(root) else {}
     for child in root.__subclasses__():
         found |= _tree(child)
@@ -222,7 +230,7 @@ _OS_ERRORS: dict[int, type[CapsaError]] = {
 
 
 def from_os_error(error: OSError, what: str, hint: Hint = "") -> CapsaError:
-    """Return an error of the operating system as one of ours; `what` begins the sentence ("/x/y cannot be read")."""
+    """Convert an `OSError` to the matching `CapsaError`. `what` begins the message, as in "/x/y cannot be read"."""
     kind = _OS_ERRORS.get(error.errno or 0, CapsaError)
     return kind(f"{what}: {reason_of(error)}.", hint)
 
@@ -242,7 +250,7 @@ def reason_of(error: OSError) -> str:
 
 
 def leading(group: BaseExceptionGroup[BaseException]) -> BaseException:
-    """Return the most telling error of a group of failed tasks: a `CapsaError` if there is one."""
+    """Pick the error to report from an exception group: the first `CapsaError`, or else the first error."""
     leaves: list[BaseException] = []
     for error in group.exceptions:
         leaves.append(leading(error) if isinstance(error, BaseExceptionGroup) else error)

@@ -1,6 +1,6 @@
-"""How this capsa was installed, and so how an extra is added to it.
+"""Detect how capsa was installed, in order to tell the user how to add an optional dependency (an extra).
 
-capsa is not on PyPI: asked for by its name, an installer would fetch nothing, or a stranger's package.
+capsa is not on PyPI. Installing it by name would fetch nothing, or a stranger's package.
 """
 
 from __future__ import annotations
@@ -66,7 +66,10 @@ def how_to_add(extra: str) -> str:
 
 
 def _source(direct_url: str | None) -> tuple[str, bool]:
-    """Return the path or URL that capsa came from (PEP 610), and whether it is editable; empty if it is not there."""
+    """Return the path or URL from which capsa was installed (PEP 610), and whether the install is editable.
+
+    The path is empty if it is unknown or no longer exists.
+    """
     try:
         facts = json.loads(direct_url or "")
         url = urlsplit(facts["url"])

@@ -1,7 +1,8 @@
-"""What surroundings give to a node: time, randomness and threads. The real ones are in `capsa.api.runtime`.
+"""Interfaces through which time, randomness and threads are injected, and small asyncio helpers.
 
-Intervals and deadlines come from the event loop (`loop_time`, `asyncio.timeout`), which the simulated world replaces;
-`Clock` is only the wall clock. `capsa.stores.disk` has the disk.
+The real implementations are in `capsa.api.runtime`, and the disk's interface is in `capsa.stores.disk`. `Clock` is only
+the wall clock. Intervals and deadlines come from the event loop (`loop_time`, `asyncio.timeout`), which the simulation
+replaces.
 """
 
 from __future__ import annotations
@@ -28,7 +29,7 @@ class Clock(Protocol):
 
 
 class Entropy(Protocol):
-    """A random source, fit for keys."""
+    """A source of random bytes that is suitable for cryptographic keys."""
 
     def take(self, size: int) -> bytes:
         """Return `size` random bytes."""
@@ -39,24 +40,27 @@ class Lane(StrEnum):
     """A queue for blocking work. All but `PARALLEL` run one job at a time, in the order given."""
 
     DISK = "disk"
-    """Everything that writes: segments, the index, `state.db`."""
+    """The lane for all writes to the block store's segment files, its index and `state.db`."""
     READ = "read"
-    """Reads of segments and of the index, which must not wait for an fsync."""
+    """The lane for reads of segment files and of the index, which must not wait for an fsync."""
     CARE = "care"
-    """Long reads without a waiting caller: scrubbing, and compaction."""
+    """The lane for long background reads, such as scrubbing and compaction."""
     SEAL = "seal"
-    """Hashing, sealing and file reading of a command."""
+    """The lane on which a command reads, hashes and encrypts files."""
     CIPHER = "cipher"
-    """Sealing of a large file's chunks, while the seal lane reads the next ones."""
+    """The lane that encrypts a large file's chunks while the `SEAL` lane reads the next chunks."""
     PARALLEL = "parallel"
     """Computations that share no state. As many may run at once as there are cores."""
 
 
 class Workers(Protocol):
-    """Run blocking work in threads. Only helpers of a job start threads of their own."""
+    """Runs blocking work in threads. No other code starts threads, except the helpers of a running job."""
 
     async def run(self, lane: Lane, fn: Callable[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
-        """Run a synchronous `fn`, which uses no loop object, on a lane. Cancelling the caller does not stop `fn`."""
+        """Call a blocking function in a thread of the given lane, and return its result.
+
+        `fn` must not use objects of the event loop. Cancelling the caller does not stop `fn`.
+        """
         ...
 
 
@@ -66,12 +70,13 @@ def loop_time() -> float:
 
 
 class TaskOwner:
-    """Owns tasks while `run` runs; `_tasks` is None before and after that."""
+    """A base class for services that start background tasks in a task group, which is open during `run`."""
 
     _tasks: asyncio.TaskGroup | None = None
+    """The task group for background tasks; None before and after `run`."""
 
     async def run(self) -> None:
-        """Own all tasks until cancelled; then end them."""
+        """Keep the task group open until this call is cancelled, and then cancel all its tasks."""
         async with asyncio.TaskGroup() as tasks:
             self._tasks = tasks
             try:
@@ -101,9 +106,10 @@ class Signal:
 
 
 def shielded(job: asyncio.Future[R]) -> asyncio.Future[R]:
-    """Return a future with the outcome of `job`, which goes on if that future is cancelled.
+    """Return a future with the outcome of `job` that can be cancelled without cancelling `job`.
 
-    `asyncio.shield` of Python 3.14 reports an error that comes after that to the loop, though the job's owner has it.
+    This replaces `asyncio.shield`, which in Python 3.14 reports a later error of the job to the event loop even if the
+    job's owner handles it.
     """
     if job.done():
         return job
@@ -159,7 +165,7 @@ async def concurrently(jobs: Iterable[Coroutine[Any, Any, R]]) -> list[R]:
 
 @asynccontextmanager
 async def flat_task_group() -> AsyncIterator[asyncio.TaskGroup]:
-    """Open a task group that raises its most telling error (`capsa.errors.leading`), not an exception group."""
+    """Open a task group that raises a single error, preferably a `CapsaError`, instead of an exception group."""
     try:
         async with asyncio.TaskGroup() as group:
             yield group
@@ -168,7 +174,10 @@ async def flat_task_group() -> AsyncIterator[asyncio.TaskGroup]:
 
 
 async def in_parallel(job: Callable[[T], Awaitable[R]], items: Collection[T], at_once: int = 16) -> list[R]:
-    """Return the job's result for each item, in order, with so many under way at once. The first error ends all."""
+    """Run `job` on all items concurrently, and return the results in order.
+
+    `at_once` is the maximum number of running jobs. The first error cancels the other jobs.
+    """
     if at_once == 1:
         return [await job(item) for item in items]
     results, left = dict[int, R](), enumerate(items)

@@ -13,19 +13,19 @@ T = TypeVar("T")
 _PLAIN: Final = re.compile(r"[\w+=:./\\-]+")
 _ACTIVE_IN_DOUBLE_QUOTES: Final = re.compile('[$`"\u201c-\u201e]')
 _SINGLE_QUOTES: Final = re.compile("['\u2018-\u201b]")
-"""PowerShell takes typographic quotation marks for plain ones."""
+"""Matches the characters that PowerShell treats as single quotes, which include typographic quotation marks."""
 _IN_HOME: Final = re.compile(r"~([/\\].*)?")
 _ESCAPED_QUOTE: Final = re.compile(r'[^"]*[^"\s]"(\s.*)?')
 """What Windows makes of `"FOLDER\\"`: the quotation mark and the following arguments become part of the path."""
 
 
 def quote(word: str) -> str:
-    """Return a word as it is typed as one argument."""
+    """Quote a string as a single argument for this system's shell."""
     return quote_for_windows(word) if sys.platform == "win32" else shlex.quote(word)
 
 
 def quote_all(words: Iterable[str]) -> str:
-    """Return the command that consists of these words."""
+    """Quote the arguments for this system's shell, and join them into a command line."""
     return " ".join(map(quote, words))
 
 
@@ -51,7 +51,7 @@ def set_variables(values: Mapping[str, str], system: str = sys.platform) -> str:
 
 
 def worded(usual: T, *, on_windows: T, system: str = sys.platform) -> T:
-    """Return the wording of a message for this system, if the usual one names something that Windows lacks."""
+    """Choose between the usual wording of a message and its wording for Windows."""
     return on_windows if system == "win32" else usual
 
 

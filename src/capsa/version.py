@@ -1,4 +1,4 @@
-"""The version of capsa, below everything that reports it."""
+"""The version number of capsa, in a module that every layer may import."""
 
 from __future__ import annotations
 

@@ -1,9 +1,12 @@
-"""What needs the owner's keys: encrypt, decrypt, and sign claims and heads. All goes through the home's node (`link`).
+"""The layer that needs the owner's keys: it encrypts and decrypts files, and signs claims and catalog heads.
 
-- The stages of a backup: `scan` → `changes` → `encode` → `claim` → `commit` → `listings`. `puts` runs those up to the
-  commit, for backups and all other writes, and `snapshots` the last one.
-- Reading: `catalog` lists files, `search` finds them, and `gets` fetches them. `files` has what puts and gets share.
-- `copies` counts and verifies copies, `needs` says which data must be kept, and `drill` tries a recovery.
-- `bin` restores removed files, and `compaction` frees space in packs. `thumbnails` and `publications` are listings.
-- `members` signs who belongs to the network.
+It stores and fetches everything through the local node, to which `link` connects.
+
+- A backup passes through the stages `scan` → `changes` → `encode` → `claim` → `commit` → `listings`. `puts` runs the
+  stages up to the commit, for backups and all other writes. `snapshots` runs the last stage.
+- `catalog` lists files, `search` finds them, and `gets` fetches them. `files` has the code that puts and gets share.
+- `copies` counts and verifies copies, `needs` says which data must be kept, and `drill` runs a test restore.
+- `bin` restores removed files, and `compaction` frees space in packs.
+- `thumbnails` stores previews of images, and `publications` shares folders with the other members.
+- `members` signs the records of who belongs to the network.
 """

@@ -1,4 +1,4 @@
-"""Work through many items with bounded memory: in batches, or with one answer for many askers."""
+"""Helpers that bound memory use: batching of async iterators, and coalescing of concurrent calls."""
 
 from __future__ import annotations
 
@@ -23,7 +23,10 @@ async def abatched(items: AsyncIterable[T], count_max: int) -> AsyncIterator[lis
 
 
 class SharedAnswer(Generic[R]):
-    """Answers all who wait by one call of `find` that began after they asked: none gets an older answer."""
+    """Coalesces concurrent calls of an async function, so that waiting callers share one result.
+
+    A result is never stale: it comes from a call of `find` that began after the caller asked.
+    """
 
     def __init__(self, find: Callable[[], Awaitable[R]]) -> None:
         self._find = find
@@ -43,5 +46,6 @@ class SharedAnswer(Generic[R]):
                 return self._last[1]
         finally:
             self._waiting -= 1
-            if not self._waiting:  # it may hold keys
+            # The result may contain secret keys, so it is dropped as soon as nobody waits for it.
+            if not self._waiting:
                 self._last = None

@@ -1,4 +1,4 @@
-"""List removed versions, and find out which can still be restored, and for how long at least."""
+"""List the file versions in the bin, and find out whether and until when each can be restored."""
 
 from __future__ import annotations
 
@@ -35,41 +35,43 @@ class BinState(StrEnum):
     PARTLY = "partly"
     GONE = "gone"
     UNKNOWN = "unknown"
-    """Blocks are on no node that answered, but a node did not answer."""
+    """Some blocks were not found, but a node that did not answer may have them."""
 
 
 class RemovedVersion(Struct, frozen=True):
-    """A removed version, its number, and the time of its removal, if the head that recorded it is known.
-
-    One that a program has only `hidden` stays for good.
-    """
+    """A version of a file that was removed, as the catalog records it."""
 
     version: VersionEntry
     number: int
+    """The version's number in the history of its file."""
     recorded: int | None
+    """The Unix time of the removal; None if the catalog head that recorded it is no longer known."""
     hidden: bool = False
+    """Whether the version is only hidden by a delete marker. A hidden version never expires."""
 
 
 class BlockCounts(Struct, frozen=True):
-    """Counts of a version's blocks: all that were looked for, those at home, and those that only other nodes have.
-
-    `since` is when the first of those at home went into the bin, None if none did; `silent` counts the nodes that did
-    not answer. If not all inner pages are available, `walked` is false, and the blocks below them are not counted.
-    Blocks stay in this home's bin for `bin_seconds`.
-    """
+    """How many blocks of a removed version are still available, and where."""
 
     asked: int = 0
+    """The number of blocks that were looked for."""
     here: int = 0
+    """The number of blocks that the local node has."""
     elsewhere: int = 0
+    """The number of blocks that only other nodes have."""
     since: int | None = None
+    """The Unix time at which the first of the local blocks went into the bin; None if no block did."""
     silent: int = 0
+    """The number of nodes that did not answer."""
     walked: bool = True
+    """Whether the file's whole Merkle tree could be read. Blocks below a missing tree node are not counted."""
     bin_seconds: int = 0
+    """How long the local node keeps blocks in its bin."""
     silent_names: frozenset[str] = frozenset()
 
     @property
     def found(self) -> int:
-        """Return how many blocks are at home, or on a node that answered."""
+        """The number of blocks that the local node or a node that answered has."""
         return self.here + self.elsewhere
 
     def plus(self, other: BlockCounts) -> BlockCounts:
@@ -88,30 +90,30 @@ class BlockCounts(Struct, frozen=True):
 
 
 class BinnedVersion(Struct, frozen=True):
-    """A removed version, and whether it can be restored.
-
-    Times are Unix seconds. `at` is when it was removed or, if that is unknown, when its blocks went into this home's
-    bin; None if neither is known. Until `until` it can be restored from this home, unless somebody empties the bin;
-    None if other nodes have blocks that this home lacks, or it is only hidden.
-    """
+    """A removed version of a file, and whether it can be restored from the bin."""
 
     removed: RemovedVersion
     blocks: BlockCounts
     at: int | None
+    """The Unix time of the removal, or else the time at which the blocks went into the local bin; None if unknown."""
     until: int | None
+    """The Unix time until which the version can be restored from the local bin, unless the bin is emptied.
+
+    None if the local node lacks some blocks, or if the version is only hidden.
+    """
 
     @property
     def state(self) -> BinState:
-        """Return how much can be restored, from this home or the nodes that answer."""
+        """How much of the version can be restored from the local node and the nodes that answered."""
         if self.blocks.found and self.blocks.walked and self.blocks.found == self.blocks.asked:
             return BinState.WHOLE
         return BinState.UNKNOWN if self.blocks.silent else BinState.PARTLY if self.blocks.found else BinState.GONE
 
 
 def removed_of(view: PathView, contents: CurrentContents) -> list[RemovedVersion]:
-    """Return a key's removed versions, newest first, without repeats.
+    """Return the removed versions of a path, newest first and without duplicates.
 
-    Left out are those whose bytes it has again, or had in a later version that moved.
+    A version is left out if the path has the same content again, or had it in a later version that was moved elsewhere.
     """
     present = {_content(version) for version in view.versions}
     moved = {_content(version): version.lamport for version in reversed(view.removed) if view.has_moved(version)}
@@ -133,7 +135,7 @@ def _content(version: VersionEntry) -> tuple[object, ...]:
 
 
 def _recorded(version: VersionEntry, view: PathView, contents: CurrentContents) -> int | None:
-    """Return when a removal was recorded: the head that did so has the number of the removal's dot."""
+    """Return the Unix time at which a version was removed; None unless a device's newest catalog head removed it."""
     times = []
     for removal in view.removals:
         head = contents.newest.get(removal.dot.device)
@@ -152,7 +154,7 @@ async def list_binned(
     shape: Shape = DEFAULT_SHAPE,
     on_silent: OnSilent = lambda names: None,
 ) -> AsyncIterator[BinnedVersion]:
-    """Yield the removed versions of the keys that begin with `prefix`, in order; of those behind `after` if given.
+    """Yield the removed versions of all paths that begin with `prefix`, in order, starting after the path `after`.
 
     Versions of which no block is found are left out, unless they were removed more recently than the bin lasts.
     `on_silent` gets the names of the nodes that did not answer, and may have blocks that were not found.
@@ -171,9 +173,10 @@ async def list_binned(
 async def examine(
     link: ControlClient, removed: Sequence[RemovedVersion], *, now: float, shape: Shape = DEFAULT_SHAPE
 ) -> list[BinnedVersion]:
-    """Find out which blocks of up to 1,024 removed versions there are: first their roots together, then their trees.
+    """Find out which blocks of up to 1,024 removed versions still exist.
 
-    Waits for a home's node that is gone; after that, raises `LostConnectionError`.
+    The root blocks are looked up in one request, and then the files' trees are walked. If the local node has stopped
+    and does not return in time, this raises `LostConnectionError`.
     """
     roots = await ask_blocks(link, [BlockId(one.version.root) for one in removed])
     slots = asyncio.Semaphore(_WALKED_AT_ONCE)

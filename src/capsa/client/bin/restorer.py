@@ -1,7 +1,7 @@
-"""Restore removed versions: claim their blocks again, and add new entries to the catalog.
+"""Restore removed versions from the bin: claim their blocks again, and add new entries to the catalog.
 
-Nothing is encrypted again. The home's node checks the blocks that it has, and fetches the others. A version is claimed
-only when all its blocks are at home.
+Nothing is encrypted again. The local node verifies the blocks that it has, and fetches the others. A version is claimed
+only when the local node has all its blocks.
 """
 
 from __future__ import annotations
@@ -36,42 +36,41 @@ from capsa.errors import CapsaError, ChangedError, IntegrityError, NotFoundError
 from capsa.runtime import flat_task_group
 
 RESTORED_MAX: Final = 1000
-"""Versions that are restored together: one head, one set of catalog pages."""
+"""The maximum number of versions that are restored in one catalog commit."""
 _TRIES: Final = 3
 _AT_ONCE: Final = 2
-"""Requests under way at once: the node has their blocks in memory."""
+"""The maximum number of concurrent requests for blocks, which the node holds in memory."""
 _AS: Final = at_terminal("Restore it under another path with --as.")
 
 _Condition: TypeAlias = Callable[[PathView, VersionEntry], bool]
 
 
 class RestoreRequest(Struct, frozen=True):
-    """A removed version, and the key to restore it under."""
+    """A removed version of a file, and the stored path to restore it to."""
 
     version: VersionEntry
     key: str
 
 
 class PendingRestore(Struct):
-    """A version that is being restored.
-
-    `fetched` counts the bytes of blocks that came from other nodes. With `further` it is added beside other versions of
-    its key, with `new_metadata` even beside one with the same bytes.
-    """
+    """The state of one file version while it is being restored."""
 
     version: VersionEntry
     key: str
     claim: OpenClaim
     fetched: int = 0
+    """The number of bytes that were fetched from other nodes."""
     error: CapsaError | None = None
     further: bool = False
+    """Whether the version may be added although its path already has other versions."""
     new_metadata: bool = False
+    """Whether the version is added even if its path already has a version with the same content."""
     root_size: int = 0
-    """The bytes of its only block, once that is at home."""
+    """For a version with a single block, the size of that block in bytes; 0 until the local node has it."""
 
     @property
     def entry(self) -> VersionEntry:
-        """Return the new version."""
+        """The new catalog entry for the restored version."""
         return as_another(self.version, self.key, self.claim.id, self.claim.retain_until)
 
     @property
@@ -79,7 +78,10 @@ class PendingRestore(Struct):
         return BlockId(self.version.root)
 
     def lacks(self, info: BlockInfo, *, lost: bool) -> None:
-        """Set the error for a missing block: no node has it if it is `lost`, else no node that answers."""
+        """Mark this restore as failed because a block is missing, unless it has failed already.
+
+        `lost` is true if no node has the block, and false if a node that does not answer may have it.
+        """
         if self.error is not None:
             return
         what = f"{self.key} cannot be restored"
@@ -98,11 +100,11 @@ class PendingRestore(Struct):
 
 
 class _IncompleteError(CapsaError):
-    """A block is missing, and the version's error is set: the walk through its tree ends."""
+    """Stops the walk through a file's tree after a missing block was recorded as the error of its restore."""
 
 
 class BinRestorer:
-    """Restores removed versions through the home's node."""
+    """Restores removed file versions through the local node."""
 
     def __init__(self, catalog: Catalog, *, shape: Shape = DEFAULT_SHAPE) -> None:
         self._recorder = recorder = catalog.recorder
@@ -114,25 +116,33 @@ class BinRestorer:
         self._shape = shape
 
     async def restore(self, wanted: Sequence[RestoreRequest], progress: Progress = ignore_progress) -> list[Stored]:
-        """Restore at most `RESTORED_MAX` versions to different keys; return the outcomes in order.
+        """Restore up to `RESTORED_MAX` removed versions to distinct paths, and return the outcomes in order.
 
-        `progress` is called with plaintext bytes. A version that fails leaves no entry, and does not stop the rest. Its
-        error is a `RefusedError` if the key holds other bytes, `NotFoundError` if no node has its root,
-        `IntegrityError` if other blocks are lost, `UnreachableError` if nodes that do not answer may have some. A key
-        that holds the same bytes is unchanged. A repeat uses the blocks that are at home already.
+        `progress` is called with numbers of plaintext bytes. A path that already has the same content is left
+        unchanged. A retry reuses the blocks that were fetched before.
+
+        A version that fails leaves no catalog entry, and does not stop the others. Its error is `RefusedError` if the
+        path has other content, `NotFoundError` if no node has its root block, `IntegrityError` if other blocks are
+        lost, and `UnreachableError` if nodes that do not answer may have the missing blocks.
         """
         stored = await self._try_to_restore(wanted, progress)
         await self._restore_folders(stored)
         return stored
 
     async def bring_back(self, wanted: Sequence[RestoreRequest], progress: Progress = ignore_progress) -> list[Stored]:
-        """Store versions that are kept, as a snapshot's are, as the newest of their keys; otherwise as `restore`."""
+        """Make earlier versions, such as those in a snapshot, the newest versions of their paths.
+
+        Unlike `restore`, this accepts paths that now have other content.
+        """
         stored = await self._bring_back(wanted, progress, further=True)
         await self._restore_folders(stored)
         return stored
 
     async def put_on_top(self, wanted: Sequence[RestoreRequest], progress: Progress) -> list[Stored]:
-        """As `bring_back`, but also where only time or permissions differ, and without the folders around them."""
+        """Make earlier versions the newest versions of their paths, even if only times or permissions differ.
+
+        The metadata of their parent folders is not restored.
+        """
         restoring = [replace(one, new_metadata=True) for one in await self._open(wanted)]
         return await self.finish(restoring, progress)
 
@@ -143,10 +153,10 @@ class BinRestorer:
         *,
         only_if: _Condition | None = None,
     ) -> list[Stored]:
-        """Give versions, oldest first, their old places in the history of their keys; otherwise as `restore`.
+        """Restore versions, given oldest first, to their original positions in the history of their paths.
 
-        A key may have several of them, and later versions, which stay on top. A version is left out if `only_if` is
-        false for it when it would be recorded.
+        Several versions may have the same path, and newer versions of a path remain current. A version is skipped if
+        `only_if` returns false for it at the time of the commit.
         """
         restoring = await self._open(wanted)
         whole = await self._claim_all(restoring, progress)
@@ -154,7 +164,7 @@ class BinRestorer:
         return [*(Stored(one.key, error=one.error) for one in restoring if one.error is not None), *stored]
 
     async def fetch(self, versions: Sequence[VersionEntry], progress: Progress) -> None:
-        """Bring home all blocks of these versions that can be had. Without a claim they stay for some days."""
+        """Copy all available blocks of the versions to the local node, which keeps unclaimed blocks for some days."""
         claim = self._recorder.new_claim()
         await self._gather_all(
             [PendingRestore(one, one.key, OpenClaim(claim, one.copies)) for one in versions], progress
@@ -208,15 +218,15 @@ class BinRestorer:
         return restoring
 
     async def finish(self, restoring: Sequence[PendingRestore], progress: Progress = ignore_progress) -> list[Stored]:
-        """Bring all blocks of versions home, claim and record them; return the outcomes, failures first.
+        """Fetch, claim and commit the pending versions, and return the outcomes with the failures first.
 
-        Their claims are noted in the journal.
+        The caller must have recorded their claims in the journal.
         """
         whole = await self._claim_all(restoring, progress)
         failed = [Stored(one.key, error=one.error) for one in restoring if one.error is not None]
         return [*failed, *(await self._record(whole) if whole else ())]
 
-    # --- all blocks to the home
+    # --- fetching blocks
 
     async def _gather_all(self, restoring: Sequence[PendingRestore], progress: Progress) -> None:
         await self._gather_small([one for one in restoring if one.version.blocks == 1], progress)
@@ -225,7 +235,7 @@ class BinRestorer:
                 await self._gather(one, progress)
 
     async def _gather_small(self, small: Sequence[PendingRestore], progress: Progress) -> None:
-        """Bring home versions of one block, many at a time, pending under one claim until they are claimed."""
+        """Fetch single-block versions to the local node in batches. Each batch is pending under one claim id."""
         sharing: dict[BlockId, list[PendingRestore]] = {}
         for one in small:
             sharing.setdefault(one.root, []).append(one)
@@ -241,7 +251,7 @@ class BinRestorer:
                     progress(one.version.size)
 
     async def _gather(self, one: PendingRestore, progress: Progress) -> None:
-        """Bring home all blocks of a version, a few messages at a time, until one is missing."""
+        """Fetch all blocks of a version to the local node, and stop at the first missing block."""
         slots = asyncio.Semaphore(_AT_ONCE)
 
         async def take(infos: Sequence[BlockInfo]) -> None:
@@ -280,7 +290,10 @@ class BinRestorer:
     async def _take_back(
         self, claim: ClaimId, infos: Sequence[BlockInfo], restoring: Sequence[PendingRestore]
     ) -> TakenBack:
-        """Have the home's node keep blocks; `restoring` has the version of each."""
+        """Have the local node recover blocks from its bin or from other nodes, and record which are missing.
+
+        `restoring` has, for each block, the version to which it belongs.
+        """
         reply = await self._link.ask(RestoreBlocks(claim, tuple(info.block for info in infos)), TakenBack)
         lost, fetched = set(reply.lost), set(reply.fetched)
         for index, (info, one, size) in enumerate(zip(infos, restoring, reply.sizes, strict=True)):
@@ -290,10 +303,10 @@ class BinRestorer:
                 one.fetched += size
         return reply
 
-    # --- a claim and an entry
+    # --- claiming and committing
 
     async def _claim_all(self, restoring: Sequence[PendingRestore], progress: Progress) -> list[PendingRestore]:
-        """Bring versions home, and claim those that are whole; return these."""
+        """Fetch the blocks of the versions to the local node, then claim and return the complete versions."""
         await self._gather_all(restoring, progress)
         whole, parts = [one for one in restoring if one.error is None], self._signer.committing()
         for one in whole:
@@ -322,9 +335,10 @@ class BinRestorer:
 async def _reinstate(
     restoring: Sequence[PendingRestore], only_if: _Condition | None, transaction: CatalogTransaction
 ) -> list[Stored]:
-    """Add entries with their old Lamport times. Each replaces its twin, whose claim was released or is a repeat's.
+    """Commit restored versions with their original Lamport times, so that they keep their places in the history.
 
-    A twin that has moved to another pack passes on its id; if it was shared there, it stays.
+    Each new entry replaces any existing entry for the same file (a twin), whose claim was released or belongs to an
+    earlier attempt. A twin that has moved to another pack passes on its version id. If that twin was shared, it stays.
     """
     before, keys = transaction.before, [one.key for one in restoring]
     views, path_statuses = await before.look_up_all(keys), await before.survey(keys)
@@ -363,7 +377,7 @@ def _is_twin(one: VersionEntry, other: VersionEntry) -> bool:
 
 
 def _refusal(one: RestoreRequest, path_status: PathStatus) -> RefusedError | None:
-    """Return why a version cannot be restored to this key, for the same reasons as a put; None if it can."""
+    """Return why a version cannot be restored to the requested path, by the rules of a put; None if it can."""
     if (clash := path_status.clash(one.version.kind)) is not None:
         what = f"{one.key} cannot be restored: {clash} is stored, and a file cannot also be a folder."
         return RefusedError(what, _AS)

@@ -1,4 +1,4 @@
-"""What a program keeps between its looks at the catalog, so that a look costs one question while nothing changes."""
+"""An in-memory cache of the catalog, with which reading an unchanged catalog costs only one request to the node."""
 
 from __future__ import annotations
 
@@ -14,20 +14,23 @@ from capsa.client.link import ControlClient
 from capsa.core.ids import OwnerId
 
 IDLE_SECONDS: Final = 60.0
-"""After so long without a look, all is dropped: a program that waits needs no memory for it."""
+"""The cache is cleared after this long without a read, so that an idle program does not hold its memory."""
 
 
 class CatalogCache:
-    """The catalog that was read last, and its pages. They hold keys: `clear` it when those of the owner are dropped."""
+    """Caches the most recently read catalog and its pages.
+
+    The pages contain the encryption keys of files, so call `clear` when the owner's keys are locked.
+    """
 
     def __init__(self, spent: SpentIndex | None = None) -> None:
         self.pages = LastingPages()
         self.companion: object = None
-        """What a reader has made of the last catalog, and wants dropped with it."""
+        """Any data that a reader has derived from the cached catalog. It is cleared together with the cache."""
         self.album: tuple[object, CatalogView] | None = None
         """The published folder that was read last, with its pages."""
         self.members: tuple[float, dict[OwnerId, str]] = -inf, {}
-        """When the names of the members were read for that, and these."""
+        """The time at which the members' names were read for published folders, and the names by owner id."""
         self.thumbnails: tuple[CatalogView, CatalogView] | None = None
         """A catalog, and the indexes of thumbnails that it points to."""
         self._spent = spent
@@ -48,7 +51,7 @@ class CatalogCache:
         return self._last[1]
 
     def clear(self) -> None:
-        """Drop all that is kept."""
+        """Empty the cache, and save the index of catalog pages that listings can skip."""
         if self._timer is not None:
             self._timer.cancel()
         if self._spent is not None:

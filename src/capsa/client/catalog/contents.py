@@ -1,4 +1,4 @@
-"""Read what a catalog says at one moment, or what a snapshot shows: fetch its pages, and decrypt them."""
+"""Read the entries of a catalog or of a snapshot, fetching and decrypting the pages of its tree on demand."""
 
 from __future__ import annotations
 
@@ -21,9 +21,9 @@ from capsa.core.messages import LIST_MAX
 from capsa.errors import NotFoundError, UnreachableError
 
 PAGES_CACHED_MAX: Final = 128
-"""In memory, a page takes up to ten times its encoded 64 KiB."""
+"""The maximum number of catalog pages that one view caches. A page of 64 KiB takes up to ten times that in memory."""
 ITEMS_LASTING_MAX: Final = 40_000
-"""Entries in the pages that a program keeps between its looks at the catalog: about 20 MB."""
+"""The maximum number of entries in the long-lived cache of catalog pages, which then takes about 20 MB."""
 
 _READ_AHEAD: Final = 64
 
@@ -31,23 +31,26 @@ T = TypeVar("T")
 
 
 class LastingPages:
-    """The pages that were used last. They hold keys of files: drop them with those of the owner."""
+    """An LRU cache of decrypted catalog pages that outlives single reads of the catalog.
+
+    The pages contain the encryption keys of files, so drop the cache when the owner's keys are locked.
+    """
 
     def __init__(self) -> None:
         self._pages: OrderedDict[BlockId, Page] = OrderedDict()
         self._items = 0
         self.items_max = ITEMS_LASTING_MAX
         self.added = 0
-        """How many were ever added."""
+        """The total number of pages that were ever added to the cache."""
 
     def get(self, block: BlockId) -> Page | None:
-        """Return a page if it is here."""
+        """Return a cached page, or None."""
         if (page := self._pages.get(block)) is not None:
             self._pages.move_to_end(block)
         return page
 
     def add(self, block: BlockId, page: Page) -> None:
-        """Keep a page, in place of those that were not used for longest."""
+        """Cache a page, and evict the least recently used pages if the cache is full."""
         self.drop(block)
         self._pages[block] = page
         self.added += 1
@@ -56,13 +59,13 @@ class LastingPages:
             self.drop(next(iter(self._pages)))
 
     def drop(self, block: BlockId) -> None:
-        """Forget a page, if it is here."""
+        """Remove a page from the cache, if it is cached."""
         if (page := self._pages.pop(block, None)) is not None:
             self._items -= len(page.items)
 
 
 class CatalogView:
-    """What the union of some trees of entries holds. Pages that were read are cached."""
+    """A read-only view of the union of several catalog trees. Pages are fetched on demand, and cached."""
 
     def __init__(
         self,
@@ -72,21 +75,25 @@ class CatalogView:
         lasting: LastingPages | None = None,
         made: Mapping[BlockId, bytes] | None = None,
     ) -> None:
-        """Read the trees that begin at `roots`, by the devices that wrote them. Blocks in `made` are stored nowhere.
+        """Create a view of the trees in `roots`, which maps each device to the root page of its tree.
 
-        `lasting` pages outlive these contents, and are used in place of `pages`.
+        `pages` is the page cache, unless the long-lived cache `lasting` is given. `made` has the encrypted pages that
+        exist only in memory.
         """
         self._link = link
         self._pages = {} if pages is None else pages
         self._lasting = lasting
         self.made = made or {}
         self._row: Inner | None = None
-        """The parent of the leaves that were used last."""
+        """The inner page above the most recently read leaves. It tells which leaves to read ahead."""
         self._in_a_row: BlockId | None = None
         self._ahead: dict[BlockId, memoryview] = {}
         self.roots = dict(roots)
         self.spent: set[BlockId] | None = None
-        """The pages that listings skip, if these are known (`capsa.core.catalog.live`)."""
+        """The ids of the pages that listings skip because all their files are removed; None if unknown.
+
+        See `capsa.core.catalog.live`.
+        """
 
     async def drive(self, steps: Steps[T]) -> T:
         """Run a generator of `capsa.core.catalog`, and fetch the pages that it asks for."""
@@ -118,7 +125,7 @@ class CatalogView:
         self._pages[block] = page
 
     async def _read(self, block: BlockId) -> memoryview:
-        """Return a page's block. Compact leaves are small: those that are read in a row come many at a time."""
+        """Fetch the encrypted block of a page. Compressed leaves are small, so sequential reads fetch many ahead."""
         if block not in self._ahead and self._row is not None and self._in_a_row:
             ids = [child.page.id for child in self._row.items]
             if block in ids[1:] and ids[(place := ids.index(block)) - 1] == self._in_a_row:
@@ -140,11 +147,14 @@ class CatalogView:
             raise
 
     async def do_without(self, device: NodeId, *, lost: bool) -> bool:
-        """Whether a reader may go on without a block that a device stored for the catalog; if so, that is noted."""
+        """Whether a reader may continue although a block of a device's catalog is missing; if so, record the gap.
+
+        `lost` says that no node has the block, rather than that its holders are offline.
+        """
         return False
 
     def _opened(self, page: Page) -> Page:
-        """Return a page as it is to be read."""
+        """Return a page that was just decrypted. Subclasses override this hook to transform pages."""
         return page
 
     async def pages(self) -> AsyncIterator[tuple[NodeId, PageRef]]:
@@ -159,9 +169,10 @@ class CatalogView:
                     ahead += [(child.page, page.height > 1) for child in page.items]
 
     async def spelling(self, spellings: Spellings, *, prefix: bool = False) -> str:
-        """Return the first spelling under which something is or was stored; else the usual one.
+        """Choose among alternative spellings of a path the first under which a file or folder is or was stored.
 
-        This may be a file, or the files in a folder. With `prefix`, keys need only begin with it.
+        If nothing matches, the usual spelling is returned. With `prefix`, a stored path need only begin with the
+        spelling.
         """
         for text in spellings[: len(spellings) if len(spellings) > 1 else 0]:
             ranges = [PathRange.under(text)] if prefix else [PathRange.only(text), PathRange.under(text + SEPARATOR)]
@@ -173,32 +184,35 @@ class CatalogView:
         return usual(spellings)
 
     async def is_folder(self, key: str) -> bool:
-        """Whether anything is stored under a key and a slash."""
+        """Whether any file is stored below a path."""
         return await anext(aiter(self.scan(key + SEPARATOR)), None) is not None
 
     async def look_up(self, key: str) -> PathView:
-        """Return all that is known of one key."""
+        """Return all catalog entries of one path, including its removed versions."""
         return await self.drive(look_up(self.roots.values(), key))
 
     async def look_up_all(self, keys: Iterable[str]) -> dict[str, PathView]:
-        """Return all that is known of each key, in one walk."""
+        """Return all catalog entries of each given path, in one walk of the trees."""
         return await self.drive(look_up_all(self.roots.values(), keys))
 
     async def views_of(self, keys: Iterable[str]) -> AsyncIterator[list[PathView]]:
-        """Yield the same in order, up to `LIST_MAX` keys at a time."""
+        """Yield the catalog entries of the given paths in sorted order, in batches of up to `LIST_MAX` paths."""
         for some in batched(sorted(keys), LIST_MAX):
             yield [*(await self.look_up_all(some)).values()]
 
     def live(self, keys: PathRange) -> LiveCursor:
-        """Return a cursor over the keys in a range that have a current version."""
+        """Return a cursor over the paths in a range that have a current version."""
         return LiveCursor(self.roots.values(), keys, self.spent)
 
     async def views(self, keys: PathRange, limit: int) -> list[PathView]:
-        """Return up to `limit` of the keys in a range that have a current version, in order."""
+        """Return the entries of the first `limit` paths in a range that have a current version."""
         return await self.drive(self.live(keys).next_paths(limit))
 
     async def kept(self, keys: PathRange, limit: int, *, only_hidden: bool = False) -> list[PathView]:
-        """Return the same with hidden keys: all that have a version."""
+        """Return the entries of the first `limit` paths in a range that have a version, even behind a delete marker.
+
+        With `only_hidden`, only the paths that a delete marker hides are returned.
+        """
         cursor = UnionCursor(self.roots.values(), keys)
         found: list[PathView] = []
         while len(found) < limit and (view := await self.drive(cursor.next_path())) is not None:
@@ -207,31 +221,33 @@ class CatalogView:
         return found
 
     async def scan(self, prefix: str = "") -> AsyncIterator[PathView]:
-        """Yield the keys that begin with `prefix` and have a current version, in order."""
+        """Yield the entries of the paths that begin with `prefix` and have a current version, in order."""
         cursor = self.live(PathRange.under(prefix))
         while (view := await self.drive(cursor.next_path())) is not None:
             yield view
 
     async def scan_all(self, prefix: str = "", after: str = "") -> AsyncIterator[PathView]:
-        """Yield all keys that begin with `prefix`, in order, including removed ones; those behind `after` if given."""
+        """Yield the entries of all paths that begin with `prefix`, including removed files, after the path `after`."""
         keys = PathRange.under(prefix)
         cursor = UnionCursor(self.roots.values(), keys.after(after) if after else keys)
         while (view := await self.drive(cursor.next_path())) is not None:
             yield view
 
     async def scan_folder(self, key: str) -> AsyncIterator[PathView]:
-        """Yield a key itself and all keys below it, as `scan_all` does; everything if it is empty."""
+        """Yield the entries of a path and of everything below it, including removed files. An empty path means all."""
         for keys in PathRange.of_folder(key):
             cursor = UnionCursor(self.roots.values(), keys)
             while (view := await self.drive(cursor.next_path())) is not None:
                 yield view
 
     async def scan_removed(self, prefix: str = "", after: str = "") -> AsyncIterator[PathView]:
-        """Yield those of `scan_all` that had a version that was removed."""
+        """Yield the entries of the paths that begin with `prefix` and have a removed version, after the path
+        `after`.
+        """
         async for view in self.scan_all(prefix, after):
             if view.removed:
                 yield view
 
     async def survey(self, keys: Iterable[str]) -> dict[str, PathStatus]:
-        """Return the status of each key, in one walk."""
+        """Return the entries of each path, and any stored file above or below it that could conflict with a write."""
         return await self.drive(survey(self.roots.values(), keys))

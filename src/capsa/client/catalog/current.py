@@ -1,8 +1,8 @@
-"""Read the owner's catalog as it is now, according to the heads that the home's node knows.
+"""Read the owner's current catalog, according to the catalog heads that the local node knows.
 
-Where pages of another device cannot be had, the rest of its tree is read together with those of its earlier heads
-(`capsa.core.catalog.gaps`). A home never does so with the chain that it continues, since its next entries would be
-built on that.
+If pages of another device's tree are unavailable, the rest of that tree is read together with the trees of its earlier
+heads (`capsa.core.catalog.gaps`). A computer never falls back like this for the chain of heads that it writes itself,
+because its next commit would be built on the incomplete tree.
 """
 
 from __future__ import annotations
@@ -35,21 +35,27 @@ from capsa.core.text.advice import DISCONNECTED_HINT, UNPLUGGED_HINT
 from capsa.errors import IntegrityError, LostConnectionError, NotFoundError, UnknownKindError, UnreachableError
 
 _PATIENCE_SECONDS: Final = 3.0
-"""How long to wait for the pages of a branch on other nodes."""
+"""How long to wait for other nodes to send the pages of a forked catalog's other branch."""
 
 
 class Branch(StrEnum):
-    """What the catalog of an older head of a device has beside that of its newest one."""
+    """How a side branch of a device's forked catalog relates to the device's newest catalog."""
 
     CONTAINED = "contained"
+    """The newest catalog contains all entries of the branch."""
     BEYOND = "beyond"
+    """The branch has entries that the newest catalog lacks."""
     LOST = "lost"
-    """No node has some of its pages."""
+    """Some pages of the branch are missing from every node."""
     AWAY = "away"
+    """Some pages of the branch are unreachable at the moment."""
 
 
 class CatalogLostError(NotFoundError):
-    """No node has a page of the catalog. Only a new computer can go on with the rest, and with earlier catalogs."""
+    """A catalog page is missing from every node.
+
+    Only a new data directory can continue, with the remaining pages and with earlier catalogs.
+    """
 
     def __init__(self, cause: NotFoundError) -> None:
         if cause.hint in (UNPLUGGED_HINT, DISCONNECTED_HINT):
@@ -71,23 +77,28 @@ class Owner(Struct, frozen=True):
     network: NetworkId
     device: NodeId
     copies: int
-    """The owner's usual number, which applies to catalog pages whatever the options of a put are."""
+    """The owner's default number of remote copies. Catalog pages always get this number, whatever a put asks for."""
     raised_by: int = 0
-    """Claims with up to so many fewer get the usual number from the nodes (`capsa.core.members.choices`)."""
+    """By how much the owner has raised the default number of copies (`capsa.core.members.choices`).
+
+    Existing claims that are at most this far below the default get the default number of copies.
+    """
     lowered: tuple[int, ...] = ()
-    """For claims with these higher numbers, the usual number counts as enough."""
+    """Earlier, higher defaults for the number of copies. For claims with these numbers, the new default is enough."""
 
     def copies_of(self, claimed: int) -> int:
         """Return how many copies the nodes make for a claim."""
         return CopyRule(self.copies, self.copies - self.raised_by).wanted(claimed)
 
     def lowered_goal(self, claimed: int) -> int:
-        """Return the number of a claim, or the usual one if the owner has lowered that number since."""
+        """Return how many copies are enough for a claim: the number claimed, or the default if that was lowered
+        since.
+        """
         return self.copies if claimed in self.lowered else claimed
 
 
 class CurrentContents(CatalogView):
-    """The catalog according to these heads."""
+    """The owner's current catalog: the union of the newest catalog trees of all the owner's devices."""
 
     def __init__(
         self,
@@ -96,7 +107,7 @@ class CurrentContents(CatalogView):
         heads: Iterable[bytes],
         lasting: LastingPages | None = None,
     ) -> None:
-        """Read these heads; pages are cached as for `CatalogView`."""
+        """Parse the signed catalog heads. `lasting` is an optional page cache. Call `read` to handle gaps and forks."""
         self.copies = owner.copies
         self.heads = [head for one in heads if _is_usable(head := Head.parse(one, owner.network), owner)]
         self.owner = owner
@@ -109,54 +120,62 @@ class CurrentContents(CatalogView):
         self.entries = sum(head.entries for head in self.newest.values())
         self.lamport = max((head.lamport for head in self.newest.values()), default=0)
         self.branches: dict[Head, Branch] = {}
-        """Further heads of the same devices, where a device's chain has forked (`read`). One that lacks pages is among
-        the `newest`, too, once the later heads of its chain are merged."""
+        """The heads of the side branches of forked catalogs, each with its relation to the device's newest head.
+
+        A head that lacks pages is also in `newest` once the later heads of its chain are merged.
+        """
         self.partial: dict[NodeId, bool] = {}
-        """The devices whose newest tree lacks pages, and whether an earlier one is whole. `roots` has what is left."""
+        """For each device whose newest tree lacks pages, whether an earlier tree of that device is complete.
+
+        `roots` points to the readable rest of each tree.
+        """
         self.remains: dict[NodeId, dict[Head, PageRef]] = {}
-        """What is left of the trees of each of these, by their heads, the newest first."""
+        """For each device whose newest tree lacks pages, the readable rest of its trees by head, newest first."""
         self.gaps: dict[NodeId, Gap] = {}
-        """The devices of which something is hidden that the user must know of."""
+        """The devices whose catalogs are partly unreadable, in a way that must be reported to the user."""
         self.awaited: set[NodeId] = set()
-        """The devices, revoked or not, of which something is hidden that a node which is off may have."""
+        """The devices, revoked or not, whose catalogs lack blocks that an offline node may have."""
         self.missing_pages: dict[BlockId, None] = {}
-        """The pages that were sought in vain, in that order."""
+        """The ids of the catalog pages that could not be fetched, as an ordered set."""
         self.lost_catalogs: list[LostCatalog] = []
-        """The `partial` catalogs of revoked devices whose missing pages no member has, unless acknowledged."""
+        """The catalogs of revoked devices that have lost pages for good, unless the owner has acknowledged the loss."""
         self._acknowledged_losses: list[LostCatalog] = []
 
     @property
     def all_heads(self) -> list[Head]:
-        """Return the newest heads, then the others."""
+        """The newest catalog head of each device, followed by the heads of side branches."""
         return list(dict.fromkeys((*self.newest.values(), *self.branches)))
 
     @property
     def is_plain(self) -> bool:
-        """Whether it is the newest tree of each device and nothing else, with all pages."""
+        """Whether the catalog is just the newest tree of each device, without forks or missing pages."""
         return not (self.branches or self.partial or self.gaps or self.awaited)
 
     def is_doubted(self) -> bool:
-        """Whether it is time to look again if all pages of the other devices are at home."""
+        """Whether it is time to check again that the local node has all catalog pages of the other devices."""
         others = {root.id for device, root in self.roots.items() if root and device != self.owner.device}
         return bool(others and self._link.gaps.unchecked(others, asyncio.get_running_loop().time()))
 
     def lost_catalogs_since(self, count: FileCount | None) -> list[LostCatalog]:
-        """Return the lost catalogs, acknowledged or not, and those of an earlier count that are `awaited` now."""
+        """Return all lost catalogs, including acknowledged losses.
+
+        A catalog that the earlier `count` reported as lost is still included while offline nodes may have its pages.
+        """
         awaited = {head.digest for device, head in self.newest.items() if device in self.awaited}
         earlier = [one for one in count.lost_catalogs if one.head in awaited] if count else []
         return [*self.lost_catalogs, *self._acknowledged_losses, *earlier]
 
     def root_of(self, head: Head) -> PageRef | None:
-        """Return where the catalog of one of these heads begins."""
+        """Decrypt and return the reference to the root page of a catalog head."""
         return open_root(head, self._keys)
 
     def check_whole(self, consequence: str) -> None:
-        """Raise `IncompleteError`, which begins with the `consequence`, if the catalog has gaps."""
+        """Raise `IncompleteError` if a part of the catalog is unreadable. `consequence` begins the error's message."""
         if self.gaps:
             raise incomplete(self.gaps.values(), consequence)
 
     async def read(self) -> CurrentContents:
-        """Find out which trees are to be read; return this."""
+        """Choose the trees to read, allowing for missing pages and forks, and return `self`."""
         with suppress(UnknownKindError):  # a node of an older capsa still runs: a missing page fails its reader
             await self._bridge_gaps()
         await self._read_branches()
@@ -182,9 +201,10 @@ class CurrentContents(CatalogView):
         self._link.gaps.note(gap)
 
     async def _bridge_gaps(self) -> None:
-        """Have the pages of the other devices at home, and fall back where some cannot be had.
+        """Fetch the catalog pages of the other devices, and fall back to earlier trees where pages are missing.
 
-        This comes before all reading: a reader that met a gap on its way could not take back what it has yielded.
+        This must precede all reading, because a reader that met a gap later could not retract the entries that it has
+        yielded.
         """
         log, now = self._link.gaps, asyncio.get_running_loop().time()
         trusted = None if await self._is_own_head_a_branch() else self.owner.device
@@ -200,16 +220,22 @@ class CurrentContents(CatalogView):
                 await self._fall_back(self.newest[device], left, missing)
 
     async def _is_own_head_a_branch(self) -> bool:
-        """Whether this home has left its first chain, and has merged a later head of it than the listed one."""
+        """Whether this device's listed catalog head is stale: the device has left that chain, and merged a later
+        head.
+        """
         if self.owner.device not in self.newest or len(self.newest) == 1:
             return False
         return (await self._link.ask(TellDevice(self.owner.device), DeviceReport)).newest_merged
 
     async def _fall_back(self, head: Head, left: PageRef | None, missing: dict[BlockId, bool]) -> None:
-        """Read what is `left` of a device's newest tree, and its earlier trees back to a whole or merged one."""
+        """Add a device's earlier catalog trees to the view, because its newest tree lacks pages.
+
+        `left` is the readable rest of the newest tree. Earlier trees are added until one is complete or already merged.
+        """
         reply = await self._link.ask(TellDevice(head.device), DeviceReport)
         if reply.own:
-            if reply.newest_merged:  # a member who slept has brought an old head of a chain that this home has left
+            # A member who was offline has brought an old head of a chain that this computer has left.
+            if reply.newest_merged:
                 self.roots[head.device] = left
                 self.branches[head] = Branch.LOST if all(missing.values()) else Branch.AWAY
             return
@@ -240,7 +266,7 @@ class CurrentContents(CatalogView):
             self._note(gap)
 
     async def _gather(self, roots: Sequence[PageRef]) -> dict[BlockId, bool]:
-        """Have the home's node keep all pages of these trees; return those that it cannot, and if each is lost."""
+        """Fetch all pages of the trees to the local node. Return the missing pages, each with whether it is lost."""
         missing: dict[BlockId, bool] = {}
         level = dict.fromkeys(roots, True)
         while level:
@@ -269,9 +295,9 @@ class CurrentContents(CatalogView):
         return left
 
     async def _read_branches(self) -> None:
-        """Find out what the older heads of a forked device have that its newest one lacks, and read that, too.
+        """Add to the view each side branch of a forked catalog that has entries which the newest tree lacks.
 
-        Heads whose pages cannot be had now are left out.
+        Branches whose pages are unavailable are left out.
         """
         for head in self.heads:
             if head.owner == self._keys.owner and head != self.newest[head.device] and head not in self.branches:
@@ -285,9 +311,10 @@ class CurrentContents(CatalogView):
                     self.lamport = max(self.lamport, head.lamport)
 
     async def _outlives_newest(self, head: Head) -> bool:
-        """Whether a branch is whole, while pages of its device's newest tree are lost; if so, read the rest of that.
+        """Whether a side branch is complete although pages of its device's newest tree are lost.
 
-        The device then continues in a new chain, as after any fork, and builds nothing on the incomplete tree.
+        If so, the lost pages are pruned from the view. The device then continues in a new chain, as after any fork, and
+        builds nothing on the incomplete tree.
         """
         branch, newest_root = self.root_of(head), self.roots[head.device]
         if branch is None or newest_root is None or await self._gather([branch]):
@@ -310,7 +337,10 @@ class CurrentContents(CatalogView):
 
 
 def _is_usable(head: Head, owner: Owner) -> bool:
-    """Whether a head can be opened. A thief's that cannot must not lock the other devices out."""
+    """Whether a catalog head may be used: a head of another of the owner's devices must be decryptable.
+
+    Otherwise a stolen device could lock the other devices out by publishing an invalid head.
+    """
     if head.owner != owner.keys.owner or head.device == owner.device:
         return True
     with suppress(IntegrityError):
@@ -320,7 +350,7 @@ def _is_usable(head: Head, owner: Owner) -> bool:
 
 
 async def ask_heads(link: ControlClient, last: bytes = b"") -> list[bytes]:
-    """Return the newest heads of the owner's devices behind the device `last`, in as many requests as necessary."""
+    """Ask the local node for the newest signed catalog heads of the owner's devices, after the device id `last`."""
     heads: list[bytes] = []
     while True:
         reply = await link.ask(Heads(last), HeadsReply)
@@ -332,7 +362,7 @@ async def ask_heads(link: ControlClient, last: bytes = b"") -> list[bytes]:
 
 
 async def find_missing_roots(link: ControlClient, network: NetworkId, home: NodeId) -> None:
-    """Note a gap for each device, unless revoked, whose first page cannot be had: that takes no keys."""
+    """Record a gap for each other unrevoked device whose root catalog page is unavailable. This needs no keys."""
     heads = newest(Head.parse(head, network) for head in await ask_heads(link)).values()
     devices = {head.root_id: head.device for head in heads if head.root_id is not None and head.device != home}
     for some in batched(list(devices), LIST_MAX):

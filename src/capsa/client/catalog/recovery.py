@@ -18,39 +18,41 @@ from capsa.core.messages import LIST_MAX, Message
 from capsa.errors import IntegrityError, NotFoundError, UnreachableError
 
 ANSWERS_WANTED: Final = 3
-"""If fewer members answer, these could hide the newest catalogs."""
+"""The number of members that should answer during a recovery. Fewer members could withhold the newest catalogs."""
 OWN_FILES: Final = ".capsa-"
-"""How the keys of the small files begin that stand for snapshots."""
+"""The prefix of the stored paths of capsa's internal files, such as snapshot records."""
 _LOST: Final = (IntegrityError, NotFoundError, UnreachableError)
 
 
 class Recovered(Struct, frozen=True):
-    """The result of a recovery.
-
-    `answered` counts the owners that did, of `others` there are; `keys` the keys that can be read. For the devices in
-    `fallen_back`, an earlier catalog is read, since the newest is unavailable; for those in `unreadable`, none can be.
-    The devices in `behind` have newer catalogs than any that was found.
-    """
+    """The result of recovering the owner's catalogs on a new computer."""
 
     answered: int
+    """The number of other members that answered."""
     others: int
+    """The total number of other members."""
     keys: int
+    """The number of stored paths in the recovered catalogs."""
     fallen_back: tuple[NodeId, ...]
+    """The devices for which an earlier catalog is read, because the newest catalog is unavailable."""
     unreadable: tuple[NodeId, ...]
+    """The devices for which no complete catalog can be read."""
     behind: tuple[NodeId, ...]
+    """The devices that are known to have a newer catalog than any that was found."""
     lost_catalogs: tuple[str, ...] = ()
     """The names of the revoked computers whose newest catalogs no member has in full, unless acknowledged."""
     computers: int = 0
     """How many of the owner's other computers answered."""
     silent: tuple[str, ...] = ()
-    """The names of the owner's other computers that did not."""
+    """The names of the owner's other computers that did not answer."""
 
 
 async def recover(link: ControlClient, owner: Owner, pages: LastingPages | None = None) -> Recovered:
-    """Ask all members that can be reached, and read the newest catalogs, or the ones before if these are unavailable.
+    """Collect the owner's catalog heads from all reachable members, and read the newest available catalogs.
 
-    A repeat asks again, and may find more. This home's own catalog is never read from an earlier head, since its next
-    entries would be built on that. What is read stays in the cache `pages`, if the caller gives one.
+    A repeated call asks again, and may find more. This computer's own catalog is never read from an earlier head,
+    because its next commit would be built on that head. `pages` is an optional cache that keeps the pages that were
+    read.
     """
     heard = await link.ask(HearAll(), HeardAll)
     lines, last = list(heard.heads), heard.last
@@ -98,9 +100,11 @@ async def _count_paths(contents: CurrentContents) -> int:
 async def hear_elsewhere(
     link: ControlClient, network: NetworkId, question: Callable[[bytes], Message] = HearElsewhere
 ) -> tuple[HeardElsewhere, list[Head]]:
-    """Have the other nodes send the owner's heads, as to a new computer; return who answered, and the heads.
+    """Ask the other nodes for the owner's catalog heads, as a new computer would.
 
-    `question` makes the request for the heads after a device.
+    Return the first reply and the heads.
+
+    The reply says who answered. `question` builds the request for the heads after a given device id.
     """
     reply = first = await link.ask(question(b""), HeardElsewhere)
     heads = list(reply.heads)

@@ -1,6 +1,7 @@
-"""The home's index of spent catalog pages (`capsa.core.catalog.live`), by which listings skip removed keys.
+"""A persistent index of spent catalog pages, which contain only removed files, so that listings can skip them.
 
-It has ids of encrypted pages, which are no secret. Nothing depends on it: a listing that finds none makes it again.
+See `capsa.core.catalog.live`. The index holds the ids of encrypted pages, which are not secret. It is only a cache: a
+listing rebuilds it if it is missing.
 """
 
 from __future__ import annotations
@@ -13,13 +14,19 @@ from capsa.core.ids import ID_SIZE, BlockId
 
 FILE: Final = "spent"
 _PAGES_MAX: Final = 200_000
-"""Enough for four million removed keys. Beyond it, most ids are those of pages that were replaced: it begins anew."""
+"""The number of page ids above which the index is reset, because most then belong to replaced pages.
+
+This is enough for four million removed files.
+"""
 _WORTH_SAVING: Final = 32
 _COUNT_SIZE: Final = 8
 
 
 class SpentIndex:
-    """The spent pages that were found in this home. Its file has the number of entries then, and the ids."""
+    """The ids of the catalog pages that contain only removed files, cached in a file in the data directory.
+
+    The file holds the number of catalog entries at the time of saving, followed by the ids.
+    """
 
     def __init__(self, root: Path) -> None:
         self._path = root / FILE
@@ -28,7 +35,10 @@ class SpentIndex:
         self._saved = 0
 
     def pages_of(self, entries: int) -> set[BlockId]:
-        """Return the spent pages of a catalog with so many entries, for its readers to add to."""
+        """Return the set of pages that listings can skip, to which readers may add.
+
+        `entries` is the current number of catalog entries. The set is reset if that number has decreased.
+        """
         if self._pages is None:
             self._pages = self._load()
             self._saved = len(self._pages)
@@ -40,7 +50,7 @@ class SpentIndex:
         return self._pages
 
     def save(self) -> None:
-        """Keep what was found for the next program, if it is much and the disk takes it."""
+        """Write the index to disk if enough pages were added. Write errors are ignored."""
         if self._pages is not None and len(self._pages) >= self._saved + _WORTH_SAVING:
             from capsa.stores.ownership import write_file  # here, since few listings find so much
 

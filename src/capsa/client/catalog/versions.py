@@ -1,4 +1,4 @@
-"""The versions of one key: their numbers and ids, and how a user selects one."""
+"""The versions of one stored file: their numbers and ids, and how a user selects a version."""
 
 from __future__ import annotations
 
@@ -18,12 +18,12 @@ from capsa.core.ids import format_id
 from capsa.errors import NotFoundError, UsageError
 
 ID_LENGTH_MIN: Final = 10
-"""The shortest beginning of an id that names a version; a shorter one could be a number, or fit two."""
+"""The minimum length of an abbreviated version id. A shorter prefix could be a version number, or be ambiguous."""
 _NUMBER_LENGTH_MAX: Final = 9
 _SEE_BIN: Final = at_terminal("See `capsa bin list` for what was removed.")
 
 Expected: TypeAlias = Callable[[str | None], bool]
-"""Whether a key may hold what it does before a version is added: called with the id of its version, None if none."""
+"""The precondition of a conditional write. It gets the id of the path's current version, or None if there is none."""
 
 
 class Numbered(Struct, frozen=True):
@@ -39,7 +39,7 @@ def version_id(version: VersionEntry) -> str:
 
 
 def number_versions(view: PathView) -> list[Numbered]:
-    """Return the versions of a key that are not removed, newest first, with their numbers.
+    """Return the versions of a path that are not removed, newest first, with their version numbers.
 
     The oldest known version is 1. Removed ones count, so that a removal renumbers none. But if a version that another
     device added long ago becomes known only now, later ones get new numbers.
@@ -48,7 +48,7 @@ def number_versions(view: PathView) -> list[Numbered]:
 
 
 def number_removed(view: PathView) -> list[Numbered]:
-    """Return the removed versions of a key, newest first, with the numbers that they had; not those that moved."""
+    """Return the removed versions of a path with their numbers, newest first, except versions that were moved away."""
     return _numbered(view, _binned(view))
 
 
@@ -62,7 +62,7 @@ def _numbered(view: PathView, versions: Iterable[VersionEntry]) -> list[Numbered
 
 
 def pick(view: PathView, wanted: str | None) -> VersionEntry:
-    """Return the version that `wanted` names: a number as in `number_versions`, an id or its beginning; None: current.
+    """Select a version of a file by its number, id or id prefix; the current version if `wanted` is None.
 
     Raises `NotFoundError` if it does not exist, or was removed, and `UsageError` if `wanted` is neither number nor id.
     """
@@ -79,10 +79,11 @@ def pick(view: PathView, wanted: str | None) -> VersionEntry:
 
 
 def pick_removed(view: PathView, wanted: str | None) -> VersionEntry:
-    """Return the removed version that `wanted` names, as in `pick`; None: the hidden one, else the newest.
+    """Select a removed version of a file by its number, id or id prefix.
 
-    Raises `NotFoundError` if it does not exist, or was not removed, and `UsageError` if `wanted` is neither number nor
-    id.
+    If `wanted` is None, this is the version behind a delete marker, or else the newest removed version. Raises
+    `NotFoundError` if the version does not exist or was not removed, and `UsageError` if `wanted` is neither a number
+    nor an id.
     """
     if view.hidden and (wanted is None or view.hidden in _named(view, wanted, _SEE_BIN)):
         return view.hidden
@@ -123,7 +124,7 @@ def _only(found: list[VersionEntry], view: PathView, wanted: str) -> VersionEntr
 
 
 def _numbers(view: PathView) -> dict[VersionEntry, int]:
-    """Return the number of each version, the oldest first. One that came back to its old place has its old number."""
+    """Number a file's versions from 1, oldest first. A version restored to its old position keeps its number."""
     numbers, places, equal = dict[VersionEntry, int](), dict[object, int](), Counter[object]()
     for one in _oldest_first(view):
         file = one.digest, one.mtime_ns  # not its root page, which is new in another pack
@@ -134,7 +135,7 @@ def _numbers(view: PathView) -> dict[VersionEntry, int]:
 
 
 def _oldest_first(view: PathView) -> list[VersionEntry]:
-    """Return the versions that count: not the steps in which a program of a drive saved one."""
+    """Return a file's present and removed versions, oldest first, without the intermediate saves on a mounted drive."""
     removed = (one for one in view.removed if not (labels_of(one).filing and view.has_moved(one)))
     return sorted((*view.versions, *removed), key=lambda entry: (entry.lamport, entry.dot, encode(entry)))
 

@@ -1,4 +1,4 @@
-"""Find the keys of a folder under which the catalog has changed, without reading the rest of it.
+"""Find the paths in a folder that have new catalog entries, without reading the rest of the catalog.
 
 Entries are only ever added to a device's tree. So the new ones are on leaves that the tree did not have before, and
 their number is known beforehand, which proves that all were found.
@@ -18,21 +18,21 @@ from capsa.core.files.names import is_under
 from capsa.core.snapshots.listing import pages_of
 
 _NAME_SIZE: Final = 8
-"""Bytes of a leaf's id that are remembered."""
+"""The number of leading bytes by which the id of a catalog leaf page is remembered."""
 
 
 class TreeState(Struct, frozen=True, array_like=True):
-    """What one device's tree had of a folder at one time."""
+    """A summary of one folder in one device's catalog tree, from which later additions can be detected."""
 
     sequence: int
-    """The number of the device's head."""
+    """The sequence number of the device's catalog head."""
     entries: int
     leaves: frozenset[bytes]
-    """The beginnings of the ids of the leaves."""
+    """The id prefixes of the leaf pages that hold the folder's entries."""
 
 
 FolderState: TypeAlias = dict[bytes, TreeState]
-"""By device."""
+"""The state of a folder in each device's catalog tree, by device id."""
 
 
 async def read_state(contents: CurrentContents, folder: str) -> FolderState:
@@ -48,9 +48,10 @@ async def read_state(contents: CurrentContents, folder: str) -> FolderState:
 
 
 async def find_added(contents: CurrentContents, folder: str, since: FolderState, limit: int) -> set[str] | None:
-    """Return the keys in a folder that got entries `since` an earlier state.
+    """Return the paths in a folder that have got catalog entries after the state `since`.
 
-    Returns None if there are more than `limit`, or if they cannot be told, as after a fork or while pages are missing.
+    Returns None if there are more than `limit` paths, or if they cannot be determined, as after a fork or while pages
+    are missing.
     """
     if not contents.is_plain or any(tree.entries and device not in contents.roots for device, tree in since.items()):
         return None

@@ -1,4 +1,7 @@
-"""Let the few changed files of a batch wait for those of the next: a head costs pages, a short pack and round trips."""
+"""Combine the few changed files of several batches into one commit.
+
+Each commit costs new catalog pages, a partly filled pack and network round trips.
+"""
 
 from __future__ import annotations
 
@@ -8,24 +11,30 @@ from typing import Final
 from capsa.client.scan.jobs import BATCH_BYTES, BATCH_FILES, Job, Planned
 
 _SIZE_MAX: Final = BATCH_BYTES // 8
-"""Beside so many bytes, the cost of a head does not count."""
+"""The total size in bytes at which waiting files are sent, because the overhead of a commit is then negligible."""
 WAIT_SECONDS: Final = 30.0
-"""A long run that is always interrupted must get somewhere, and files change while they wait."""
+"""The time after which waiting files are sent in any case.
+
+A backup that is interrupted repeatedly must make progress, and files may change while they wait.
+"""
 
 
 class Backlog:
-    """Files that are to be sent, and wait."""
+    """Changed files that wait to be uploaded together with those of later batches."""
 
     def __init__(self) -> None:
         self._waiting: list[Planned] = []
         self._since = 0.0
 
     def take_unless_fitting(self, files: Sequence[Planned]) -> list[Planned]:
-        """Return the files that wait, if one batch cannot hold them and these."""
+        """Remove and return the waiting files if they do not fit into one batch together with `files`."""
         return self._take() if len(self._waiting) + len(files) > BATCH_FILES else []
 
     def take_due(self, files: Sequence[Planned], following: Sequence[Job], now: float) -> list[Planned]:
-        """Add files; return all that wait, or none if they can go with the `following` batch. `now` is in seconds."""
+        """Add files to the backlog, and then remove and return all waiting files if they should be sent now.
+
+        The result is empty if they can wait for the next batch, `following`. `now` is in seconds.
+        """
         self._since = self._since if self._waiting else now
         self._waiting += files
         jobs = [job for job, _ in self._waiting]

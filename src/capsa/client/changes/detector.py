@@ -1,6 +1,7 @@
 """Detect, before anything is encrypted, whether each file of a batch is new, unchanged or changed.
 
-Files with remembered fingerprints are not opened. Of the others, only those are read whose keys hold something.
+A file whose fingerprint (size, times and inode) is in the journal is not opened. Any other file is read only if its
+path has a stored version to compare it with.
 """
 
 from __future__ import annotations
@@ -32,40 +33,40 @@ from capsa.runtime import Clock, Lane, Workers
 from capsa.shell import quote
 
 COMPARED_TOGETHER: Final = 64
-"""Files that are opened and, if small, read in one job."""
+"""The maximum number of small files that one job in a worker thread compares with their stored versions."""
 
 _Pair: TypeAlias = tuple[Job, VersionEntry]
 
 
 class What(StrEnum):
-    """How a file compares to the version under its key."""
+    """How a local file compares with the version that is stored under its path."""
 
     NEW = "new"
     UNCHANGED = "unchanged"
     LOST = "lost"
-    """The same bytes, but no node has the stored ones now."""
+    """The content is unchanged, but no node has the stored data any more."""
     CHANGED = "changed"
 
 
 class FileStatus(Struct, frozen=True):
-    """The result for one file: `what`, or else `error`.
-
-    `version` is the one under its key. `seen` is the fingerprint to remember of an unchanged file, if a later change
-    would show in it. `metadata` is set if an unchanged file has another time or other permission bits than are stored:
-    its new ones. `not_private` is set if a private version is wanted, and the one that may have the same bytes is not.
-    """
+    """The result of comparing one local file with the catalog."""
 
     job: Job
     what: What | None = None
+    """Whether the file is new, unchanged, lost or changed; None if there is an `error`."""
     version: VersionEntry | None = None
+    """The version that is currently stored under the file's path."""
     error: CapsaError | None = None
     seen: SeenFile | None = None
+    """The fingerprint to record for an unchanged file; None if it might not reveal a later change."""
     metadata: Fingerprint | None = None
+    """The file's new fingerprint, if its content is unchanged but its time or permissions differ from the catalog."""
     not_private: bool = False
+    """Whether a private put was requested, but the stored version, which may have the same content, is not private."""
 
 
 class ChangeDetector:
-    """Detects changes by the catalog, by the fingerprints in the home's journal, and by reading files."""
+    """Detects changed files by means of the catalog, the fingerprints in the journal, and the files' content."""
 
     def __init__(
         self, catalog: Catalog, journal: Journal, roots: RootReader, *, workers: Workers, clock: Clock
@@ -77,9 +78,10 @@ class ChangeDetector:
         self._clock = clock
 
     async def detect(self, jobs: Sequence[Job], options: PutOptions, *, once: bool = False) -> list[FileStatus]:
-        """Return the statuses of jobs with distinct keys, in order.
+        """Compare files with their stored versions, and return their statuses in order. The paths must be distinct.
 
-        A source that is not repeatable is read only if it is needed this `once`; else it counts as new.
+        A source that can be read only once, such as a pipe, counts as new. It is read and compared only with `once`,
+        which says that the caller will not read it again.
         """
         statuses: dict[str, FileStatus] = {}
         good: list[Job] = []
@@ -126,7 +128,11 @@ class ChangeDetector:
         return [statuses[job.key] for job in jobs]
 
     async def _recall(self, held: Sequence[_Pair], reread_devices: Container[int]) -> dict[str, Fingerprint | None]:
-        """Return the keys of unchanged files, with fingerprints if time or permissions are not the stored ones."""
+        """Find the files that are unchanged according to the fingerprints in the journal.
+
+        The result maps each path to None, or to the file's fingerprint if its time or permissions differ from the
+        stored version.
+        """
         fingerprinted = {
             job.key: (job.fingerprint, version)
             for job, version in held
@@ -150,7 +156,7 @@ class ChangeDetector:
         return None
 
     async def _clash(self, job: Job, path_status: PathStatus) -> CapsaError | None:
-        """Return why another key prevents storing this one. For some keys, it depends on the kind of file."""
+        """Return the error if a file cannot be stored because a path would then be both a file and a folder."""
         clash = path_status.clash(Kind.FOLDER)
         if job.folder_metadata:
             is_taken = path_status.current is not None and path_status.current.kind is not Kind.FOLDER
@@ -191,7 +197,10 @@ class ChangeDetector:
         return [_with_metadata(one, roots) for one in statuses]
 
     async def _prove(self, statuses: Sequence[FileStatus], released: Container[ClaimId]) -> list[FileStatus]:
-        """Mark unchanged files as lost if no node keeps their blocks; forget fingerprints of incomplete ones."""
+        """Verify that the stored data of unchanged files still exists, and mark the files as lost if it does not.
+
+        The fingerprint of a file with too few copies is dropped, so that the next put checks the file again.
+        """
         same = [status.version for status in statuses if status.what is What.UNCHANGED and status.version]
         found = await self._catalog.prove(same)
         proven = []
@@ -219,7 +228,7 @@ class ChangeDetector:
 
 
 class _Comparison:
-    """Compares one job's source with a version. Runs on a lane; raises as opening and reading do.
+    """Compares a local file's content with a stored version, step by step, in a worker thread.
 
     Call `step` until it returns false; then `same` has the result. Always close the `source`.
     """
@@ -232,7 +241,7 @@ class _Comparison:
         self._read = 0
 
     def step(self) -> bool:
-        """Read on; return whether there is more."""
+        """Read and hash the next part of the file, and return whether more remains."""
         source, version = self.source, self._version
         if source.kind is not version.kind or (source.size is not None and source.size != version.size):
             return False
@@ -254,7 +263,9 @@ class _Comparison:
 
 
 def _has_its_mode(status: FileStatus) -> bool:
-    """Whether the attributes of a packed version show that it has the file's permissions: its pack need not be read."""
+    """Whether the catalog entry alone shows that a packed file's permissions are unchanged, without reading the
+    pack.
+    """
     version, attributes = status.version, status.job.attributes
     return bool(version and version.packing and attributes and attributes == attributes_of(version))
 
@@ -275,9 +286,10 @@ def _with_metadata(status: FileStatus, roots: Mapping[bytes, Root]) -> FileStatu
 
 
 class LinkClashError(ClashError):
-    """A link has taken the place of a folder.
+    """A symbolic link cannot be stored, because its path is a folder with stored files.
 
-    It may lead to where the files were moved, and holds none. So they make way for it only if a snapshot keeps them.
+    The link may point to where the files were moved, but storing it does not back them up. So it replaces the stored
+    files only if a snapshot keeps them.
     """
 
     def __init__(self, key: str, other: str) -> None:

@@ -1,4 +1,4 @@
-"""What a put found in its folders, so that a snapshot can show just that."""
+"""Record which files a put found on disk, so that its snapshot contains exactly those files."""
 
 from __future__ import annotations
 
@@ -17,9 +17,10 @@ from capsa.errors import CapsaError, NotFoundError
 
 
 class Findings:
-    """The keys that one put met. Of those that it stored it has only hashes, since they may be millions.
+    """The paths that one put stored, skipped or failed to read.
 
-    After an incremental scan, the put meets only the changes, and the unchanged files count as found and stored.
+    Stored paths are kept only as hashes, because there may be millions. After an incremental scan, the put sees only
+    the changed files, and the unchanged files count as found and stored.
     """
 
     def __init__(self) -> None:
@@ -28,18 +29,18 @@ class Findings:
         self.failed: set[str] = set()
         """Files and folders that could not be read or stored."""
         self.passed: set[str] = set()
-        """Those that keep their last versions although they were not found, as when their disk is away."""
+        """The paths that keep their last versions although they were not found, as when their disk is unplugged."""
         self.changing: set[str] = set()
         """Files that changed while they were read, and are stored as they were read."""
         self.has_waiting = False
-        """Whether any file has a local copy that the put was asked to drop."""
+        """Whether any file still has a local copy although the put was asked to drop local copies."""
         self.folders = ListedFolders()
         self._met = HashSet()
         self.skipped: dict[str, str] = {}
-        """By key, why something is never stored."""
+        """The reason why each skipped path is not stored."""
         self.placeholders = Placeholders()
         self.mounts: dict[str, Mounts] = {}
-        """By the path of each folder, its file systems when the put entered it."""
+        """For each folder to back up, the file systems that were mounted in it when the put began to read it."""
         self.scan: Scan | None = None
         self.catalog: FolderState = {}
         """The state of the catalog when an incremental scan began."""
@@ -52,9 +53,9 @@ class Findings:
         return self.scan.changed_paths if self.scan and self.scan.is_incremental else None
 
     def note(self, key: str, error: CapsaError | None = None, *, is_folder: bool = False, version: bytes = b"") -> None:
-        """Note what became of a file, or of the metadata of a folder; one that vanished meanwhile was not found.
+        """Record the outcome of storing a file or a folder's metadata. A file that has vanished is not a failure.
 
-        `version` is the id of the version that has what was read.
+        `version` is the id of the stored version with the content that was read.
         """
         if error is None:
             self._stored.add((key, is_folder))
@@ -67,14 +68,14 @@ class Findings:
             changed.add(key)
 
     def note_skipped(self, skipped: Skipped) -> None:
-        """Note something that is not stored."""
+        """Record a file that the scan skipped, such as a special file or a cloud placeholder."""
         if isinstance(skipped, Placeholder):
             self.placeholders.add(skipped)
         else:
             self.skipped[skipped.key] = skipped.what
 
     def is_new(self, found: Found) -> bool:
-        """Note what a walk has found; return False if an earlier walk of this put has dealt with it."""
+        """Record an item that the directory walk found; return False if an earlier walk of this put has handled it."""
         if not isinstance(found, Job):
             return not any(found.key in keys for keys in (self.failed, self.skipped, self.placeholders.found))
         if not found.is_folder and self._is_unchanged(found.key):
@@ -90,7 +91,7 @@ class Findings:
         return (key, False) in self._stored or (key, True) in self._stored or self._is_unchanged(key)
 
     def has_entered(self, key: str) -> bool:
-        """Whether the file system that is mounted at a key was read, and not just stored as an empty mount point."""
+        """Whether the file system that is mounted at a path was read, and not just stored as an empty mount point."""
         return self.has(key) and self.skipped.get(key) not in ("mount", "kernel")
 
     def was_read(self, version: VersionEntry) -> bool:
@@ -100,7 +101,7 @@ class Findings:
         return version.id in self._versions
 
     def shows(self, version: VersionEntry) -> bool:
-        """Whether the snapshot has a current version: it was found, or it is the last of one that was not read."""
+        """Whether a current version belongs in the snapshot: its file was found, or could not be read this time."""
         if self.scan and self.scan.is_unchanged(version.key):
             return version.is_folder_metadata == self.scan.has_entries(version.key)
         if (version.key, version.is_folder_metadata) in self._stored:
@@ -113,19 +114,23 @@ class Findings:
     # --- for the next backup
 
     def doubt(self, key: str) -> None:
-        """Have the next backup compare a file or folder, whatever its status is."""
+        """Make the next backup compare a file or folder with the catalog, even if its metadata is unchanged."""
         if self.scan is not None:
             self.scan.doubt(key)
 
     def check_shown(self, key: str, shown: Sequence[VersionEntry]) -> None:
-        """Doubt a key unless the snapshot shows for it exactly what the scan found and the put read."""
+        """Mark a path for comparison by the next backup, unless its versions in the snapshot match what this put
+        read.
+        """
         if self.scan is not None and not self.scan.is_unchanged(key):
             is_right = self.scan.has(key) and all(map(self.was_read, shown)) if shown else not self.has(key)
             if not is_right:
                 self.scan.doubt(key)
 
     def doubt_missing(self) -> None:
-        """Doubt all that the scan found and the put did not store as it is."""
+        """Mark for comparison by the next backup every scanned file that this put did not store in its present
+        state.
+        """
         assert self.scan is not None
         for key in (*self.failed, *self.changing):
             self.scan.doubt(key)

@@ -1,4 +1,4 @@
-"""The cloud placeholders that a put has met: which have a stored version, and which are not backed up."""
+"""Track the cloud placeholders (online-only files) that a put finds, and whether their content is backed up."""
 
 from __future__ import annotations
 
@@ -17,23 +17,23 @@ from capsa.core.files.pages import Kind
 
 _SECOND_NS: Final = 1_000_000_000
 _PRECISION_NS: Final = 2 * _SECOND_NS
-"""Cloud services keep times in whole seconds, so a file may get another fraction when it becomes a placeholder."""
+"""The tolerance for comparing a placeholder's modification time, because cloud services round to whole seconds."""
 
 
 class Placeholders:
-    """The placeholders of one put. A snapshot shows the last stored versions of them all."""
+    """The cloud placeholders (online-only files) that one put found. Its snapshot has their last stored versions."""
 
     def __init__(self) -> None:
         self.acknowledged: frozenset[str] = frozenset()
-        """The keys of those of which the owner has accepted that they are not backed up."""
+        """The paths of the placeholders for which the owner has accepted that they are not backed up."""
         self.clear()
 
     def clear(self) -> None:
         """Forget all that was found."""
         self.found: dict[str, Placeholder] = {}
-        """By their keys, which are shortened as in the catalog."""
+        """All placeholders found, by their stored paths, which are shortened as in the catalog."""
         self.not_backed_up: set[str] = set()
-        """The keys of those whose present content is not stored, or may not be. `compare` finds them."""
+        """The paths of the placeholders whose present content is not known to be stored. `compare` fills this set."""
         self._has_unacknowledged = False
         self._folded_paths: set[str] = set()
         self._looks: set[tuple[int | None, int]] = set()
@@ -59,17 +59,22 @@ class Placeholders:
 
     @property
     def has_new_folders(self) -> bool:
-        """Whether `compare` found a folder that is not listed, and under whose key no folder is stored."""
+        """Whether `compare` found an online-only folder whose path is not stored as a folder."""
         return bool(self._folder_names)
 
     def note_missing(self, view: PathView) -> None:
-        """Note a key that may be missing. A folder may have become a new one that has its name or its time."""
+        """Check whether a stored folder that is missing on disk may have been renamed to an online-only folder.
+
+        The folder is remembered as renamed if a new online-only folder has the same name or modification time.
+        """
         for folder in _folders_in(view):
             if last_part(view.key) in self._folder_names or not self._folder_times.isdisjoint(_around(folder.mtime_ns)):
                 self._renamed_folders.add(view.key)
 
     def has_other_spelling(self, key: str) -> bool:
-        """Whether a placeholder that is not backed up has this key, or lies around it, in any case or Unicode form."""
+        """Whether a path is at or below a placeholder that is not backed up, ignoring case and Unicode
+        normalisation.
+        """
         parts = _fold(key).split(SEPARATOR)
         return any(SEPARATOR.join(parts[: end + 1]) in self._folded_paths for end in range(len(parts)))
 
@@ -93,7 +98,7 @@ def _fold(key: str) -> str:
 
 
 def _around(time_ns: int) -> range:
-    """Return the whole seconds that a cloud service may have made of a time."""
+    """Return the range of whole seconds to which a cloud service may have rounded a time."""
     return range((time_ns - _PRECISION_NS + 1) // _SECOND_NS, (time_ns + _PRECISION_NS - 1) // _SECOND_NS + 1)
 
 
@@ -102,7 +107,7 @@ def _folders_in(view: PathView) -> list[VersionEntry]:
 
 
 def _is_stored(placeholder: Placeholder, version: VersionEntry | None) -> bool:
-    """Whether a version has a placeholder's content. Of a folder that is not listed, that cannot be known."""
+    """Whether a stored version matches a cloud placeholder in size and time. This is never true for a folder."""
     if version is None or version.kind is not Kind.FILE or placeholder.is_folder:
         return False
     return placeholder.size in (None, version.size) and abs(placeholder.mtime_ns - version.mtime_ns) < _PRECISION_NS

@@ -31,15 +31,15 @@ class BatchPlan(Struct):
     to_redate: list[FileStatus] = field(default_factory=list)
     """Unpacked files with only a new time or new permissions. They need a new root page, and no content."""
     to_note: list[VersionEntry] = field(default_factory=list)
-    """Versions in which only the attributes differ, with their new ones."""
+    """The catalog entries of the files of which only the attributes have changed, with the new attributes."""
     unchanged: list[VersionEntry] = field(default_factory=list)
     touched: set[str] = field(default_factory=set)
-    """The keys of the files that have the stored bytes, but another time, other permissions or other attributes."""
+    """The paths of the files whose content is unchanged, but whose time, permissions or attributes differ."""
     refused: list[Stored] = field(default_factory=list)
 
 
 class PutRules:
-    """The rules of one put, by its options."""
+    """Decides from a put's options whether each file is uploaded, left unchanged or refused."""
 
     def __init__(self, options: PutOptions, owner: Owner) -> None:
         self._options = options
@@ -84,7 +84,11 @@ class PutRules:
         return Preview(status.job.key, size or 0, what, self._refusal(status), _looks_different(status))
 
     def policy(self, status: FileStatus, *, private: bool = False) -> StoragePolicy:
-        """Return how to keep a file: no worse than the same bytes before; by default in as many copies as its key."""
+        """Return the number of copies, the retention and the privacy with which to store a file.
+
+        Unchanged content never gets fewer copies or a shorter retention than before. By default, a changed file gets at
+        least as many copies as its previous version.
+        """
         version, options, copies = status.version, self._options, self.least.copies
         if version is None:
             return StoragePolicy(copies, options.retain_until, private)
@@ -100,11 +104,11 @@ class PutRules:
         )
 
     def _renews(self, job: Job) -> bool:
-        """Whether new metadata is stored; that of folders always is."""
+        """Whether a change of metadata alone is stored for this file. For a folder, it always is."""
         return self._options.new_version or job.folder_metadata
 
     def _has_new_metadata(self, status: FileStatus) -> bool:
-        """Whether nothing but its time or permission bits make it a new version."""
+        """Whether a file needs a new version only because its time or permission bits have changed."""
         is_same = status.what is What.UNCHANGED and not status.not_private
         return is_same and status.metadata is not None and self._renews(status.job)
 
@@ -116,7 +120,7 @@ class PutRules:
 
 
 def _looks_different(status: FileStatus) -> bool:
-    """Whether the key holds these bytes, but with another time, other permission bits or other attributes."""
+    """Whether a file has the stored content, but a different time, permission bits or attributes."""
     if status.metadata is not None or status.version is None or status.what is not What.UNCHANGED:
         return status.metadata is not None
     return not look_alike(status.job.attributes, attributes_of(status.version))

@@ -1,6 +1,7 @@
-"""The fourth stage: have nodes keep blocks. `signer` makes every claim, also those that claim stored data `again`.
+"""The fourth stage of a backup: sign the claims (pins) that make nodes keep blocks.
 
-The `journal` notes each claim before its first block is sent, so that the claims of a process that died are released.
+`signer` makes every claim, and `again` uses it to claim data that is already stored. `journal` records each claim
+before its first block is sent, so that the claims of a crashed process can be released.
 
 May use, of the packages beside it: `copies`, `files`, `scan`.
 """

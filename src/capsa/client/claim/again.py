@@ -28,17 +28,20 @@ class ClaimRequest(Struct, frozen=True):
 
 
 class ClaimResult(Struct, frozen=True):
-    """How many versions lack copies, which the home's node makes once it can.
-
-    Claims `failed` if not all blocks of their versions could be listed. The caller releases them.
-    """
+    """The outcome of making additional claims on stored versions."""
 
     lacking: int
+    """The number of versions that have too few copies. The local node makes the missing copies when it can."""
     failed: frozenset[ClaimId]
+    """The new claims for which not all blocks could be listed. The caller must release them."""
 
 
 class Claimer:
-    """Finds the blocks of versions in the claims that the home knows, or else in their pages."""
+    """Makes additional claims on the blocks of stored versions, without uploading the blocks again.
+
+    It lists a version's blocks from the existing claim if the local node knows it, and otherwise from the file's Merkle
+    tree.
+    """
 
     def __init__(self, link: ControlClient, signer: Signer, shape: Shape, goal: Callable[[int], int]) -> None:
         """`goal` returns how many copies are enough for a claim with a given number."""
@@ -68,7 +71,10 @@ class Claimer:
         return ClaimResult(lacking, frozenset(failed))
 
     async def _walk(self, version: VersionEntry, claim: OpenClaim, parts: PartBuilder) -> bool:
-        """Add the blocks of a version of another device, and keep its pages here; return whether all were found."""
+        """Add the blocks of another device's file to a claim by walking its tree; return whether all were listed.
+
+        The pages of the tree are kept on the local node.
+        """
 
         async def fetch(block: BlockId) -> memoryview:
             taken = await self._link.ask(RestoreBlocks(claim.id, (block,)), TakenBack)

@@ -1,6 +1,7 @@
-"""The home's journal, as commands use it: unfinished puts, and fingerprints of the files that were put.
+"""Access the local node's journal, which records unfinished puts and the fingerprints of stored files.
 
-Anyone who can read the disk of a locked home can read it, so its content is hashed or encrypted with the owner's keys.
+The journal is readable on disk even while the keys are locked, so its content is hashed or encrypted with the owner's
+keys.
 """
 
 from __future__ import annotations
@@ -31,17 +32,20 @@ from capsa.runtime import Entropy
 _PRIVATE: Final = b"private"
 _RETURNING: Final = b"returning"
 _ORIGIN_MARK: Final = length_prefixed(b"", b"origin")
-"""Follows a key, which has no zero byte, in the name of the line that says where its file was found."""
+"""The suffix to a stored path that names the journal record of where the file was found on disk.
+
+It contains a zero byte, which no path does.
+"""
 _ANNOUNCED_MARK: Final = length_prefixed(b"", b"announced origin")
 """Marks the journal line with the origin of a version whose commit is not confirmed yet."""
 _PRIVATE_MARK: Final = length_prefixed(b"", _PRIVATE)
-"""The same for the line that says that its version is private."""
+"""The suffix to a stored path that names the journal record saying that its version is private."""
 _FOLDER_MARK: Final = length_prefixed(b"", b"folder")
 
 
 @dataclass(frozen=True, slots=True)
 class OpenPut:
-    """An open put: its claim id and its secret."""
+    """An unfinished upload of one file, with its claim id and the secret from which its encryption keys are derived."""
 
     job: Job
     claim: ClaimId
@@ -49,32 +53,33 @@ class OpenPut:
 
 
 class SeenFile(Struct, frozen=True):
-    """The fingerprint of a file when it was read, and the first claim of the version that has its bytes.
-
-    `other_mode`: its permission bits differ from the stored ones.
-    """
+    """A journal record that links a local file's fingerprint to the stored version with the same content."""
 
     key: str
     fingerprint: Fingerprint
     claim: bytes
+    """The id of the stored version, which is the id of its first claim."""
     other_mode: bool = False
+    """Whether the file's permission bits differ from those of the stored version."""
 
 
 class Origin(Struct, frozen=True, gc=False):
-    """Where the file of a key was found when it was put: `place` as in `Job`, `version` the id of the stored one."""
+    """A journal record of the location on disk from which a stored file was read."""
 
     key: str
     version: str
+    """The id of the stored version."""
     place: str
+    """The file's location on disk, as in `Job.place`."""
 
 
 _Fact = TypeVar("_Fact", SeenFile, VersionEntry, Origin)
 _Line: TypeAlias = tuple[bytes, bytes]
-"""The name of a fact about a file, and the fact; both are hashed."""
+"""A journal record about a file, as the hash of its name and the hash of its value."""
 
 
 class Journal:
-    """Reads and writes the journal through the home's node. Lists have at most 1,024 items."""
+    """Reads and writes the local node's journal of unfinished puts and known files, up to 1,024 items per call."""
 
     def __init__(self, link: ControlClient, keys: OwnerKeys, entropy: Entropy) -> None:
         self._link = link
@@ -88,11 +93,13 @@ class Journal:
     async def open(
         self, jobs: Sequence[Job], *, private: bool, counted: bool = False, as_pages: bool = False
     ) -> list[OpenPut]:
-        """Note puts before their first block is sent, so that their claims are released if they never end.
+        """Record puts before their first block is sent, so that their claims are released if they never finish.
 
-        Each put has a new claim id. A repeat of a `private` one gets the same secret, so that nothing is sent twice. A
-        private put and another of the same key are independent. The ids may be `counted` from one random one.
-        With `as_pages`, they are marked like those of catalog pages, which full holders accept.
+        Each put gets a new claim id. A retry of a private put gets the same secret, so that nothing is sent twice. A
+        private and an ordinary put of the same path are independent.
+
+        With `counted`, the claim ids are consecutive from one random id. With `as_pages`, they are marked like the
+        claims on catalog pages, which even full holders accept.
         """
         names = tuple(self._put_name(job.key, private) for job in jobs)
         once = tuple(name for name, job in zip(names, jobs, strict=True) if not job.repeatable)
@@ -116,14 +123,16 @@ class Journal:
         ]
 
     async def open_again(self, returning: Sequence[tuple[str, ClaimId]]) -> list[ClaimId]:
-        """Note that removed versions with these claims are restored to these keys; return the new claim ids."""
+        """Record restores from the bin, given as pairs of destination path and old claim id; return the new claim
+        ids.
+        """
         names = tuple(self._return_name(key, claim) for key, claim in returning)
         claims = [self._new_claim() for _ in returning]
         await self._link.ask(OpenPuts(names, tuple(claims)), PutsOpened)
         return claims
 
     async def note_open(self, claims: Sequence[ClaimId]) -> None:
-        """Note puts that no repeat continues, and that are independent of others of their keys."""
+        """Record claims as unfinished puts that cannot be resumed, and do not affect other puts of the same paths."""
         await self._link.ask(OpenPuts(tuple(map(self._hash, claims)), tuple(claims)), PutsOpened)
 
     def _new_claim(self) -> ClaimId:
@@ -142,46 +151,46 @@ class Journal:
     # --- what is remembered of files: their fingerprints, whether they are private, and where they came from
 
     async def recall(self, files: Sequence[SeenFile]) -> set[str]:
-        """Return the keys of those files whose fingerprints are remembered for that version."""
+        """Return the paths of the files for which the journal has the same fingerprint and version."""
         return await self._recall(files, self._seen_line)
 
     async def remember(self, files: Sequence[SeenFile]) -> None:
-        """Remember fingerprints, in place of earlier ones of these keys."""
+        """Record the fingerprints of files, replacing the earlier fingerprints of their paths."""
         await self._remember(files, self._seen_line)
 
     async def recall_private(self, versions: Sequence[VersionEntry]) -> set[str]:
-        """Return the keys of those versions that are remembered as private."""
+        """Return the paths of the given versions that the journal records as private."""
         return await self._recall(versions, self._private_line)
 
     async def remember_private(self, versions: Sequence[VersionEntry]) -> None:
-        """Remember that these versions are private, in place of earlier ones of their keys."""
+        """Record that the versions are private, replacing the earlier records of their paths."""
         await self._remember(versions, self._private_line)
 
     async def came_from(self, origins: Sequence[Origin]) -> set[str]:
-        """Return the keys of those whose versions this home last found at these very places."""
+        """Return the stored paths of the versions that this computer last read from the given locations on disk."""
         return await self._recall(origins, self._origin_line)
 
     async def restored_to(self, origins: Sequence[Origin]) -> set[str]:
-        """Return the keys of those whose versions this home restored to these very places."""
+        """Return the stored paths of the versions that this computer has restored to the given locations on disk."""
         return await self._recall(origins, self._restored_line)
 
     async def note_restored(self, origins: Sequence[Origin]) -> None:
-        """Remember where files were restored to, beside what is known of other places."""
+        """Record the locations on disk to which files were restored, in addition to earlier locations."""
         await self._remember(origins, self._restored_line)
 
     async def note_origins(self, origins: Sequence[Origin]) -> None:
-        """Remember where files were found, in place of what was known of these keys."""
+        """Record the locations on disk from which files were read, replacing their earlier locations."""
         await self._remember(origins, self._origin_line)
         await self._forget(origins, self._announced_line)
 
     async def announce_origins(self, origins: Sequence[Origin], current: Mapping[str, str]) -> set[str]:
-        """Remember the origins of versions that are about to be committed, unless the disk is full.
+        """Provisionally record where on disk the versions about to be committed were read, unless the disk is full.
 
         A backup removes a deleted file only if it knows the origin of the current version. The process may die on
-        either side of the commit, so the new origin gets a line of its own until `note_origins` confirms it.
+        either side of the commit, so the new origin gets a separate record until `note_origins` confirms it.
 
-        `current` has the id of the current version of each key that has one. The other keys have no origin to lose,
-        and need no confirmation. They are returned.
+        `current` maps paths to the ids of their current versions. The other paths have no origin to lose and need no
+        confirmation; they are returned.
         """
         new = [one for one in origins if one.key not in current]
         changed = [one for one in origins if one.key in current]
@@ -195,16 +204,16 @@ class Journal:
         return {one.key for one in new}
 
     async def announced_from(self, origins: Sequence[Origin]) -> set[str]:
-        """Return the keys of the origins that `announce_origins` has recorded and `note_origins` has not confirmed."""
+        """Return the paths of the origins that `announce_origins` has recorded and `note_origins` has not confirmed."""
         return await self._recall(origins, self._announced_line)
 
     async def recall_folder(self, key: str, mark: bytes) -> bool:
-        """Whether this is the mark that was remembered last for a folder."""
+        """Whether `mark` equals the value that `remember_folder` last recorded for a folder."""
         recalled = await self._link.ask(Recall((self._folder_name(key),), (self._hash(mark),)), Recalled)
         return bool(recalled.indexes)
 
     async def remember_folder(self, key: str, mark: bytes) -> None:
-        """Remember a mark for a folder, in place of the last one."""
+        """Record the hash of an opaque value for a folder in the journal, replacing the previous value."""
         await self._link.ask(Remember((self._folder_name(key),), (self._hash(mark),)), Done)
 
     def _folder_name(self, key: str) -> bytes:
@@ -218,7 +227,7 @@ class Journal:
             await self._forget([one for one in origins if one.key in found], line_of)
 
     async def forget(self, keys: Sequence[str]) -> None:
-        """Forget all that is remembered of the files of these keys."""
+        """Delete the fingerprints, origins and privacy records of the given paths from the journal."""
         marks = b"", _ORIGIN_MARK, _ANNOUNCED_MARK, _PRIVATE_MARK
         names = [self._hash(key.encode() + mark) for key in keys for mark in marks]
         for some in batched(names, LIST_MAX):

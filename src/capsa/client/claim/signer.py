@@ -1,4 +1,4 @@
-"""Hand blocks to the home's node, and sign the claims that keep them. Every claim is made here."""
+"""Send blocks to the local node, and sign the claims (pins) that keep them stored. Every claim is made here."""
 
 from __future__ import annotations
 
@@ -64,11 +64,11 @@ class OpenClaim:
         self.copies = copies
         self.retain_until = retain_until
         self.unsigned = list(blocks)
-        """The blocks that no part claims yet."""
+        """The blocks that no signed claim part covers yet."""
         self.parts = 0
-        """The number of its next part."""
+        """The sequence number of the next claim part to sign."""
         self.durable = Redundancy(copies).wanted
-        """The copies of the worst block that is claimed so far, including the home's."""
+        """The lowest number of copies of any block claimed so far, including the local copy."""
 
     @property
     def is_complete(self) -> bool:
@@ -81,7 +81,7 @@ class OpenClaim:
 
 
 class Signer:
-    """Signs claim parts for a home and has its node collect the receipts."""
+    """Signs claim parts, and has the local node collect the holders' receipts for them."""
 
     def __init__(self, link: ControlClient, key: SigningKey, network: NetworkId, home: NodeId) -> None:
         self._link = link
@@ -90,10 +90,11 @@ class Signer:
         self._home = home
 
     async def stage(self, claims: Sequence[OpenClaim]) -> bool:
-        """Have another node take the unsigned blocks of claims that want copies; return whether all were taken.
+        """Copy the blocks of claims to another node before they are signed; return whether all were accepted.
 
-        A holder deletes unclaimed blocks as soon as their put is given up, but keeps claimed ones in its bin. So an
-        upload that is refused without a holder asks this first. A single block cannot have arrived in part.
+        An upload that fails without a remote copy calls this first, because a holder deletes unclaimed blocks as soon
+        as the put is abandoned, but keeps claimed blocks in its bin. Claims without remote copies are skipped, and so
+        is a single block, which cannot arrive partly.
         """
         wanting = [claim for claim in claims if claim.copies]
         blocks = dict.fromkeys(block for claim in wanting for block, _ in claim.unsigned)
@@ -103,7 +104,10 @@ class Signer:
         return True
 
     async def commit_all(self, claims: Sequence[OpenClaim], *, wait: bool = True) -> None:
-        """Claim the unsigned blocks of many claims, which the home holds. Without `wait` it copies them afterwards."""
+        """Sign and commit the remaining blocks of the claims, which must be on the local node.
+
+        If `wait` is false, the node makes the remote copies in the background.
+        """
         parts = self.committing(wait=wait)
         for claim in claims:
             for blocks in batched(claim.unsigned, PART_BLOCKS_MAX):
@@ -113,7 +117,7 @@ class Signer:
             claim.unsigned = []
 
     async def commit_leads_first(self, claims: Sequence[OpenClaim], *, wait: bool) -> None:
-        """As `commit_all`, with the first claim on each pack in a small part of its own.
+        """Sign and commit claims, with the first claim on each pack in a separate, small claim part.
 
         When capsa 0.2.0 repairs a part, it sends a block once for each claim on it; but it takes small parts first.
         """
@@ -122,16 +126,16 @@ class Signer:
         await self.commit_all(claims, wait=wait)
 
     async def commit(self, number: int, items: Sequence[ClaimItem], *, wait: bool = True) -> Sequence[int]:
-        """Sign one part over blocks that the home holds; return the durable copies of each item."""
+        """Sign and commit one claim part for blocks on the local node; return each item's number of durable copies."""
         part = make_part(self._key, self._network, self._home, number, items)
         return (await self._link.ask(Commit(part.signed, wait), Committed)).durable
 
     def committing(self, *, wait: bool = True) -> PartBuilder:
-        """Return a builder of parts over blocks that the home holds."""
+        """Return a builder of claim parts for blocks that the local node has."""
         return PartBuilder(lambda number, items, _: self.commit(number, items, wait=wait))
 
     def adopting(self, *, listed: bool) -> PartBuilder:
-        """Return a builder of parts over blocks that are stored already, which are not sent again. See `Adopt`."""
+        """Return a builder of claim parts for blocks that are already stored and need no upload. See `Adopt`."""
 
         async def adopt(number: int, items: Sequence[ClaimItem], elsewhere: Sequence[int]) -> Sequence[int]:
             part = make_part(self._key, self._network, self._home, number, items)
@@ -140,10 +144,10 @@ class Signer:
         return PartBuilder(adopt)
 
     async def give_up(self, claims: Sequence[ClaimId]) -> None:
-        """Release those of a command's own claims that are not recorded, so that the home frees their blocks at once.
+        """Release the claims of abandoned puts, so that the local node frees their blocks at once.
 
-        If there is no room even for that, or the node is away, the blocks stay for some days, or until the bin is
-        emptied.
+        Claims that the catalog records are kept. If the disk is too full even for a release, or the node has stopped,
+        the blocks stay for some days, or until the bin is emptied.
         """
         with suppress(CapsaError):
             for some in batched(claims, RELEASE_CLAIMS_MAX):
@@ -153,17 +157,21 @@ class Signer:
 
 
 class PartBuilder:
-    """Puts the blocks of many claims into as few parts as possible, and has each part signed when it is full."""
+    """Packs the blocks of many claims into as few claim parts as possible, and has each part signed when it is full."""
 
     def __init__(self, sign: Callable[[int, Sequence[ClaimItem], Sequence[int]], Awaitable[Sequence[int]]]) -> None:
-        """`sign` gets a part's number, its items, and the indexes of those that are elsewhere; it returns copies."""
+        """Create a builder that calls `sign` for each finished claim part.
+
+        `sign` gets the part's number, its items, and the indexes of the items without a local copy. It returns each
+        item's number of copies.
+        """
         self._sign = sign
         self._items: dict[OpenClaim, ClaimItem] = {}
         self._elsewhere: list[int] = []
         self._blocks = 0
 
     async def add(self, claim: OpenClaim, blocks: SizedBlocks, *, elsewhere: bool = False) -> None:
-        """Add at most `PART_BLOCKS_MAX` blocks of a claim. If they are `elsewhere`, the home need not have them."""
+        """Add up to `PART_BLOCKS_MAX` blocks of a claim. With `elsewhere`, the local node need not have the blocks."""
         if claim in self._items or self._blocks + len(blocks) > PART_BLOCKS_MAX:  # a part names a claim once
             await self.finish()
         self._elsewhere += [len(self._items)] if elsewhere else []
@@ -176,7 +184,7 @@ class PartBuilder:
             await self.add(claim, some, elsewhere=elsewhere)
 
     async def finish(self) -> None:
-        """Have the last part signed."""
+        """Sign the claim part that is being built, and update its claims' numbers of copies."""
         items, elsewhere, self._items, self._elsewhere, self._blocks = self._items, self._elsewhere, {}, [], 0
         if not items:
             return
@@ -197,9 +205,10 @@ async def keep_small(
     record: bool = False,
     route: Route = Route.HOME,
 ) -> set[BlockId]:
-    """Send blocks of many claims together, pending under one of them; return those that the home did not have.
+    """Send small blocks to the local node in batches, and return the ids of the blocks that were new to it.
 
-    Without `spread` they stay at home for now. With `record`, for catalog pages, they are stored on a full disk, too.
+    The blocks may belong to many claims, and are all pending under `claim`. If `spread` is false, they are not copied
+    to other nodes yet. With `record`, which is for catalog pages, they are stored even on a full disk.
     """
     new: set[BlockId] = set()
     for batch in in_messages(blocks, LIST_MAX):

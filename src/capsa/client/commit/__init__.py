@@ -1,8 +1,9 @@
-"""The fifth stage: change the owner's catalog. Every change is one transaction of the `recorder`, with one new head.
+"""The fifth stage of a backup: change the owner's catalog, in transactions that each sign one new catalog head.
 
-`changes` decides key by key, for the puts of `writer` and for the writes of programs, which wait in a `queue` for their
-`group`. `removal` removes versions. `folds`, `forks` and `salvage` take over the entries of other catalogs.
-`holders` decides whether a write that promises a copy outside this computer may go on.
+- `recorder` runs the transactions, and `changes` decides what happens to each path.
+- `writer` commits puts, `queue` and `group` commit concurrent writes together, and `removal` removes versions.
+- `folds`, `forks` and `salvage` merge the entries of other catalogs into this computer's catalog.
+- `holders` decides whether a write that promises a copy outside this computer may proceed.
 
 May use, of the packages beside it: `catalog`, `claim`, `copies`, `scan`.
 """

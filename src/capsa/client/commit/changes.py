@@ -1,4 +1,4 @@
-"""Record the changes of many keys with one head: decide each while no other command can write, and publish."""
+"""Commit changes to many paths in one catalog transaction, checking each change under the catalog's write lock."""
 
 from __future__ import annotations
 
@@ -25,78 +25,82 @@ from capsa.core.ids import NodeId
 from capsa.errors import BusyError, CapsaError, RefusedError
 
 VERSIONS_MAX: Final = 8192
-"""Versions that one head removes."""
+"""The maximum number of versions that one commit removes."""
 UNPLACED: Final = Dot(NodeId(bytes(32)), 0, 0)
-"""Stands for the dot of an entry that is not in the catalog yet."""
+"""A placeholder for the dot (the unique id) of an entry that is not in the catalog yet."""
 CONDITION_UNKNOWN: Final = "A write with a condition is refused now"
 
 
 class Arrival(Struct):
-    """A new version on its way into the catalog."""
+    """A new file version that is about to be committed to the catalog, with its claim."""
 
     entry: VersionEntry
     claim: OpenClaim
     new_bytes: int = 0
-    """The bytes of its blocks that the home did not have."""
+    """The total size of the version's blocks that were new to the local node."""
     root: Block | None = None
-    """Its root page, if that is not at home yet."""
+    """The file's root page, if it has yet to be sent to the local node."""
     is_open: bool = True
-    """Whether its claim is noted in the home's journal."""
+    """Whether the version's claim is recorded in the journal of unfinished puts."""
 
 
 class Change(Struct, frozen=True):
-    """A change of one key: `decide` sees it as it is when no other command can write, and may refuse by raising.
-
-    If it `has_condition`, it is refused while the catalog has gaps. A version that `needs_holder` fails unless a
-    holder has its blocks and its name, or it wants no copies.
-    """
+    """A requested change to one path in the catalog."""
 
     key: str
     decide: Callable[[PathView], Edit]
+    """Computes the edit from the path's entries while the catalog is locked. It may raise to refuse the change."""
     arrival: Arrival | None = None
+    """The new version to add, if any."""
     has_condition: bool = False
+    """Whether this is a conditional write, which is refused while a part of the catalog is unreadable."""
     needs_holder: bool = False
+    """Whether the write fails unless a holder has its blocks and its catalog entry. Ignored if no copies are wanted."""
 
     @property
     def is_promised(self) -> bool:
-        """Whether it must not be visible before a holder has it."""
+        """Whether the new version must stay invisible until it has a copy outside this computer."""
         return self.needs_holder and self.arrival is not None and self.arrival.entry.copies > 0
 
     @property
     def needs_target(self) -> bool:
-        """Whether it needs a holder, and no other node has taken its blocks."""
+        """Whether the write needs a backup target, because it requires a remote copy and no other node took its
+        blocks.
+        """
         arrival = self.arrival
         return self.needs_holder and arrival is not None and is_alone(arrival.entry.copies, arrival.claim.durable)
 
 
 class Changed(Struct, frozen=True):
-    """What was recorded: the `edit`, and the new `version`; `known_by` as in `HeadSpread`, None if unknown."""
+    """The result of committing a change to one path."""
 
     edit: Edit
     version: VersionEntry | None = None
     known_by: int | None = None
+    """The number of nodes that have the new catalog head, as in `HeadSpread`; None if unknown."""
     withheld: bool = False
-    """Whether the releases wait, since no other node has the head."""
+    """Whether releasing the removed data is postponed, because no other node has the new catalog head yet."""
 
 
 class ChangeSet:
-    """One head for some changes of different keys. A new folder must come before the files in it."""
+    """Changes to distinct paths that are committed together. A new folder must come before the files in it."""
 
     def __init__(self, recorder: Recorder, changes: Sequence[Change], spared_folders: Container[str] = ()) -> None:
-        """A folder loses its metadata with its last file, unless it is one of the `spared_folders`."""
+        """Prepare the commit. A folder's metadata is removed with its last file, unless it is in `spared_folders`."""
         self._recorder = recorder
         self._spared_folders = spared_folders
         self._changes = changes
         self._tried: dict[str, Changed] = {}
-        """What was on its way when the node went away: it may have been published."""
+        """The changes of the last commit attempt, which may have succeeded even if the connection to the node broke."""
         self.refused: dict[str, CapsaError] = {}
 
     async def publish(
         self, cargo: Callable[[Sequence[Change]], Cargo | None] = lambda changes: None, *, more_follow: bool = False
     ) -> dict[str, Changed]:
-        """Return what was recorded, by key; the other keys are `refused`. Raises the errors of the node.
+        """Commit the changes, and return their results by path. Rejected changes are recorded in `refused`.
 
-        The arrivals must be claimed, except those that are in the `cargo` of the changes that were not refused.
+        The new versions must be claimed already, except those that `cargo` returns for the accepted changes; these are
+        sent together with the catalog pages. Errors of the node are raised.
         """
 
         async def record(transaction: CatalogTransaction) -> tuple[dict[str, Changed], HeadSpread | None]:
@@ -126,7 +130,7 @@ class ChangeSet:
         return {key: replace(one, known_by=spread.known_by, withheld=spread.withheld) for key, one in changed.items()}
 
     async def add_to(self, transaction: CatalogTransaction) -> None:
-        """Add all changes to the head of another operation, or raise why one of them is refused."""
+        """Add all changes to another operation's transaction, or raise the error of the first refused change."""
         await self._add_all(transaction, self._changes, await _look_up(transaction.before, self._changes))
         for error in self.refused.values():
             raise error
@@ -165,7 +169,10 @@ class ChangeSet:
 
 
 async def _look_up(contents: CatalogView, changes: Sequence[Change]) -> dict[str, PathStatus]:
-    """Return the status of each key. What lies above and below is read only if a version may come to light."""
+    """Return the catalog status of each changed path.
+
+    Conflicting files above and below a path are looked up only if the change may make a version visible.
+    """
     views = await contents.look_up_all(change.key for change in changes if not change.arrival)
     statuses = await contents.survey(one.key for one in changes if one.arrival or views[one.key].markers)
     return {key: PathStatus(view) for key, view in views.items()} | statuses
@@ -199,7 +206,7 @@ def _decide(
 
 
 def _add(transaction: CatalogTransaction, change: Change, edit: Edit, status: PathStatus) -> Changed:
-    """Add the entries of a change to a head; raises before it adds any."""
+    """Add the catalog entries of a change to a transaction. If this raises, no entry was added."""
     if edit.has_already:
         return Changed(edit, edit.has_already)
     lamport = place_of_renewal(status.view, edit.renews, transaction.lamport) if edit.renews else None
@@ -221,7 +228,7 @@ def _add(transaction: CatalogTransaction, change: Change, edit: Edit, status: Pa
 
 
 def _is_in(changed: Changed, view: PathView) -> bool:
-    """Whether a key shows that a change of it was published."""
+    """Whether a path's catalog entries show that a change was committed."""
     if changed.version is not None:
         return any(one.claim == changed.version.claim for one in (*view.versions, *view.removed, *view.metadata))
     if changed.edit.marker is not None:
@@ -230,7 +237,7 @@ def _is_in(changed: Changed, view: PathView) -> bool:
 
 
 class ClashError(RefusedError):
-    """One of the two keys would be a folder, but the `other` is a file or a link."""
+    """A write would make one path both a file (or link) and a folder. `other` is the conflicting stored path."""
 
     def __init__(self, key: str, other: str) -> None:
         super().__init__(

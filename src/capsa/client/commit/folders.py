@@ -13,18 +13,18 @@ from capsa.core.catalog.scan import PathRange
 from capsa.core.files.names import SEPARATOR, folders_of
 
 _FOLDERS_MAX: Final = 8192
-"""Folders whose metadata is removed with one head; metadata that is left is never shown."""
+"""The maximum number of folders whose metadata one commit removes. Leftover metadata is never shown."""
 
 
 def folders_around(keys: Iterable[str]) -> list[str]:
-    """Return the folders that keys lie in, and the keys themselves, which may have been folders."""
+    """Return the given paths, which may have been folders, and all their ancestors, sorted."""
     return sorted({folder for key in keys for folder in (*folders_of(key), key)})
 
 
 async def forget_folders(
     transaction: CatalogTransaction, folders: Iterable[str], removed: Collection[str], now: float
 ) -> None:
-    """Remove the metadata of those folders that have no files besides the `removed` ones, unless it is retained."""
+    """Remove the metadata of the folders that become empty when the paths in `removed` go, unless it is retained."""
     in_order, views = sorted(removed), await transaction.before.look_up_all(folders)
     for key in sorted(key for key, view in views.items() if view.metadata)[:_FOLDERS_MAX]:
         going = [entry for entry in views[key].metadata if entry.retain_until <= now][:REMOVES_MAX]
@@ -33,9 +33,9 @@ async def forget_folders(
 
 
 async def _keeps_files(contents: CatalogView, folder: str, removed: Collection[str], in_order: Sequence[str]) -> bool:
-    """Whether a folder has files besides those in `removed`, which `in_order` has sorted.
+    """Whether a folder contains any file that is not in `removed`. `in_order` is `removed`, sorted.
 
-    Large folders are removed in order, some files with each head: so look right behind the removed ones first.
+    A large folder is removed in order over many commits, so the search starts right after the last removed path.
     """
     inside = PathRange.under(folder + SEPARATOR)
     end = len(in_order) if inside.high is None else bisect_left(in_order, inside.high)

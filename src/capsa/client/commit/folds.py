@@ -1,4 +1,7 @@
-"""Merge the catalogs of silent devices into this one, a part with each signed head (`capsa.core.catalog.folds`)."""
+"""Merge the catalogs of inactive devices into this device's catalog, some entries with each commit.
+
+See `capsa.core.catalog.folds`.
+"""
 
 from __future__ import annotations
 
@@ -18,22 +21,26 @@ from capsa.core.ids import NodeId
 from capsa.errors import IntegrityError, NotFoundError, UnreachableError
 
 _PATIENCE_SECONDS: Final = 3.0
-"""How long to wait for pages on other nodes. The rest is merged with a later head."""
+"""How long a commit waits for catalog pages from other nodes. A later commit merges the remaining entries."""
 
 
 class TakenOver(Struct, frozen=True):
-    """Entries copied from another device's catalog, and how many are copied with them."""
+    """A batch of entries to merge from another catalog into this device's catalog."""
 
     fold: Fold
+    """The progress of the merge: the source's head, and how many of its entries are merged after this batch."""
     entries: tuple[StoredEntry, ...] = ()
 
     def dropped(self) -> TakenOver:
-        """Return a note that the catalog must be read separately, without its entries."""
+        """Return an empty batch that marks the source catalog as unmergeable, so that it is read separately."""
         return TakenOver(Fold(self.fold.head, KEPT_APART))
 
 
 async def take_over(before: CurrentContents, taken: HeadLockTaken, own: NodeId, now: float) -> list[TakenOver]:
-    """Return the entries to merge with the next head: a limited number, and none if pages are unavailable."""
+    """Return a bounded number of entries from inactive devices' catalogs, to be merged by the next commit.
+
+    The search stops at the first unavailable page.
+    """
     begun = {fold.head: fold.entries for fold in taken.folds}
     whole = [head for head in before.newest.values() if head.device not in before.partial]
     chosen = choose(whole, taken.folds, own=own, revoked=taken.revoked, now=now)
@@ -54,8 +61,8 @@ async def take_over(before: CurrentContents, taken: HeadLockTaken, own: NodeId, 
 
 
 def fewer(shares: Sequence[TakenOver]) -> list[TakenOver]:
-    """Return what to try next if entries contradict this home's: the first catalog alone, then none.
+    """Reduce the batches to merge after a conflict with this device's entries: to the first batch, and then to none.
 
-    This happens if a device's catalog has forked: both sides are visible as long as they are read separately.
+    Conflicts arise if a device's catalog has forked. Both sides stay visible as long as they are read separately.
     """
     return list(shares[:1]) if len(shares) > 1 else [share.dropped() for share in shares]

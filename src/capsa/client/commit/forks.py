@@ -1,4 +1,4 @@
-"""Find what two copies of a home added to one catalog, so that the recorder can bring both sides into a new chain.
+"""Resolve a forked catalog: find the entries that two copies of a data directory wrote, to merge them in a new chain.
 
 Each step is durable before the next, so a command that is killed, or finds no space, leaves the rest to the next one.
 `capsa.core.catalog.chains` says why a new chain is needed.
@@ -26,7 +26,7 @@ _PATIENCE_SECONDS: Final = 10.0
 
 
 def has_forked(before: CurrentContents, device: NodeId) -> bool:
-    """Whether this home can no longer build on the newest head of its chain without losing what other heads have."""
+    """Whether a device's chain of catalog heads has forked, so that extending its newest head would lose entries."""
     newest = before.newest.get(device)
     if newest is None:
         return False
@@ -36,7 +36,7 @@ def has_forked(before: CurrentContents, device: NodeId) -> bool:
 
 
 def settled(before: CurrentContents, device: NodeId) -> list[Fold]:
-    """Return the heads of this home's chain that the newest one has all of, or whose pages are lost everywhere.
+    """Return the side branches that need no merging: the newest catalog has their entries, or their pages are lost.
 
     A head with lost pages is returned only after its fallback, the complete head that it names, has been copied.
     """
@@ -49,7 +49,7 @@ def settled(before: CurrentContents, device: NodeId) -> list[Fold]:
 
 
 def open_heads(before: CurrentContents, ended: Sequence[bytes]) -> list[Head]:
-    """Return the heads of the chains that this home has left, as far as their entries are still to be copied.
+    """Return the catalog heads of this computer's abandoned chains whose entries still have to be merged.
 
     Fallback heads come first, because the node stops listing a fallback once the head that names it is copied.
     Unreadable branches come before the newest head. Otherwise an unreadable branch would be left as the newest head of
@@ -64,12 +64,13 @@ def open_heads(before: CurrentContents, ended: Sequence[bytes]) -> list[Head]:
 async def take_over_branch(
     before: CurrentContents, taken: HeadLockTaken, chain: NodeId, ended: Sequence[bytes]
 ) -> list[TakenOver]:
-    """Return the next entries to copy from a branch: the first one that can be read.
+    """Return the next entries to merge from the first readable side branch of a forked catalog.
 
-    Branches are the chains that this home has left (`ended`), and what the newest head of another device lacks: a copy
-    of that home may never run again, and the other one releases pages that both need.
+    Side branches are the chains that this computer has abandoned (`ended`), and the heads of other devices with entries
+    that their newest heads lack. The latter are merged because one copy of that data directory may never run again,
+    while the other copy releases pages that both need.
 
-    While a branch is out of reach, the newest head of its chain is copied, but not recorded as finished (`open_heads`
+    While a branch is unreachable, the newest head of its chain is copied, but not recorded as finished (`open_heads`
     says why). Its entries cannot wait: a command could otherwise remove two versions that still share one dot.
     """
     heads = open_heads(before, ended) + [

@@ -14,11 +14,11 @@ from capsa.runtime import flat_task_group
 
 
 class _ApartError(CapsaError):
-    """Files and pages did not get all their copies together."""
+    """Files and catalog pages that were sent together got too few copies, so they must be sent separately."""
 
 
 class _Cargo:
-    """New versions that are not claimed yet."""
+    """New file versions whose blocks are not claimed yet, and can be claimed together with a commit's catalog pages."""
 
     def __init__(self, catalog: Catalog, arrivals: Iterable[Arrival | None]) -> None:
         self._recorder = catalog.recorder
@@ -26,7 +26,7 @@ class _Cargo:
         self.arrivals = [one for one in arrivals if one and one.claim.unsigned]
 
     async def send(self, blocks: Sequence[Block], claims: Sequence[OpenClaim]) -> None:
-        """Claim them together with catalog pages; raises `_ApartError` unless that makes all copies."""
+        """Claim the new versions together with catalog pages. Raises `_ApartError` if any gets too few copies."""
         try:
             await self.claim(blocks, claims)
         except NoSpaceError:
@@ -36,7 +36,7 @@ class _Cargo:
             raise _ApartError("")
 
     async def claim(self, blocks: Sequence[Block] = (), claims: Sequence[OpenClaim] = ()) -> None:
-        """Send their root pages and claim what is left of them, together with further blocks and their claims."""
+        """Send the new versions' root pages and sign their claims, together with the given blocks and claims."""
         async with flat_task_group() as group:
             group.create_task(self._note([one for one in self.arrivals if not one.is_open]))
             for copies in sorted({one.entry.copies for one in self.arrivals}):
@@ -57,22 +57,26 @@ class _Cargo:
 
 
 class Group:
-    """Changes of keys of which none is the same as another, or lies in it."""
+    """Concurrent writes that share one commit. Their paths are distinct, and none is inside another."""
 
     def __init__(self, catalog: Catalog, changes: Sequence[Change], *, more_follow: bool = False) -> None:
-        """`more_follow` as for `CatalogTransaction.publish`."""
+        """Prepare the commit.
+
+        `more_follow` says that another commit is expected soon (`CatalogTransaction.publish`).
+        """
         self._catalog = catalog
         self._recorder = catalog.recorder
         self._changes = changes
         self._more_follow = more_follow
         self._outcomes: dict[str, Changed | CapsaError] = {}
         self.has_all_copies: bool | None = None
-        """Whether its head got all copies; None if it has none."""
+        """Whether the commit and its files got all their copies; None if nothing was committed."""
 
     async def record(self, *, hopeful: bool = False) -> list[Changed | CapsaError]:
-        """Return the outcome of each change, in order; one that fails does not stop the rest.
+        """Commit the changes, and return the outcome of each in order. A failed change does not stop the others.
 
-        If it is `hopeful` that all holders take them, small files go with the pages: that saves a round of receipts.
+        `hopeful` says that all holders are expected to accept the data. Small files are then sent together with the
+        catalog pages, which saves a round of receipts.
         """
         arrivals, copies = [change.arrival for change in self._changes if change.arrival], self._recorder.owner.copies
         apart = [one for one in arrivals if not (hopeful and one.entry.blocks == 1 and one.entry.copies == copies)]

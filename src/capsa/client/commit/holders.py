@@ -1,7 +1,8 @@
-"""Decide whether a write that promises a copy outside this computer may go on, and say why not.
+"""Decide whether a write that promises a copy outside this computer may proceed, and explain a refusal.
 
-Such a write needs a holder for its blocks and its name. The holder is another node, or else an independent target while
-the network has no other node. The home's node is asked about targets only after no other node has taken the data.
+Such a write needs a holder for its blocks and its catalog entry. The holder is another node, or else an independent
+target while the network has no other node. The local node is asked about targets only after no other node has taken the
+data.
 """
 
 from __future__ import annotations
@@ -22,7 +23,10 @@ STAGED_SIZE: Final = 32 * 1024 * 1024
 
 
 class NoHolderError(UnreachableError):
-    """No holder has a new file, or its name. Without a `reason`, the other nodes are the cause."""
+    """A write failed because its data or catalog entry could not be copied to another computer or a target.
+
+    If no `reason` is given, the message says that the other nodes are offline or full.
+    """
 
     def __init__(self, key: str, reason: str = "", hint: Hint = "") -> None:
         if reason:
@@ -43,14 +47,14 @@ def is_alone(others_wanted: int, durable: int) -> bool:
 
 
 async def require_target(link: ControlClient, key: str) -> None:
-    """Raise `NoHolderError` unless a target is there that can hold a file which `is_alone`."""
+    """Raise `NoHolderError` unless a backup target is available for a file that no other node has accepted."""
     await _ask(link, key, HoldOnTarget())
 
 
 async def stage_on_target(link: ControlClient, key: str, claim: OpenClaim) -> None:
-    """Do as `require_target`, and copy most of a large file to that target before its blocks are claimed.
+    """Copy most of a large file to a backup target before it is claimed; raise `NoHolderError` if there is no target.
 
-    The update that completes a write holds up all other writes, so little must be left for it to copy.
+    The target update that completes a write blocks all other writes, so little must be left for it to copy.
     """
     batches = [*batched(claim.unsigned, LIST_MAX, size_max=STAGED_SIZE, size=lambda block: block[1])]
     for batch in batches[:-1] or [[]]:
@@ -58,7 +62,10 @@ async def stage_on_target(link: ControlClient, key: str, claim: OpenClaim) -> No
 
 
 async def update_target(link: ControlClient, key: str) -> None:
-    """Raise `NoHolderError` unless a target gets the present catalog and its files, for a write without a head."""
+    """Copy the current catalog and its files to a backup target, or raise `NoHolderError`.
+
+    This is for writes that commit nothing, and so would not update the target otherwise.
+    """
     await _ask(link, key, HoldOnTarget(update=True))
 
 

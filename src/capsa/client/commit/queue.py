@@ -1,4 +1,4 @@
-"""Group commit: changes that arrive while others are recorded share the next head."""
+"""Group commit: changes that arrive while a catalog commit is running share the next commit."""
 
 from __future__ import annotations
 
@@ -20,9 +20,9 @@ if TYPE_CHECKING:
 
 _TIDY_SECONDS: Final = 60.0
 _BUSY_SECONDS: Final = 1.0
-"""A commit so soon after another is likely to be followed by more."""
+"""If a commit follows the previous commit within this time, further commits are expected."""
 _GATHER_SHARE: Final = 0.25
-"""Of the time that the last commit took, so much is spent waiting for its writers to come back."""
+"""The fraction of the last commit's duration for which the queue waits for more writes before the next commit."""
 _GATHER_SECONDS_MAX: Final = 0.1
 
 
@@ -40,14 +40,17 @@ class CommitQueue:
         self._running: asyncio.Task[None] | None = None
         self._arrived = asyncio.Event()
         self._expected = 0
-        """How many changes there were at the end of the last commit, its own included."""
+        """The number of changes to wait for: those of the last commit, plus those that were queued when it ended."""
         self._patience = 0.0
         self._tidied: float | None = None
         self._hopeful = False
         self._busy_until = 0.0
 
     async def submit(self, catalog: Catalog, change: Change) -> Changed:
-        """Record a change, durably, even if the caller is cancelled; raise why it was not. The queue owns its claim."""
+        """Queue a change and wait until it is durably committed, or raise the error that prevented this.
+
+        The commit proceeds even if the caller is cancelled. The queue becomes responsible for the change's claim.
+        """
         done: asyncio.Future[Changed] = asyncio.get_running_loop().create_future()
         self._waiting.append(_Waiting(change, catalog, done))
         if len(self._waiting) >= self._expected:
@@ -57,7 +60,7 @@ class CommitQueue:
         return await shielded(done)
 
     async def close(self) -> None:
-        """Record no more."""
+        """Cancel the task that commits the queued changes, and wait until it has ended."""
         if (running := self._running) is not None:
             running.cancel()
             await asyncio.wait([running])
