@@ -1,4 +1,4 @@
-"""A drill tries a recovery without losing anything: what it samples, what it finds, and when the next one is due."""
+"""The pure logic of a drill (test restore): which data it samples, its result, and when the next drill is due."""
 
 from __future__ import annotations
 
@@ -21,28 +21,31 @@ from capsa.core.text.quantities import count_of
 SAMPLE_SIZE: Final = 200 * 10**6
 SEED_SIZE: Final = 32
 NAMED_MAX: Final = 1000
-"""Missed files that a result names, and that the next drill tries again."""
+"""The maximum number of unrecoverable files that a drill's result lists, and that the next drill tries again."""
 _PARTS_MAX: Final = 20_000
 _PART_SIZE_MAX: Final = 8 * 1024**2
 _MONTH: Final = 30 * DAY
 _WEEK: Final = 7 * DAY
 _RETRY_S: Final = 3600
 _TRIES_MIN: Final = 24
-"""Before a week counts as over: the computer may have been off for most of it, or its clock may have jumped."""
+"""The minimum number of attempts before a drill fails because data has been unreachable for a week.
+
+Time alone is not enough: the computer may have been off for most of the week, or its clock may have jumped.
+"""
 
 
 class Outcome(StrEnum):
-    """What became of a drill, or why it missed a file; the worst first."""
+    """The result of a test restore, or the reason why it could not restore a file. The worst comes first."""
 
     LOST = "lost"
-    """All other nodes answered, and none has it undamaged."""
+    """All other nodes answered, and none has an undamaged copy of the data."""
     UNREACHABLE = "unreachable"
-    """A node that is off may have it."""
+    """The data could not be fetched, but an offline node may have it."""
     WAITING = "waiting"
-    """It is only on this computer or its targets so far, and waits for its copies."""
+    """The data is only on this computer or its targets so far, and is waiting for its remote copies."""
     PASSED = "passed"
     NO_COPIES = "no_copies"
-    """Its owner asked for no copies."""
+    """The owner asked for no remote copies of the data."""
     ALONE = "alone"
     """The network has no other node."""
     ABSENT = "absent"
@@ -51,37 +54,46 @@ class Outcome(StrEnum):
 
 
 class Miss(Struct, frozen=True):
-    """What a recovery would miss: a file, maybe as only a `snapshot` shows it. Without a `key`, a list of files."""
+    """A file or catalog that a test restore could not recover."""
 
     key: str
+    """The file's stored path; empty if a catalog or a snapshot's listing could not be recovered."""
     reason: Outcome
     snapshot: str = ""
+    """The id of the snapshot, if the file was found only in a snapshot."""
     target: str = ""
-    """The name of the target that lacks it; empty if the other members do."""
+    """The name of the target that lacks the data; empty if the other members lack it."""
 
 
 class Drill(Struct, frozen=True):
-    """What a drill found.
-
-    Of `stored` versions of files, so many `files` came back, with `size` bytes, and the lists of so many `snapshots`.
-    `missed` names up to 1,000 of the `missing` things, the worst first. `silent` names the nodes that did not answer.
-    `kit` is `reachable`, `unreachable`, `outdated` (the network's secret has changed) or `unknown` (none was noted).
-    """
+    """The result of a drill (test restore)."""
 
     outcome: Outcome
     stored: int = 0
+    """The number of stored file versions from which the sample was drawn."""
     files: int = 0
+    """The number of sampled files that were recovered."""
     size: int = 0
+    """The number of bytes that were recovered."""
     snapshots: int = 0
+    """The number of snapshots whose listings were recovered."""
     missing: int = 0
+    """The number of files and catalogs that could not be recovered."""
     missed: tuple[Miss, ...] = ()
+    """Up to 1,000 of the files and catalogs that could not be recovered, worst first."""
     silent: tuple[str, ...] = ()
+    """The names of the nodes that did not answer."""
     words_checked: bool = False
     kit: str = "unknown"
+    """Whether the recovery kit still leads to the network.
+
+    The value is `reachable`, `unreachable`, `outdated` (the network's secret has changed) or `unknown` (no kit is on
+    record).
+    """
     targets: tuple[str, ...] = ()
-    """The names of the targets from which all that was tried came back."""
+    """The names of the targets from which all sampled data was recovered."""
     absent_targets: tuple[str, ...] = ()
-    """The names of those that could not be read, and were not tried."""
+    """The names of the targets that could not be read, and so were not tested."""
     lost_catalogs: tuple[str, ...] = ()
     """The names of the revoked computers whose files could not be tried, because their catalogs are lost."""
     partial_targets: tuple[str, ...] = ()
@@ -89,7 +101,9 @@ class Drill(Struct, frozen=True):
 
 
 def with_targets(members: Drill, tried: Mapping[str, Drill], absent: Sequence[str], partial: Container[str]) -> Drill:
-    """Add the drills of targets, by their names, to that of the members, which has passed or found no other node.
+    """Combine the result of a test restore from the members with the results from each target.
+
+    The members' drill must have passed, or have found no other node.
 
     Damage on any target fails the drill. A target that is behind or absent does so only if nothing else has passed.
     `partial` has the names of the targets that are not meant to have the files of all of the owner's computers.
@@ -110,11 +124,13 @@ def with_targets(members: Drill, tried: Mapping[str, Drill], absent: Sequence[st
 
 
 class Sample:
-    """A random choice among versions that come one by one: at most `size` bytes, and memory only for those.
+    """A random sample of a stream of file versions for a test restore, limited to `size` bytes.
 
-    Each is ranked by a hash, so one `seed` chooses nearly the same when some files have come and gone. A version
-    larger than `size` takes part in parts. `suspects` are places in versions, by their root's id in hex: the chunk
-    at each comes on top, or a drill could pass without those that do not fit.
+    Only the sample is kept in memory. Versions are ranked by a hash, so the same `seed` selects nearly the same sample
+    after some files were added or removed. A version larger than the limit is sampled in parts.
+
+    `suspects` has the offsets that failed in an earlier drill, by the hexadecimal id of the version's root page. Their
+    chunks are added beyond the limit, because a drill could otherwise pass by leaving them out.
     """
 
     def __init__(self, seed: bytes, size: int, suspects: Mapping[str, int]) -> None:
@@ -127,7 +143,10 @@ class Sample:
         self._count = 0
 
     def add(self, version: VersionEntry, source: VersionEntry) -> None:
-        """Offer a version; `source` is the entry of the catalog that keeps it: itself, or that of a snapshot."""
+        """Consider a version for the sample.
+
+        `source` is the catalog entry that keeps it: the version or its snapshot.
+        """
         whole = max(version.size, 1)
         if (place := self._suspects.pop(version.page_id.hex(), whole)) < whole:
             start = place - place % CHUNK_SIZE
@@ -135,7 +154,7 @@ class Sample:
         step = whole if whole <= self._size else self._part_size
         for start in range(0, whole, step):
             part = range(start, min(start + step, whole))
-            # The files of a pack are chosen together: each would cost the whole of it.
+            # The files of a pack get the same rank, because fetching any of them downloads the whole pack.
             rank = int.from_bytes(blake3(self._seed + _mark(version.root, start)).digest(8))
             self._count += 1
             heapq.heappush(self._chosen, (-rank, -self._count, part, version, source))
@@ -144,7 +163,10 @@ class Sample:
                 self._left += len(heapq.heappop(self._chosen)[2])
 
     def chosen(self) -> Iterable[tuple[VersionEntry, VersionEntry, list[range]]]:
-        """Return the suspects, then the chosen versions as they came, each with its source and the bytes to fetch."""
+        """Return the sampled versions, each with its source entry and the byte ranges to fetch.
+
+        Earlier failures are first.
+        """
         parts = {key: some.copy() for key, some in self._again.items()}
         for *_, part, version, source in sorted(self._chosen, key=lambda one: -one[1]):
             parts.setdefault((version, source), []).append(part)
@@ -152,7 +174,7 @@ class Sample:
 
 
 def mark_of(version: VersionEntry, *places: int) -> bytes:
-    """Return 32 bytes that stand for some places in a version."""
+    """Return a 32-byte id for some byte offsets in a version, under which a drill records them as recovered."""
     return _mark(version.page_id, *places)
 
 
@@ -161,46 +183,52 @@ def _mark(subject: bytes, *places: int) -> bytes:
 
 
 def pack_proven(seed: bytes, proven: Set[bytes]) -> bytes:
-    """Return the seed of a drill, then the ids of blocks and the marks (`mark_of`) that have come back in its tries."""
+    """Encode a drill's progress: its seed, then the ids of the blocks and file ranges (`mark_of`) recovered so far."""
     return seed + b"".join(sorted(proven))
 
 
 def unpack_proven(seed: bytes, data: bytes) -> set[bytes]:
-    """Return what has come back; nothing if the data is that of another drill."""
+    """Decode the ids that a drill has already recovered. The set is empty if the data has another drill's seed."""
     places = range(SEED_SIZE, len(data) - ID_SIZE + 1, ID_SIZE) if data[:SEED_SIZE] == seed else ()
     return {data[at : at + ID_SIZE] for at in places}
 
 
 class DrillHistory(Struct, frozen=True):
-    """What a home remembers of its drills; times in Unix seconds, 0 for never.
-
-    `problem` says why a drill `failed`, until one has `passed`; `suspects` are as `Sample` takes them. The node's own
-    drill `began` with a `seed`, and it has made so many `tries`, the last when it `tried`.
-    """
+    """What a computer remembers about its test restores. Times are Unix times, and 0 means never."""
 
     passed: float = 0.0
     failed: float = 0.0
     problem: Annotated[str, Meta(max_length=200)] = ""
+    """Why the last drill failed. It is cleared when a drill passes."""
     suspects: Annotated[Mapping[str, Annotated[int, Meta(ge=0)]], Meta(max_length=NAMED_MAX)] = {}
+    """The byte offsets that could not be recovered, by the id of the version's root page.
+
+    The next drill retries them.
+    """
     began: float = 0.0
+    """When the node's current automatic drill began."""
     seed: bytes = b""
     tries: int = 0
+    """The number of attempts that the current automatic drill has made."""
     tried: float = 0.0
+    """When the last automatic attempt began."""
 
     def is_due(self, now: float) -> bool:
-        """Whether the node is to try now. A time to come is that of a wrong clock, and holds up nothing."""
+        """Whether the node should attempt a test restore now. Future times come from a wrong clock, and are ignored."""
         if 0 <= now - self.tried < (_RETRY_S if self.tries and not self.problem else DAY):
             return False
         return bool(self.problem) or not 0 <= now - self.passed < _MONTH
 
     def trying(self, now: float, seed: bytes) -> DrillHistory:
-        """Return the history as a try of the node begins: it goes on with its drill, or begins one with this seed."""
+        """Return the history at the start of an attempt, which continues the current drill or begins one with this
+        seed.
+        """
         if self.tries and 0 <= now - self.began < (_WEEK if self.problem else _MONTH):
             return replace(self, tries=self.tries + 1, tried=now)
         return replace(self, began=now, seed=seed, tries=1, tried=now)
 
     def after(self, drill: Drill, lost: Mapping[str, int], now: float) -> DrillHistory:
-        """Return the history after a drill; `lost` are its suspects.
+        """Return the history updated with a drill's result. `lost` has the offsets that the next drill must retry.
 
         A lost catalog makes neither a pass nor a failure: the health status reports it until it is acknowledged.
         """

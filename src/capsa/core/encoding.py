@@ -22,14 +22,15 @@ _encoder = msgspec.msgpack.Encoder(order="deterministic")
 
 
 def encode(value: msgspec.Struct | tuple[object, ...]) -> bytes:
-    """Return the one encoding of a value."""
+    """Return the canonical MessagePack encoding of a value."""
     return _encoder.encode(value)
 
 
 def without_added(value: msgspec.Struct, count: int) -> tuple[object, ...]:
-    """Return the fields to encode of a value, without the last `count` if these all have their defaults.
+    """Return a struct's fields for encoding, omitting the last `count` fields if they all have their defaults.
 
-    So a value that does not use them has the bytes of earlier versions. Decode it as `grown`.
+    So a value that does not use these newer fields has the same bytes as in earlier releases. Decode it with
+    `grown=True`.
     """
     fields = msgspec.structs.astuple(value)
     defaults = tuple(field.default for field in msgspec.structs.fields(value)[-count:])
@@ -37,11 +38,10 @@ def without_added(value: msgspec.Struct, count: int) -> tuple[object, ...]:
 
 
 def decode(kind: type[T], data: Buffer, *, size_max: int, grows: bool = False, grown: bool = False) -> T:
-    """Return the value that `data` encodes; `FormatError` if larger than `size_max`, malformed or not canonical.
+    """Decode a value. Raises `FormatError` if the data is larger than `size_max`, malformed or not canonical.
 
-    If the value `grows`, a later version may have added items at the end of any array that stands for a struct. They
-    are not returned, so keep the original bytes to pass the value on. If it has `grown` itself, an earlier version may
-    have left out its last fields, which have defaults.
+    `grows` allows fields that a later release has appended to any struct. They are not returned, so keep the original
+    bytes to pass the value on. `grown` allows that an earlier release has omitted trailing fields with defaults.
     """
     if len(data) > size_max:
         raise FormatError(f"A stored value has {len(data)} bytes where at most {size_max} are allowed.")
@@ -58,7 +58,9 @@ def decode(kind: type[T], data: Buffer, *, size_max: int, grows: bool = False, g
 
 
 def _agrees(data: bytes, known: bytes, *, longer: bool, shorter: bool) -> bool:
-    """Whether `data` is the one encoding of what `known` encodes, but for arrays that may be `longer` or `shorter`."""
+    """Whether `data` is canonical and equals the encoding `known`, apart from allowed extra or missing trailing
+    items.
+    """
     try:
         whole = msgspec.msgpack.decode(data)
         return (

@@ -25,7 +25,7 @@ def exact_names(version: VersionEntry) -> list[bytes]:
 
 
 def full_path(version: VersionEntry) -> str:
-    """Return the key that a version would have if keys had no limit."""
+    """Return a version's stored path in full, undoing the abbreviation of an overlong path."""
     if not is_shortened(version.key):
         return version.key
     return SEPARATOR.join((*version.key.split(SEPARATOR)[:-1], *map(spell, exact_names(version))))

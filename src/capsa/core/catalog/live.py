@@ -37,7 +37,7 @@ class LiveCursor:
         self._cursor.skip_to(key)
 
     def next_path(self) -> Steps[PathView | None]:
-        """Return the view of the next key that has a current version; None at the end. Raises as `Cursor.next_leaf`."""
+        """Return the history of the next existing path; None at the end. Raises the errors of `Cursor.next_leaf`."""
         first, passed = "", 0
         while (view := (yield from self._cursor.next_path())) is not None and view.current is None:
             first, passed = first or view.key, passed + 1
@@ -50,7 +50,7 @@ class LiveCursor:
         return view
 
     def next_paths(self, count: int) -> Steps[list[PathView]]:
-        """Return the views of so many of the next keys, fewer at the end."""
+        """Return the histories of the next `count` existing paths, or fewer at the end."""
         views: list[PathView] = []
         while len(views) < count and (view := (yield from self.next_path())) is not None:
             views.append(view)

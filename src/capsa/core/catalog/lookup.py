@@ -15,11 +15,7 @@ from capsa.core.files.pages import Kind
 
 
 class PathStatus(Struct, frozen=True):
-    """What a put must know of a key.
-
-    `above` is a version, other than a folder, at one of the folders that it lies in; `below` a key that lies under it
-    (not looked for if it is a file or link, which excludes that).
-    """
+    """A path's history, together with any stored paths that would conflict with storing something there."""
 
     view: PathView
     above: str | None = None

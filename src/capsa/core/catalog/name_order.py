@@ -27,7 +27,7 @@ _BEYOND_ASCII: Final = re.compile(r"[^\x00-\x7f][^/]*")
 
 
 class PathCursor(Protocol):
-    """Reads the keys of a range in their order."""
+    """The interface of a cursor that reads a range of stored paths in order."""
 
     def next_path(self) -> Steps[PathView | None]: ...
 

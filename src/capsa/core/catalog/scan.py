@@ -18,7 +18,7 @@ _PATH = attrgetter("key")
 
 
 class PathRange(Struct, frozen=True):
-    """The keys from `low` up to, but not including, `high` (None: to the end)."""
+    """A half-open range of stored paths, in sort order."""
 
     low: str = ""
     high: str | None = None
@@ -128,7 +128,7 @@ def count_entries(root: PageRef | None, keys: PathRange) -> Steps[int]:
 
 
 class PathRanges:
-    """Several ranges of keys, which may overlap."""
+    """A set of possibly overlapping ranges of stored paths."""
 
     def __init__(self, ranges: Iterable[PathRange]) -> None:
         in_order = sorted(ranges, key=lambda one: one.low)

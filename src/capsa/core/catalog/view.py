@@ -22,22 +22,24 @@ from capsa.core.encoding import encode
 
 
 class PathView(Struct, frozen=True):
-    """One key's history. All lists begin with the newest; `lamport` is the highest that any entry has.
+    """The history of one stored path, merged from all of the owner's catalogs.
 
-    Entries of a later capsa count as far as this one understands them. `metadata` and `removed_metadata` are those of
-    the folder of this name, which are no versions of the key; nor are `snapshots`. Versions have the attributes of
-    their notes; neither these nor `markers` are among the `removals`. A key that a marker hides has `versions`, whose
-    claims are kept, but no `current` one.
+    All tuples are sorted newest first. Entries of a newer capsa count as far as this release understands them.
     """
 
     key: str
     versions: tuple[VersionEntry, ...]
+    """The versions that are not removed, with their attributes. This includes versions hidden by a delete marker."""
     removed: tuple[VersionEntry, ...]
     lamport: int
+    """The highest Lamport time of any entry of this path."""
     removals: tuple[RemovalEntry, ...] = ()
+    """The path's removal entries (tombstones), except those that encode notes or delete markers."""
     metadata: tuple[VersionEntry, ...] = ()
+    """The entries with the time and permissions of the folder at this path. They do not count as versions."""
     removed_metadata: tuple[VersionEntry, ...] = ()
     snapshots: tuple[VersionEntry, ...] = ()
+    """The snapshot entries at this path. They do not count as versions."""
     markers: tuple[Marker, ...] = ()
     implicitly_removed: tuple[VersionEntry, ...] = ()
     """The versions that count as removed only because an entry that they replaced was removed.
@@ -46,7 +48,7 @@ class PathView(Struct, frozen=True):
     """
     removed_snapshots: tuple[VersionEntry, ...] = ()
     notes: tuple[RemovalEntry, ...] = ()
-    """The notes as they are stored, unless the key has only one version and its attributes."""
+    """The path's raw notes (entries that carry metadata). Empty if the path has just one version and its attributes."""
 
     @classmethod
     def of(cls, key: str, entries: Iterable[StoredEntry]) -> PathView:
@@ -155,7 +157,7 @@ class UnionCursor:
             source.skip_to(key)
 
     def next_path(self) -> Steps[PathView | None]:
-        """Return the view of the next key of any tree; None at the end. Raises as `Cursor.next_leaf`."""
+        """Return the merged history of the next path; None at the end. Raises the errors of `Cursor.next_leaf`."""
         found = yield from self.next_entries()
         return found and PathView.of(*found)
 
@@ -177,7 +179,10 @@ class UnionCursor:
         return key, entries
 
     def next_paths(self, count: int) -> Steps[list[PathView]]:
-        """Return the views of so many of the next keys, fewer at the end. Raises as `Cursor.next_leaf`."""
+        """Return the histories of the next `count` paths, or fewer at the end.
+
+        Raises the errors of `Cursor.next_leaf`.
+        """
         views: list[PathView] = []
         while len(views) < count and (view := (yield from self.next_path())) is not None:
             views.append(view)

@@ -120,31 +120,36 @@ class FindReleased(Message, frozen=True, array_like=True):
 
 
 class ReleasedFound(Message, frozen=True, array_like=True):
-    """The indexes of the claims of which the home has a release."""
+    """The reply to `FindReleased`: the indexes of the requested claims that the node knows to be released."""
 
     code = 184
     indexes: Indexes
 
 
 class HearElsewhere(Message, frozen=True, array_like=True):
-    """Have the other nodes send the heads of the home's owner, as to a new computer. The reply is `HeardElsewhere`."""
+    """Fetch the owner's catalog heads from other nodes only, as a new computer would. The reply is `HeardElsewhere`."""
 
     code = 236
     after: Blob = b""
 
 
 class HeardElsewhere(Message, frozen=True, array_like=True):
-    """How many nodes `answered`, those that were `silent`, and all `heads` that came, in pages as in `HeadsReply`."""
+    """The catalog heads that other nodes or a target returned for a test restore, paginated as in `HeadsReply`."""
 
     code = 237
     answered: Count
+    """The number of nodes that answered."""
     silent: NamedNodes
+    """The nodes that did not answer."""
     heads: Blobs
     last: Blob = b""
 
 
 class FetchElsewhere(Message, frozen=True, array_like=True):
-    """Return a block of about this size from another node within reach, and do not keep it. The reply is `Got`."""
+    """Fetch a block from another reachable node, bypassing the local store. The reply is `Got`.
+
+    The block is not cached. `size` is its approximate size in bytes.
+    """
 
     code = 238
     id: Id
@@ -152,7 +157,10 @@ class FetchElsewhere(Message, frozen=True, array_like=True):
 
 
 class HearTarget(Message, frozen=True, array_like=True):
-    """Read the heads in a target's newest states with the owner's `state_key`. The reply is `HeardElsewhere`."""
+    """Read the catalog heads from a target's newest state files, for a test restore. The reply is `HeardElsewhere`.
+
+    `key` is the owner's `state_key`, which decrypts these files.
+    """
 
     code = 310
     target: Text
@@ -172,13 +180,16 @@ class FetchFromTarget(Message, frozen=True, array_like=True):
 
 
 class EndDrill(Message, frozen=True, array_like=True):
-    """Delete the indexes that `FetchFromTarget` has built. The reply is `Done`."""
+    """End a test restore by deleting the temporary indexes that `FetchFromTarget` built. The reply is `Done`."""
 
     code = 312
 
 
 class FindOldHeads(Message, frozen=True, array_like=True):
-    """Ask these `nodes`, by default all, as `GetOldHeads` does. The reply is `OldHeads`, of all together."""
+    """Collect the owner's catalog heads as of an earlier Unix time from the given nodes, by default from all.
+
+    Each node is sent `GetOldHeads`. The reply is one combined `OldHeads`.
+    """
 
     code = 175
     before: Count
@@ -186,9 +197,10 @@ class FindOldHeads(Message, frozen=True, array_like=True):
 
 
 class CheckPast(Message, frozen=True, array_like=True):
-    """Ask whether the other nodes and the targets still have the heads of a time before the bin's period.
+    """Ask whether other nodes or targets still have the catalog heads of a time beyond the bin's retention period.
 
-    Heads that were replaced at the Unix time `ripe` or before may have expired. The rest is as in `FindOldHeads`.
+    Heads that were superseded at or before the Unix time `ripe` may have expired. The other fields are as in
+    `FindOldHeads`.
     """
 
     code = 257
@@ -200,4 +212,7 @@ class CheckPast(Message, frozen=True, array_like=True):
 class PastChecked(Message, frozen=True, array_like=True):
     code = 258
     is_kept: bool
-    """Whether their writers or a target have those heads, and no node or target may have given up later ones."""
+    """Whether the catalog heads of the requested time are still reliably available.
+
+    This requires that their writers or a target have them, and that no node or target may have deleted later heads.
+    """

@@ -1,4 +1,4 @@
-"""Messages by which commands claim stored blocks again: for a snapshot, a copy or a move, or out of the bin."""
+"""Control messages that claim stored blocks again: for a snapshot, a copy, a move, or a restore from the bin."""
 
 from __future__ import annotations
 
@@ -11,14 +11,14 @@ from capsa.core.members.named_nodes import NamedNodes
 from capsa.core.messages import LIST_MAX, Blob, Claim16, Claims16, Count, Counts, Id, Ids, Indexes, Message, Sizes, Text
 
 BATCH_SIZE: Final = 8
-"""Bytes of the prefix that all claim ids of one snapshot's maker share."""
+"""The length in bytes of the prefix that is shared by all claim ids created while making one snapshot."""
 BIN_DAYS: Final = 30
 """For how long a node keeps blocks in its bin, unless its operator says otherwise."""
 BIN_SECONDS: Final = BIN_DAYS * 86400.0
 OLD_BIN_DAYS: Final = 7
-"""The same for nodes of capsa 0.2.0 and before."""
+"""The number of days for which nodes of capsa 0.2.0 and earlier keep blocks in their bin."""
 TAKEN_BACK_MAX: Final = 16
-"""Blocks in one `RestoreBlocks`: the node has them all in memory, and may have to fetch each."""
+"""The maximum number of blocks in one `RestoreBlocks` request. The node holds all in memory, and may fetch each."""
 
 _Runs = Annotated[tuple[Annotated[int, Meta(ge=0, le=LIST_MAX)], ...], Meta(max_length=LIST_MAX)]
 
@@ -27,56 +27,62 @@ _Runs = Annotated[tuple[Annotated[int, Meta(ge=0, le=LIST_MAX)], ...], Meta(max_
 
 
 class TellBlocks(Message, frozen=True, array_like=True):
-    """Ask which blocks these claims of this home cover, from the claim part number `part` and index `first` on.
-
-    The reply is `ClaimBlocks`.
-    """
+    """Ask the local node which blocks some of its own claims cover. The reply is `ClaimBlocks`."""
 
     code = 230
     claims: Claims16
     part: Count = 0
+    """The number of the claim part at which to continue, from the previous reply."""
     first: Count = 0
+    """The index within that claim part at which to continue."""
 
 
 class ClaimBlocks(Message, frozen=True, array_like=True):
-    """The ids and sizes of at most 1,024 blocks, and where to go on (`part` 0: that was all).
+    """The reply to `TellBlocks`: the ids and sizes of up to 1,024 blocks, grouped into runs by claim.
 
-    They are in runs: the next `blocks` of them belong to the claim at that place in the request. A claim may have
-    several runs, and those that this home does not know have none. `offloaded` are places of claims whose blocks need
-    not be at home; `damaged` those of claims that cannot be told completely now.
+    A claim may have several runs. A claim that the node does not know has none.
     """
 
     code = 231
     claims: Indexes
+    """For each run of blocks, the index of its claim in the request."""
     blocks: _Runs
+    """The number of blocks in each run."""
     ids: Ids
     sizes: Sizes
     part: Count = 0
+    """The number of the claim part at which the next request continues; 0 at the end."""
     first: Count = 0
     offloaded: Indexes = ()
+    """The indexes of the requested claims whose blocks need no local copy."""
     damaged: Indexes = ()
+    """The indexes of the requested claims whose blocks cannot be listed completely now."""
 
 
 class Adopt(Message, frozen=True, array_like=True):
-    """Collect receipts for a signed claim part over blocks that are stored already. The reply is `Committed`.
+    """Collect holders' receipts for a new claim part whose blocks are already stored. The reply is `Committed`.
 
-    Those of the items at the indexes in `elsewhere` need not be at home: unless they are, one more other node than the
-    item's `copies` has each. Nothing is sent to nodes that have them. So an item gets the `copies` of its version,
-    whichever device stored that. Without `wait`, all this is done after the reply. Claims that are `listed` are
-    for the catalog, not for a snapshot: those of them in `elsewhere` are offloaded, whatever is at home.
+    No block is sent to a node that has it. So each item gets the copies of its version, whichever device stored that
+    version.
     """
 
     code = 232
     part: Blob
     elsewhere: Indexes = ()
+    """The indexes of the items whose blocks need no local copy. If there is none, one more remote copy is made."""
     wait: bool = True
+    """Whether to reply only after the receipts are collected, rather than at once."""
     listed: bool = False
+    """Whether the claims are for the catalog rather than for a snapshot.
+
+    If so, the items in `elsewhere` count as offloaded even if their blocks are in the local store.
+    """
 
 
 class BatchClaims(Message, frozen=True, array_like=True):
-    """Ask for the claims that begin with these bytes and are not released, from the one behind `after` on.
+    """List the unreleased claims whose ids have a given prefix. The reply is `ClaimsOfBatch`.
 
-    The reply is `ClaimsOfBatch`.
+    `after` is the last claim of the previous reply.
     """
 
     code = 233
@@ -85,56 +91,55 @@ class BatchClaims(Message, frozen=True, array_like=True):
 
 
 class ClaimsOfBatch(Message, frozen=True, array_like=True):
-    """The next of these claims in order, at most 1,024; fewer mean that there are no more.
-
-    For `SnapshotClaims`, `places` has for each the place of its version in the request.
-    """
+    """A reply with the next matching claim ids in order. Fewer than 1,024 mean that there are no more."""
 
     code = 234
     claims: Claims16
     places: Indexes = ()
+    """In a reply to `SnapshotClaims`: for each claim, the index of its file version in the request."""
 
 
 class SnapshotClaims(Message, frozen=True, array_like=True):
-    """Ask which claims of this home's snapshots keep the same versions as these `claims` of its catalog.
+    """Ask which snapshot claims keep the same file versions as the given catalog claims.
 
-    `roots` has the block id of each version's root page; of a pack, the claims on all its versions are meant. The
-    reply is `ClaimsOfBatch`, with those behind `after`. Of inherited claims, only those are meant that begin with one
-    of the `batches`; all, if a command of capsa 0.3.0 asks.
+    The reply is `ClaimsOfBatch`, and continues after the claim `after`.
     """
 
     code = 235
     claims: Claims16
     roots: Ids
+    """The block id of each version's root page. If that is a pack, the claims on all its versions match."""
     after: Annotated[bytes, Meta(max_length=16)] = b""
     batches: Annotated[tuple[Annotated[bytes, Meta(max_length=BATCH_SIZE)], ...], Meta(max_length=LIST_MAX)] | None = (
         None
     )
+    """The id prefixes of the inherited claims to include; None, as capsa 0.3.0 sends it, includes all."""
 
 
 # --- reconciliation
 
 
 class ListClaims(Message, frozen=True, array_like=True):
-    """Ask for this home's live claims in the claim parts behind a digest, and for the `inherited` ones if wanted."""
+    """List this computer's unreleased claims, in pages. The reply is `ClaimList`."""
 
     code = 290
     after: Annotated[bytes, Meta(max_length=32)] = b""
+    """The digest of the claim part after which to continue; empty for the first page."""
     inherited: bool = False
+    """Whether to include the claims that were taken over from the owner's revoked computers."""
 
 
 class ClaimList(Message, frozen=True, array_like=True):
-    """Some `claims`, and the digest to go on `after`, which is empty at the end.
-
-    `in_progress` are the places of those that belong to an unfinished put, or wait for their replacement. While the
-    node is `withholding` releases, the other members may still read a catalog that names further claims.
-    """
+    """The reply to `ListClaims`: one page of this computer's unreleased claims."""
 
     code = 291
     claims: Claims16
     in_progress: Indexes
+    """The indexes of the claims that belong to an unfinished put, or that wait for their replacement."""
     after: Annotated[bytes, Meta(max_length=32)]
+    """The cursor for the next request; empty at the end."""
     withholding: bool
+    """Whether the node is holding back releases. Other members may then still read a catalog that needs more claims."""
 
 
 class RepeatReleases(Message, frozen=True, array_like=True):
@@ -154,30 +159,32 @@ class Whereabouts(Message, frozen=True, array_like=True):
 
 
 class WhereaboutsReply(Message, frozen=True, array_like=True):
-    """The blocks at home; those of them in the bin, and since when; those that only other nodes have.
-
-    `silent` counts the nodes that were asked for blocks that are not at home, and did not answer; `silent_nodes`
-    names them. Blocks stay in this home's bin for `bin_seconds`.
-    """
+    """The reply to `Whereabouts`: which of the requested blocks are stored locally, in the bin or on other nodes."""
 
     code = 167
     here: Indexes
+    """The indexes of the requested blocks that are in the local store."""
     binned: Indexes
+    """The indexes of the locally stored blocks that are in the bin."""
     since: Counts
+    """For each block in `binned`, the time at which it entered the bin."""
     elsewhere: Indexes
+    """The indexes of the requested blocks that only other nodes have."""
     silent: Count
+    """The number of nodes that were asked for the locally missing blocks, and did not answer."""
     bin_seconds: Count = OLD_BIN_DAYS * 86400
+    """How long blocks stay in the local node's bin."""
     silent_nodes: NamedNodes = ()
 
 
 class DescribeBin(Message, frozen=True, array_like=True):
-    """Ask whose blocks are in this home's bin, or on their way there. The reply is `BinShares`."""
+    """Ask whose blocks are in the local node's bin, or are about to enter it. The reply is `BinShares`."""
 
     code = 176
 
 
 class BinShare(Struct, frozen=True, array_like=True):
-    """An owner's bytes in the bin, and the Unix time `until` which the last of them stay."""
+    """One owner's bytes in a node's bin. `until` is the Unix time at which the last of these bytes expire."""
 
     owner: Id
     name: Text
@@ -186,7 +193,7 @@ class BinShare(Struct, frozen=True, array_like=True):
 
 
 class BinShares(Message, frozen=True, array_like=True):
-    """The owners, those with most bytes first."""
+    """The reply to `DescribeBin`: each owner's share of the bin, largest first."""
 
     code = 177
     owners: Annotated[tuple[BinShare, ...], Meta(max_length=LIST_MAX)]
@@ -200,7 +207,10 @@ class BinHolders(Message, frozen=True, array_like=True):
 
 
 class RestoreBlocks(Message, frozen=True, array_like=True):
-    """Check these blocks, fetch what is not at home, and keep all at home, pending under a claim id."""
+    """Restore blocks from the bin: verify them, fetch any that are not local, and keep all for a new claim.
+
+    The reply is `TakenBack`.
+    """
 
     code = 168
     claim: Claim16
@@ -208,12 +218,12 @@ class RestoreBlocks(Message, frozen=True, array_like=True):
 
 
 class TakenBack(Message, frozen=True, array_like=True):
-    """The size of each block that is kept now, in bytes; 0 if no node that answers has it.
-
-    Of the latter, all nodes were asked for those in `lost`. Those in `fetched` came from other nodes.
-    """
+    """The reply to `RestoreBlocks`: which of the blocks were restored."""
 
     code = 169
     sizes: Counts
+    """The size of each restored block in bytes; 0 if no reachable node has the block."""
     lost: Indexes
+    """The indexes of the blocks that are missing although all nodes were asked."""
     fetched: Indexes
+    """The indexes of the blocks that came from other nodes."""

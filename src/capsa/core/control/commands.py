@@ -1,6 +1,7 @@
-"""Messages from a home's commands to its node for puts, gets, heads and keys; and the table of all such messages.
+"""Control messages for puts, gets, catalog heads and unlocked keys, and the table of all control messages.
 
-The command holds the owner's keys and seals and signs; the node stores, sends and remembers.
+The command has the owner's keys, and does the encrypting and signing. The node stores blocks, sends them, and keeps
+state.
 """
 
 from __future__ import annotations
@@ -56,11 +57,11 @@ from capsa.core.peers.absences import Absent, AbsentReply
 from capsa.core.publications import ListPublications, PublicationList, Publish, PublishReply
 
 RELEASES_MAX: Final = 32
-"""Releases that come with one head."""
+"""The maximum number of signed releases that are published together with one catalog head."""
 PAGES_MAX: Final = 12 * 1024
-"""Catalog pages that one head adds, or replaces: more than the entries of one need."""
+"""The maximum number of catalog pages that one commit adds or replaces. This is more than its entries can need."""
 KEYS_SECONDS_MAX: Final = 30 * 24 * 3600
-"""The longest time that a node keeps keys open."""
+"""The longest time for which a node keeps the owner's keys unlocked."""
 
 PageClaims = Annotated[tuple[Claim16, ...], Meta(max_length=PAGES_MAX)]
 Secrets = Annotated[tuple[Annotated[bytes, Meta(max_length=48)], ...], Meta(max_length=1024)]
@@ -70,43 +71,50 @@ Secrets = Annotated[tuple[Annotated[bytes, Meta(max_length=48)], ...], Meta(max_
 
 
 class Done(Message, frozen=True, array_like=True):
-    """The reply that has nothing to tell."""
+    """An empty reply, which says that the request succeeded."""
 
     code = 130
 
 
 class Greet(Message, frozen=True, array_like=True):
-    """Ask the node which home it is. The reply is `Greeted`. `large`, in both: its sender takes large frames."""
+    """Ask the local node for its identity and membership state. The reply is `Greeted`."""
 
     code = 100
     large: bool = False
+    """Whether the sender accepts large frames."""
 
 
 class Greeted(Message, frozen=True, array_like=True):
-    """The home's network, owner and node, the owner's usual number of copies, and whether the home is a member.
-
-    `members` counts the known nodes, this one too. `settled`: all of them are connected, or were tried in vain.
-    `refusal` is what a member answered that did not admit the home. `serving` is false for a command that is the home's
-    node while it runs. `version` is the build of capsa that a node runs; empty for an older one. `shut_out`: members
-    hang up on this node, as on a revoked one. Claims with up to `raised_by` copies fewer get the usual number, too.
-    For claims with one of the `lowered` numbers, the usual number counts as enough.
-    """
+    """The reply to `Greet`: the local node's identity, its membership state, and the owner's number of copies."""
 
     code = 101
     network: Id
     owner: Id
     node: Id
     copies: Count
+    """The owner's default number of remote copies."""
     admitted: bool
+    """Whether this computer has been admitted to the network."""
     members: Count
+    """The number of known nodes, including this node."""
     settled: bool
+    """Whether every known node is either connected or has been dialled without success."""
     refusal: Text = ""
+    """The reason that a member gave for not admitting this computer, if any."""
     serving: bool = False
+    """Whether this is a long-running node, rather than a temporary node inside a command."""
     version: Text = ""
+    """The build of capsa that the node runs; empty for an older node."""
     large: bool = False
+    """Whether the node accepts large frames."""
     shut_out: bool = False
+    """Whether members close their connections to this node, as they do with a revoked node."""
     raised_by: Count = 0
+    """How far the owner has raised the default: claims with up to this many fewer copies also get the default
+    number.
+    """
     lowered: Counts = ()
+    """The copy counts that the owner has lowered. For claims that ask for such a count, the default is enough."""
 
     @property
     def copy_rule(self) -> CopyRule:
@@ -115,7 +123,7 @@ class Greeted(Message, frozen=True, array_like=True):
 
 
 class End(Message, frozen=True, array_like=True):
-    """End the node in order; with `again`, start it anew. The reply is `Done`, before it ends."""
+    """Shut the node down cleanly, and restart it if `again` is true. The reply is `Done`, sent before it stops."""
 
     code = 205
     again: bool = False
@@ -125,21 +133,21 @@ class End(Message, frozen=True, array_like=True):
 
 
 class OpenPuts(Message, frozen=True, array_like=True):
-    """Begin puts: for each the keyed hash of its key, and a claim id that was never used.
-
-    Private puts come with `secrets`: one for each, sealed, which the node keeps until the put is closed.
-    """
+    """Register the start of some puts (uploads) with the local node. The reply is `PutsOpened`."""
 
     code = 106
     names: Ids
+    """For each put, the keyed hash of its stored path."""
     claims: Claims16
+    """For each put, a claim id that was never used before."""
     secrets: Secrets = ()
+    """For each private put, its encrypted secret, which the node keeps until the put is closed."""
 
 
 class PutsOpened(Message, frozen=True, array_like=True):
-    """For each private put the secret to use, sealed with that claim id: that of an earlier try, if there was one.
+    """The reply to `OpenPuts`: for each private put, the secret to use and the claim id it was encrypted with.
 
-    Empty for other puts.
+    The secret is that of an earlier attempt, if there was one. The reply is empty for other puts.
     """
 
     code = 107
@@ -152,9 +160,12 @@ class Route(IntEnum):
 
     HOME = 0
     HOME_AND_TARGETS = 1
-    """For a put that an update of the targets will follow."""
+    """Write blocks both to the local store and to the targets, because an update of the targets will follow."""
     TARGETS = 2
-    """For a put without a local copy. The blocks are durable only after `Commit`, which fails if they were lost."""
+    """Write blocks only to the targets, for a put without a local copy.
+
+    The blocks are durable only after `Commit`, which fails if they were lost.
+    """
 
 
 class Offer(Message, frozen=True, array_like=True):
@@ -166,11 +177,14 @@ class Offer(Message, frozen=True, array_like=True):
     may_borrow: bool = False
     """Whether a block in another computer's store on a target is enough, because the command lacks the content."""
     route: Route = Route.HOME
-    """With `TARGETS`, a block that is on that route already is enough."""
+    """Where the blocks are to be written. With `TARGETS`, a block that was already written there need not be sent."""
 
 
 class Wanted(Message, frozen=True, array_like=True):
-    """The blocks that are not at home, or that no claim keeps there; `batch` as in `Kept`."""
+    """The reply to `Offer`: the blocks to send, because the local store lacks them or no claim keeps them there.
+
+    `batch` is the number of blocks of a large file to send in one message.
+    """
 
     code = 153
     indexes: Indexes
@@ -178,11 +192,7 @@ class Wanted(Message, frozen=True, array_like=True):
 
 
 class StoreBlocks(Message, frozen=True, array_like=True):
-    """Store these blocks at home and on `copies` other nodes, pending under a claim id; the payload is their bytes.
-
-    Without `spread` nothing is sent to other nodes now. Pages of the catalog (`record`) are taken even by a full disk,
-    as long as anything fits: without them nothing could be removed.
-    """
+    """Store the blocks in the payload locally and on other nodes, provisionally until their claim is committed."""
 
     code = 102
     claim: Claim16
@@ -190,23 +200,30 @@ class StoreBlocks(Message, frozen=True, array_like=True):
     ids: Ids
     sizes: Sizes
     spread: bool = True
+    """Whether to send the blocks to other nodes now."""
     record: bool = False
+    """Whether the blocks are catalog pages.
+
+    A full disk accepts these as long as anything fits, because nothing could be removed without them.
+    """
     route: Route = Route.HOME
 
 
 class Kept(Message, frozen=True, array_like=True):
-    """Which blocks were new at home. All are durable there, and were sent to the chosen nodes that could be reached.
-
-    `batch` is how many blocks of a large file to send together from now on.
-    """
+    """The reply to `StoreBlocks`: the blocks are durable locally, and were sent to the reachable chosen nodes."""
 
     code = 103
     new: Indexes
+    """The indexes of the blocks that the local store did not have before."""
     batch: Count = 1
+    """The number of blocks of a large file to send in one message from now on."""
 
 
 class Commit(Message, frozen=True, array_like=True):
-    """Collect receipts for a signed claim part from all wanted holders; without `wait`, after the reply."""
+    """Collect receipts for a signed claim part from all wanted holders. The reply is `Committed`.
+
+    If `wait` is false, the node replies at once and collects the receipts in the background.
+    """
 
     code = 104
     part: Blob
@@ -214,7 +231,7 @@ class Commit(Message, frozen=True, array_like=True):
 
 
 class Committed(Message, frozen=True, array_like=True):
-    """For each item of the part, the least number of durable copies of any of its blocks, the home counted."""
+    """For each item of a claim part, the durable copies of its least replicated block, including the local copy."""
 
     code = 105
     durable: Counts
@@ -223,7 +240,7 @@ class Committed(Message, frozen=True, array_like=True):
 class Stage(Message, frozen=True, array_like=True):
     """Make sure that another node has each of these blocks, before they are claimed. The reply is `Staged`.
 
-    Blocks that no other node has are sent to `copies` nodes, pending under the `claim`.
+    Blocks that no other node has are sent to the given number of nodes, which keep them provisionally for the claim.
     """
 
     code = 293
@@ -233,7 +250,7 @@ class Stage(Message, frozen=True, array_like=True):
 
 
 class Staged(Message, frozen=True, array_like=True):
-    """Whether each block is on another node, by that node's word."""
+    """The reply to `Stage`: whether, for every block, another node has reported that it stores the block."""
 
     code = 294
     complete: bool
@@ -249,7 +266,7 @@ class ForgetPuts(Message, frozen=True, array_like=True):
 class StalePuts(Message, frozen=True, array_like=True):
     """Ask which claim ids of unfinished puts are due for release. The reply is `PutsStale`.
 
-    With `claims`, only these are meant: a command gives up its own puts that are still open.
+    If `claims` is given, only these are considered. A command uses this to abandon its own open puts.
     """
 
     code = 109
@@ -265,11 +282,13 @@ class PutsStale(Message, frozen=True, array_like=True):
 
 
 class Recall(Message, frozen=True, array_like=True):
-    """Ask which files have not changed since the last put: keyed hashes of their keys, and of their fingerprints."""
+    """Ask the local node which files are unchanged since their last put. The reply is `Recalled`."""
 
     code = 140
     names: Ids
+    """The keyed hash of each file's stored path."""
     stamps: Ids
+    """The keyed hash of each file's current fingerprint."""
 
 
 class Recalled(Message, frozen=True, array_like=True):
@@ -280,7 +299,10 @@ class Recalled(Message, frozen=True, array_like=True):
 
 
 class Remember(Message, frozen=True, array_like=True):
-    """Remember these fingerprints of files, in place of earlier ones. The reply is `Done`."""
+    """Store the fingerprints by which a later put detects unchanged files, replacing any earlier.
+
+    The reply is `Done`.
+    """
 
     code = 142
     names: Ids
@@ -288,7 +310,7 @@ class Remember(Message, frozen=True, array_like=True):
 
 
 class ForgetFiles(Message, frozen=True, array_like=True):
-    """Forget the fingerprints of these files, whose keys hold nothing now. The reply is `Done`."""
+    """Delete the change-detection fingerprints of files that are no longer stored. The reply is `Done`."""
 
     code = 147
     names: Ids
@@ -298,20 +320,24 @@ class ForgetFiles(Message, frozen=True, array_like=True):
 
 
 class Fetch(Message, frozen=True, array_like=True):
-    """Return one block, from home or from a holder, checked against its id. The reply is `Got`.
-
-    With `keep` it stays at home for a while, in case no holder can be reached later. `size` is about how many bytes it
-    has, where the command knows: large blocks are fetched a few at a time, so that small ones need not wait.
-    """
+    """Get one block from the local store or from a holder, verified against its id. The reply is `Got`."""
 
     code = 113
     id: Id
     keep: bool = False
+    """Whether to cache the block locally for a while, in case no holder can be reached later."""
     size: Count = 0
+    """The block's approximate size, if known.
+
+    Large blocks are fetched a few at a time, so small blocks need not wait.
+    """
 
 
 class FetchSeveral(Message, frozen=True, array_like=True):
-    """Return small blocks, from home or from their holders, if they come at once. The reply is `GotSeveral`."""
+    """Get those of several small blocks that the local store or a holder provides at once.
+
+    The reply is `GotSeveral`.
+    """
 
     code = 148
     ids: Ids
@@ -321,21 +347,22 @@ class FetchSeveral(Message, frozen=True, array_like=True):
 
 
 class Heads(Message, frozen=True, array_like=True):
-    """Return the newest known head of each of the owner's devices, from the one behind `after` on."""
+    """Ask for the newest known catalog head of each of the owner's devices. `after` is the pagination cursor."""
 
     code = 119
     after: Blob = b""
 
 
 class HeadsReply(Message, frozen=True, array_like=True):
-    """Heads in the order of their devices. If there are more, `last` is the device to go on behind.
+    """The newest catalog heads of the owner's devices, sorted by device.
 
-    Heads whose whole catalog is part of this home's are left out.
+    A head is left out if its whole catalog is merged into this computer's catalog.
     """
 
     code = 120
     heads: Blobs
     last: Blob = b""
+    """The device after which the next request continues; empty at the end."""
     silent: NamedNodes = ()
     """The owner's other computers that do not answer, and so may have newer heads."""
     has_other_members: bool = False
@@ -343,31 +370,32 @@ class HeadsReply(Message, frozen=True, array_like=True):
 
 
 class TakeHeadLock(Message, frozen=True, array_like=True):
-    """Wait for the right to sign this home's next head. Closing the connection gives it back."""
+    """Wait for the exclusive lock to sign this computer's next catalog head. Closing the connection releases it."""
 
     code = 114
 
 
 class HeadLockTaken(Message, frozen=True, array_like=True):
-    """The next sequence number, which is already durable, and the newest known head of each of the owner's devices.
-
-    `complete` is the digest of this home's newest head whose pages had all wanted receipts, or empty; `due` are
-    claims of pages that earlier heads replaced, to be released with the next one. The heads come as in `HeadsReply`.
-    `folds` says what this home's catalog already holds of their catalogs; `revoked` names devices that were the
-    owner's. A node that `keeps_replaced` also notes pages that a complete head replaces without releasing them.
-    `offered` are the claims of the pages of a head that was offered and not published: the next head must supersede it.
-    """
+    """The reply to `TakeHeadLock`: all that a command must know in order to write the next catalog head."""
 
     code = 115
     sequence: Count
+    """The sequence number for the next head. The node has already recorded it durably."""
     heads: Blobs
+    """The newest known head of each of the owner's devices, paginated as in `HeadsReply`."""
     complete: Blob = b""
+    """The digest of this computer's newest head whose pages had all wanted receipts; empty if there is none."""
     due: PageClaims = ()
+    """The claims of catalog pages that earlier heads replaced, which are to be released with the next head."""
     last: Blob = b""
     folds: Annotated[tuple[Fold, ...], Meta(max_length=LIST_MAX)] = ()
+    """How much of each other device's catalog is already merged into this computer's catalog."""
     revoked: Ids = ()
+    """The owner's revoked devices."""
     keeps_replaced: bool = False
+    """Whether the node also tracks the catalog pages that a fully replicated head replaces without releasing them."""
     offered: PageClaims = ()
+    """The claims on the pages of a head that was offered to members but not published. The next must supersede it."""
     has_other_writers: bool = False
     """Whether the owner has, or had, another computer. Only then can writes conflict."""
 
@@ -377,30 +405,35 @@ class FreeHeadLock(Message, frozen=True, array_like=True):
 
 
 class PublishHead(Message, frozen=True, array_like=True):
-    """Keep this head, send it to all members, and close the open puts whose claim ids it records.
-
-    `complete`: all of its pages have all wanted receipts. `written` are the claims of its new pages. `replaced`, unless
-    it is complete, are those of pages that it no longer needs, but an older head may. The signed `releases` wait until
-    another member has the head, so that no newest head names what they end; the only node of a network does not wait.
-    `folds` says what the head took over from catalogs of the owner's other devices. A head that `needs_holder` is sent
-    first, and kept only if a member confirms it (`capsa.node.members.offers`); otherwise the reply is an error.
-    If it also `needs_target`, it is offered to the independent targets instead (`capsa.node.targets.writes`).
-    """
+    """Store a new catalog head, send it to all members, and close the open puts that it records."""
 
     code = 117
     head: Blob
     closes: Claims16
     complete: bool
+    """Whether all of the catalog's pages have all wanted receipts."""
     releases: Annotated[tuple[Blob, ...], Meta(max_length=RELEASES_MAX)] = ()
+    """Signed releases, which the node holds back until another member has the new head.
+
+    This ensures that no member's newest head refers to released data. The only node of a network does not wait.
+    """
     written: PageClaims = ()
+    """The claims of the new catalog pages."""
     replaced: PageClaims = ()
+    """If the head is not fully replicated: the claims of pages that it no longer needs, but an older head may."""
     folds: Annotated[tuple[Fold, ...], Meta(max_length=FOLDS_MAX)] = ()
+    """How much of the catalogs of the owner's other devices this head has merged."""
     needs_holder: bool = False
+    """Whether the head is stored only after a member has confirmed it (`capsa.node.members.offers`).
+
+    Without a confirmation, the reply is an error.
+    """
     needs_target: bool = False
+    """Whether that confirmation comes from an independent target instead of a member (`capsa.node.targets.writes`)."""
 
 
 class HeadPublished(Message, frozen=True, array_like=True):
-    """How many other members have the head now, and whether its releases still wait."""
+    """The reply to `PublishHead`: how many other members have the head, and whether its releases are held back."""
 
     code = 118
     members: Count
@@ -426,33 +459,36 @@ class CopiesWithout(Message, frozen=True, array_like=True):
 
 
 class CountWatched(Message, frozen=True, array_like=True):
-    """Ask as `Copies` does, for claims of the owner's other computers. The members are asked first, if that is due."""
+    """Ask how many copies some claims of the owner's other computers have. The reply is `CopiesReply`.
+
+    The node first asks the members, if its information is due for a refresh.
+    """
 
     code = 256
     claims: Claims16
 
 
 class CopiesReply(Message, frozen=True, array_like=True):
-    """Durable and wanted copies of each claim, the home's included; 0 are wanted of claims that are not counted here.
-
-    `offline` counts the durable ones on nodes that do not answer; `away` names these nodes. Those at the places in
-    `offloaded` have all their copies on other nodes. A home that inherits claims tells how many `blocks` of each it
-    counts: it may not have found all their parts.
-    """
+    """The actual and wanted number of copies of each requested claim, including the local copy."""
 
     code = 112
     durable: Counts
     wanted: Counts
+    """For each claim, the wanted number of copies; 0 if this node does not track the claim."""
     offline: Counts = ()
+    """For each claim, how many of its durable copies are on nodes that do not answer."""
     away: Away = ()
+    """The holders that do not answer."""
     offloaded: Indexes = ()
+    """The indexes of the claims that have all their copies on other nodes."""
     blocks: Counts = ()
+    """How many blocks of each claim were counted. A node that inherits claims may not have found all their parts."""
     safe_on_targets: Indexes = ()
-    """The places of the claims that lack copies only at members, while targets take the place of members."""
+    """The indexes of the claims that lack only members' copies, in a network where targets stand in for members."""
 
 
 class ScheduleRelease(Message, frozen=True, array_like=True):
-    """Release these claims some days later, once the `successors`, one for each, have all wanted copies.
+    """Release these claims in some days, once the claim that replaces each (`successors`) has all wanted copies.
 
     The reply is `Done`.
     """
@@ -463,14 +499,14 @@ class ScheduleRelease(Message, frozen=True, array_like=True):
 
 
 class CancelRelease(Message, frozen=True, array_like=True):
-    """Do not release these claims after all: the catalog names what they cover. The reply is `Done`."""
+    """Cancel the scheduled release of these claims, because the catalog still needs their data. The reply is `Done`."""
 
     code = 144
     claims: Claims16
 
 
 class EndClaims(Message, frozen=True, array_like=True):
-    """Keep a signed release, and send it to all holders of what it ends. The reply is `Done`."""
+    """Store a signed release, and send it to all holders of the released claims. The reply is `Done`."""
 
     code = 121
     release: Blob
@@ -479,33 +515,32 @@ class EndClaims(Message, frozen=True, array_like=True):
 class EmptyBin(Message, frozen=True, array_like=True):
     """Delete all blocks that no claim keeps, in the bin or not, and free their space. The reply is `BinEmptied`.
 
-    Blocks of unfinished puts that no command works on go, too; such a put begins anew. Blocks that were ever retained
-    stay while other nodes do not confirm this one's clock.
+    This includes the blocks of unfinished puts that no command is working on; such a put must start again. Blocks that
+    were ever retained stay until other nodes confirm this node's clock.
     """
 
     code = 145
 
 
 class BinEmptied(Message, frozen=True, array_like=True):
-    """Deleted blocks, their bytes, the bytes freed on the disk, and the blocks left in the bin.
-
-    `unfinished` are the bytes that unfinished puts had left. If there is much to free, the node goes on after the
-    reply.
-    """
+    """The reply to `EmptyBin`: how much was deleted. If there is much to free, the node continues after replying."""
 
     code = 146
     blocks: Count
     size_bytes: Count
     freed: Count
+    """The bytes that were freed on the disk."""
     left: Count = 0
+    """The number of blocks that remain in the bin."""
     unfinished: Count = 0
+    """The bytes that unfinished puts had left behind."""
 
 
 # --- the keyring
 
 
 class KeepKeys(Message, frozen=True, array_like=True):
-    """Keep the owner's entropy in memory for so many seconds from now. The reply is `KeysKept`."""
+    """Have the node keep the owner's master secret in memory for a time, like ssh-agent. The reply is `KeysKept`."""
 
     code = 131
     entropy: Id
@@ -516,19 +551,19 @@ class KeepKeys(Message, frozen=True, array_like=True):
 
 
 class DropKeys(Message, frozen=True, array_like=True):
-    """Forget the entropy. The reply is `Done`."""
+    """Lock the keys: have the node forget the owner's master secret. The reply is `Done`."""
 
     code = 132
 
 
 class TakeKeys(Message, frozen=True, array_like=True):
-    """Ask for the owner's entropy. The reply is `KeysTaken`."""
+    """Ask the node for the owner's master secret, if it keeps that unlocked. The reply is `KeysTaken`."""
 
     code = 133
 
 
 class KeysTaken(Message, frozen=True, array_like=True):
-    """The entropy; empty if none is kept."""
+    """The reply to `TakeKeys`: the owner's master secret, or empty if the keys are locked."""
 
     code = 134
     entropy: Annotated[bytes, Meta(max_length=32)]
@@ -538,13 +573,13 @@ class KeysTaken(Message, frozen=True, array_like=True):
 
 
 class AreKeysKept(Message, frozen=True, array_like=True):
-    """Ask for how long the entropy is still kept. The reply is `KeysKept`."""
+    """Ask how much longer the node keeps the owner's keys unlocked. The reply is `KeysKept`."""
 
     code = 135
 
 
 class KeysKept(Message, frozen=True, array_like=True):
-    """The seconds for which the entropy is still kept; 0 if none is."""
+    """How many more seconds the node keeps the owner's keys unlocked; 0 if they are locked."""
 
     code = 136
     seconds: Count

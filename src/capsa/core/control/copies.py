@@ -1,4 +1,4 @@
-"""Messages from a home's commands to its node about copies: verify, repair, evict, or rescue the last ones."""
+"""Control messages that verify and repair copies, evict a member's data, and rescue last copies."""
 
 from __future__ import annotations
 
@@ -10,69 +10,74 @@ from capsa.core.members.named_nodes import Away
 from capsa.core.messages import LIST_MAX, Claims16, Count, Id, Ids, Message, Text
 
 DEEP_MAX: Final = 16
-"""Blocks of unknown size that are read for one request."""
+"""The maximum number of blocks in one `VerifyBlocks` request that reads whole blocks of unknown size."""
 
 
 class Verify(Message, frozen=True, array_like=True):
-    """Have the holders prove that they have the blocks of these claims, which this home made or inherited.
+    """Have the holders prove that they store the blocks of some claims that this computer made or inherited.
 
-    A reply, `Verified`, is about some of the blocks, from `index` in the claim part number `part` on. With `deep`, each
-    copy is read as a whole. With `repair`, missing copies are made at once, after the reply if that takes long.
+    Each reply, `Verified`, covers some of the blocks, and has the position at which the next request continues.
     """
 
     code = 190
     claims: Claims16
     deep: bool = False
+    """Whether to read each copy in full, rather than a sample."""
     repair: bool = False
+    """Whether to make missing copies at once. If that takes long, it continues after the reply."""
     part: Count = 0
     index: Count = 0
 
 
 class Finding(Struct, frozen=True, array_like=True):
-    """The findings for some blocks of one claim, given by its place in the request; 0 `blocks`: its part is damaged.
-
-    `missing` of the blocks have fewer copies than wanted, and `lost` none. `damaged` counts copies. The block with the
-    fewest copies has `durable` of the `wanted` ones, of which `offline` are on nodes that do not answer. `unchecked`
-    blocks may be only on targets that cannot be read now.
-    """
+    """The result of verifying the copies of some blocks of one claim."""
 
     claim: Count
+    """The index of the claim in the request."""
     blocks: Count
+    """The number of blocks that were checked; 0 if the claim part itself is damaged."""
     missing: Count = 0
+    """The number of blocks with fewer copies than wanted."""
     lost: Count = 0
+    """The number of blocks without any copy."""
     damaged: Count = 0
+    """The number of damaged copies."""
     durable: Count = 0
+    """The number of copies of the least replicated block."""
     wanted: Count = 0
     offline: Count = 0
+    """How many of the least replicated block's copies are on nodes that do not answer."""
     unchecked: Count = 0
+    """The number of blocks that may exist only on targets that cannot be read now."""
 
 
 class Verified(Message, frozen=True, array_like=True):
-    """The findings, and the part to go on with, 0 at the end. Claims that are not counted here are left out.
-
-    `size` is that of the blocks in bytes, where it is known. `away` are nodes that do not answer and should have some
-    of the blocks, `sampled` those that are too old to read whole blocks, and proved a sample of each.
-    """
+    """One page of verification results. Claims that the node does not track are left out."""
 
     code = 191
     findings: Annotated[tuple[Finding, ...], Meta(max_length=1024)]
     part: Count = 0
+    """The number of the claim part at which the next request continues; 0 at the end."""
     index: Count = 0
     size: Count = 0
+    """The total bytes of the checked blocks, as far as their sizes are known."""
     away: Away = ()
+    """The nodes that should have some of the blocks, but do not answer."""
     sampled: Away = ()
+    """The nodes that proved only a sample of each block, because their capsa is too old to read whole blocks."""
 
 
 class VerifyBlocks(Message, frozen=True, array_like=True):
-    """As `Verify`, for blocks that another device of the owner stored: all nodes are asked for them.
+    """Verify the copies of blocks that another of the owner's devices stored, by asking all nodes for them.
 
-    `copies` are wanted besides that of the `device`. At most `DEEP_MAX` blocks with `deep`. The reply is a `Verified`.
+    The reply is `Verified`. If `deep` is true, a request has at most `DEEP_MAX` blocks.
     """
 
     code = 192
     ids: Ids
     device: Id
     copies: Count
+    """The number of copies that are wanted besides the copy on the device that stored the blocks."""
     deep: bool = False
     repair: bool = False
     claims: Claims16 = ()
@@ -80,13 +85,13 @@ class VerifyBlocks(Message, frozen=True, array_like=True):
 
 
 class Repairs(Message, frozen=True, array_like=True):
-    """Ask whether copies are still being made that `repair` asked for."""
+    """Ask whether the repairs that a verification requested are still running. The reply is `RepairsReply`."""
 
     code = 193
 
 
 class RepairsReply(Message, frozen=True, array_like=True):
-    """Whether any are, and how many other nodes take blocks now."""
+    """Whether repairs are still running, and how many other nodes currently accept blocks."""
 
     code = 194
     under_way: bool
@@ -94,7 +99,7 @@ class RepairsReply(Message, frozen=True, array_like=True):
 
 
 class Evict(Message, frozen=True, array_like=True):
-    """Store nothing more for these owners, and move away what is here; with `undo`, do so no longer.
+    """Stop storing data for these owners, and move their blocks to other nodes. `undo` lifts the eviction.
 
     Without owners, nothing changes. The reply is `Evicted`.
     """
@@ -105,7 +110,7 @@ class Evict(Message, frozen=True, array_like=True):
 
 
 class OwnerSize(Struct, frozen=True, array_like=True):
-    """Some bytes of an owner's."""
+    """An amount of data, in bytes, and the member who owns it."""
 
     owner: Id
     size_bytes: Count
@@ -113,15 +118,19 @@ class OwnerSize(Struct, frozen=True, array_like=True):
 
 
 class Evicted(Message, frozen=True, array_like=True):
-    """All evicted owners, with the bytes of theirs that are still here. Of `stuck` ones, the last try left blocks."""
+    """The reply to `Evict`: all evicted owners, and how many of their bytes this node still stores."""
 
     code = 181
     owners: Annotated[tuple[OwnerSize, ...], Meta(max_length=LIST_MAX)]
     stuck: Ids = ()
+    """The evicted owners of whom some blocks could not be moved in the last attempt."""
 
 
 class FindLastCopies(Message, frozen=True, array_like=True):
-    """Ask what these nodes have of other `owners`, by default of all, that no other node proves to have."""
+    """Ask how much of other members' data exists only on the given nodes. The reply is `LastCopiesFound`.
+
+    A copy elsewhere counts only if its node proves it. If `owners` is empty, all other members are checked.
+    """
 
     code = 210
     nodes: Ids
@@ -129,24 +138,27 @@ class FindLastCopies(Message, frozen=True, array_like=True):
 
 
 class LastCopiesFound(Message, frozen=True, array_like=True):
-    """Those bytes. Unless `whole`, there may be more: one of the nodes does not answer, or the time ran out."""
+    """The reply to `FindLastCopies`: for each owner, the bytes that exist only on the given nodes."""
 
     code = 211
     owners: Annotated[tuple[OwnerSize, ...], Meta(max_length=LIST_MAX)]
     whole: bool
+    """Whether the search was complete. It is not if one of the nodes did not answer, or the time ran out."""
 
 
 class Rescue(Message, frozen=True, array_like=True):
-    """Fetch blocks of this owner that `source` has, and no node besides these `nodes`; go on `after` a claim part."""
+    """Download those of the owner's blocks that exist only on the given nodes. The reply is `Rescued`."""
 
     code = 212
     nodes: Ids
     source: Id
+    """The node from which to download the blocks."""
     after: Annotated[bytes, Meta(max_length=32)] = b""
+    """The digest of the claim part after which to continue."""
 
 
 class Rescued(Message, frozen=True, array_like=True):
-    """The bytes that were fetched; if there may be `more`, ask again with `after`."""
+    """The reply to `Rescue`: the bytes that were downloaded, whether there may be more, and the cursor to continue."""
 
     code = 213
     size: Count
@@ -155,17 +167,21 @@ class Rescued(Message, frozen=True, array_like=True):
 
 
 class ListStranded(Message, frozen=True, array_like=True):
-    """Ask for inherited claims with a block that no node has: those of the next claim part behind a digest."""
+    """List the claims inherited from revoked computers that have a block which no node stores.
+
+    Each reply, `Stranded`, covers the next claim part after the digest `after`.
+    """
 
     code = 244
     after: Annotated[bytes, Meta(max_length=32)] = b""
 
 
 class Stranded(Message, frozen=True, array_like=True):
-    """The digest of a `part`, empty if there is no further one, and such claims of it."""
+    """The reply to `ListStranded`: the inherited claims with lost blocks in one claim part."""
 
     code = 245
     part: Annotated[bytes, Meta(max_length=32)] = b""
+    """The digest of the claim part; empty at the end of the list."""
     claims: Claims16 = ()
 
 

@@ -1,4 +1,4 @@
-"""Messages from a home's commands to its node about the statements that say who is a member."""
+"""Control messages that publish and list the signed membership statements."""
 
 from __future__ import annotations
 
@@ -9,15 +9,15 @@ from msgspec import Meta
 from capsa.core.messages import Blob, Blobs, Count, Message
 
 PUBLISHED_MAX: Final = 64
-"""Statements that a command publishes at once."""
+"""The maximum number of membership statements in one `PublishStatements` request."""
 
 Digest: TypeAlias = Annotated[bytes, Meta(max_length=32)]
 
 
 class PublishStatements(Message, frozen=True, array_like=True):
-    """Take in what this home's owner signed, durably, and tell all connected members at once.
+    """Durably store membership statements that the owner signed, and send them to all connected members at once.
 
-    The reply is `StatementsPublished`. A repeat does nothing but tell them again.
+    The reply is `StatementsPublished`. Repeating the request only sends the statements again.
     """
 
     code = 206
@@ -25,21 +25,21 @@ class PublishStatements(Message, frozen=True, array_like=True):
 
 
 class StatementsPublished(Message, frozen=True, array_like=True):
-    """How many other nodes were told; the rest learn it from them."""
+    """The number of other nodes that were sent the new statements. The remaining nodes learn them by gossip."""
 
     code = 207
     told: Count
 
 
 class ListStatements(Message, frozen=True, array_like=True):
-    """Ask for all statements that the node knows, in the order of their digests, from after this one on."""
+    """List all membership statements that the node knows, sorted by digest. `after` is the pagination cursor."""
 
     code = 208
     after: Digest = b""
 
 
 class StatementList(Message, frozen=True, array_like=True):
-    """As many statements as fit; `last` is the digest to go on after, empty at the end."""
+    """One page of membership statements. `last` is the cursor for the next page, and is empty at the end."""
 
     code = 209
     statements: Blobs

@@ -1,4 +1,4 @@
-"""Messages between a command and its node about packs: whether they may be written, and the index of their pieces."""
+"""Control messages about packs: whether their format may be used, and the deduplication index of their pieces."""
 
 from __future__ import annotations
 
@@ -14,13 +14,13 @@ _Values: TypeAlias = Annotated[tuple[Annotated[bytes, Meta(max_length=200)], ...
 
 
 class TellForms(Message, frozen=True, array_like=True):
-    """Ask for whom packs and compact pages may be written. The reply is `AllowedFormats`."""
+    """Ask whether all readers are new enough for packs and compact catalog pages. The reply is `AllowedFormats`."""
 
     code = 195
 
 
 class AllowedFormats(Message, frozen=True, array_like=True):
-    """Whether they may be written for the owner's computers, and for all members."""
+    """Whether packs and compact catalog pages may be used in data for the owner's computers, and for all members."""
 
     code = 196
     for_owner: bool = False
@@ -28,21 +28,21 @@ class AllowedFormats(Message, frozen=True, array_like=True):
 
 
 class FindPieces(Message, frozen=True, array_like=True):
-    """Look up keyed hashes in the home's index of pieces. The reply is `PiecesFound`."""
+    """Look up pieces by keyed hash in the local deduplication index. The reply is `PiecesFound`."""
 
     code = 197
     names: _Names
 
 
 class PiecesFound(Message, frozen=True, array_like=True):
-    """The sealed value of each name; nothing for one that is not there."""
+    """The reply to `FindPieces`: the encrypted index value for each requested hash, or empty bytes if it is unknown."""
 
     code = 198
     values: _Values
 
 
 class NotePieces(Message, frozen=True, array_like=True):
-    """Keep values in the index, in place of earlier ones, as far as the disk allows. The reply is `Done`."""
+    """Add or replace entries in the deduplication index, as far as disk space allows. The reply is `Done`."""
 
     code = 199
     names: _Names
@@ -50,7 +50,7 @@ class NotePieces(Message, frozen=True, array_like=True):
 
 
 class ForgetPieces(Message, frozen=True, array_like=True):
-    """Empty the index if it has more than so many rows. The reply is `Done`."""
+    """Clear the deduplication index if it has more than `rows_max` rows. The reply is `Done`."""
 
     code = 202
     rows_max: Count

@@ -1,4 +1,4 @@
-"""Messages from commands to their home's node that change nothing: questions on members, holders, copies, health."""
+"""Read-only control messages, which ask the local node about members, holders, copies and its health."""
 
 from __future__ import annotations
 
@@ -13,14 +13,14 @@ from capsa.core.members.named_nodes import Away, NamedNodes
 from capsa.core.messages import Blob, Count, Id, Ids, Indexes, Message, Text
 
 MISPLACED: Final = "was deleted, moved or replaced while the node ran"
-"""What the `failure` of a node says of a file of its home that a restart would not find."""
+"""The text in a node's failure report for a file of the data directory that a restart would not find."""
 PROBED_ADDRESSES_MAX: Final = 256
 
 Addresses: TypeAlias = Annotated[tuple[Text, ...], Meta(max_length=16)]
 
 
 class Holders(Message, frozen=True, array_like=True):
-    """Ask which nodes can prove now that they hold these blocks; with `here_only`, no other node than this one."""
+    """Ask which nodes can prove now that they store these blocks. If `here_only` is true, no other node is asked."""
 
     code = 122
     ids: Ids
@@ -33,17 +33,15 @@ class NodeHolds(msgspec.Struct, frozen=True, array_like=True):
 
 
 class HoldersReply(Message, frozen=True, array_like=True):
-    """The nodes that have some of the blocks. If the home `drops_local_copies` files, these may want fewer copies.
-
-    Of the blocks that count as the home's, so many are only `on_targets`. The `silent` members were offline, or did
-    not answer this request in time; None if the node is too old to tell.
-    """
+    """The nodes that store some of the requested blocks, and which blocks each has."""
 
     code = 123
     nodes: Annotated[tuple[NodeHolds, ...], Meta(max_length=1024)]
     drops_local_copies: bool = False
     on_targets: Count = 0
+    """How many of the blocks that are reported for the local node are really only on its targets."""
     silent: NamedNodes | None = None
+    """The members that were offline or did not answer in time; None if the node is too old to report this."""
 
 
 class Contacts(Message, frozen=True, array_like=True):
@@ -75,7 +73,7 @@ class Peers(Message, frozen=True, array_like=True):
 
 
 class PeerLine(msgspec.Struct, frozen=True, array_like=True):
-    """One node; `seen_seconds_ago` is negative if it never answered, `away_until` as `AwayLine.until`."""
+    """One node in the list of peers, as the local node sees it."""
 
     node: Id
     owner: Id
@@ -86,7 +84,9 @@ class PeerLine(msgspec.Struct, frozen=True, array_like=True):
     free: int
     capacity: int
     seen_seconds_ago: float
+    """The seconds since the node last answered; negative if it never has."""
     away_until: Count = 0
+    """The Unix time until which the node has announced that it is away; 0 if it has not."""
 
 
 class PeersReply(Message, frozen=True, array_like=True):
@@ -96,13 +96,13 @@ class PeersReply(Message, frozen=True, array_like=True):
 
 
 class Status(Message, frozen=True, array_like=True):
-    """Ask how the node is, and its network."""
+    """Ask for the state of the local node and of its network. The reply is `StatusReply`."""
 
     code = 128
 
 
 class SlowedOwner(msgspec.Struct, frozen=True, array_like=True):
-    """A member who asks too much of the node, and of what: `capsa.core.peers.floods.Work`."""
+    """A member whom the node rate-limits, and for which kinds of requests (`capsa.core.peers.floods.Work`)."""
 
     owner: Id
     name: Text
@@ -110,36 +110,19 @@ class SlowedOwner(msgspec.Struct, frozen=True, array_like=True):
 
 
 class BucketLine(msgspec.Struct, frozen=True, array_like=True):
-    """What a store in a bucket used this month, its bytes and those in its spool; `remedy` is for the `failure`."""
+    """The status of a block store in a bucket: this month's usage, the budget, and the stored bytes."""
 
     usage: Usage
     budget: Budget
     size: Count
     spool_size: Count
+    """The bytes in the local spool, where blocks wait for their upload."""
     remedy: Text
+    """Advice on how to fix the failure in `StatusReply.failure`."""
 
 
 class StatusReply(Message, frozen=True, array_like=True):
-    """`underreplicated` counts claims that lack copies; `reachable` is yes, no or unknown.
-
-    `alarms` counts invites that admitted several owners, `forks` devices that signed two heads with one number.
-    `duplicate`: another process runs with a copy of this home, so nothing new is stored from it.
-    `away` are nodes that do not answer, and whose copies of this home's blocks still count: of more than 1,024, those
-    silent longest.
-    `full`: the disk takes nothing new. `failure` says how it failed, if it did; then nothing at all is written to it.
-    `outdated` are nodes that must be updated before newer formats are used.
-    `repair_size` bytes of missing copies are still to be sent from here, in about `repair_seconds` (0: unknown).
-    `distrusted` are nodes whose copies do not count, because they keep losing blocks; `missed` are blocks that another
-    node misses on this one. `vanished` other nodes went silent at once: this one may be cut off.
-    `refusing` are nodes that keep no more for this home's owner. `holders` are those whose copies of its files count.
-    `left`: this computer has left the network.
-    `flooding` names members who state more than there is room for, or brought in very many others.
-    `slowed`: members who asked too much of the node within a day.
-    `announced` counts those of the suspect and gone nodes that had announced to be away.
-    `joining`: the next command that stores something joins what another copy of this home stored; `joined` is when that
-    was done last, in Unix seconds, 0 for never. `shut_out` is as in `Greeted`.
-    `bin_days` is this node's setting, `shortest_bin` the lowest of the `holders`; 0 if that is not known.
-    """
+    """The state of the local node, its block store and its network."""
 
     code = 129
     admitted: bool
@@ -149,63 +132,90 @@ class StatusReply(Message, frozen=True, array_like=True):
     suspect: Count
     gone: Count
     underreplicated: Count
+    """The number of claims that lack copies."""
     reachable: Text
+    """Whether other nodes can connect to this node: `yes`, `no` or `unknown`."""
     listening: Addresses
     damaged: Count
     serving: bool
     alarms: Count = 0
+    """The number of invites that have admitted more than one owner."""
     forks: Count = 0
+    """The number of devices that have signed two catalog heads with the same sequence number."""
     duplicate: bool = False
+    """Whether another process runs with a copy of this data directory. If so, this node stores nothing new."""
     full: bool = False
+    """Whether the disk is too full to accept new blocks."""
     failure: Text = ""
+    """How the store's disk has failed; empty if it has not. After a failure, nothing is written to the disk."""
     outdated: NamedNodes = ()
+    """The nodes that must be updated before newer formats can be used."""
     away: Away = ()
+    """The offline nodes whose copies of this computer's blocks still count; at most the 1,024 offline longest."""
     repair_size: Count = 0
+    """The bytes that this node must still upload to make the missing copies."""
     repair_seconds: Count = 0
+    """The estimated time until the missing copies are made; 0 if it is unknown."""
     distrusted: NamedNodes = ()
+    """The nodes whose copies do not count, because they keep losing blocks."""
     missed: Count = 0
+    """The number of blocks that another node has found missing on this node."""
     vanished: Count = 0
+    """The number of other nodes that went offline at the same time, which suggests that this node is cut off."""
     refusing: NamedNodes = ()
+    """The nodes that accept no more data from this computer's owner."""
     holders: NamedNodes = ()
     announced: Count = 0
+    """How many of the unresponsive nodes had announced their absence."""
     joining: bool = False
+    """Whether the next write will merge the catalog that another copy of this data directory has written."""
     joined: Count = 0
+    """The Unix time at which a forked catalog was last merged; 0 for never."""
     left: bool = False
+    """Whether this computer has left the network."""
     flooding: Annotated[tuple[Text, ...], Meta(max_length=1024)] = ()
+    """The names of members who sign more statements than allowed, or who have invited very many others."""
     slowed: Annotated[tuple[SlowedOwner, ...], Meta(max_length=1024)] = ()
+    """The members who were rate-limited within the last day."""
     shut_out: bool = False
+    """Whether members close their connections to this node, as they do with a revoked node."""
     bin_days: Count = 0
+    """The number of days for which this node keeps blocks in its bin."""
     shortest_bin: Count = 0
+    """The shortest bin period, in days, among the holders of this computer's files; 0 if it is unknown."""
     bucket: BucketLine | None = None
 
 
 class Examine(Message, frozen=True, array_like=True):
-    """Ask for what only `capsa doctor` wants to know."""
+    """Ask the local node for the diagnostic details that `capsa doctor` needs. The reply is `Examined`."""
 
     code = 155
 
 
 class Examined(Message, frozen=True, array_like=True):
-    """Addresses that the node listens on, and those that it tells others; by how many seconds each member's clock was
-    ahead at its last hello; whether this home runs twice; bytes offered to others, and used by them; the network's
-    default number of copies besides the home's; the number of owners with nodes; whether the store's bucket is
-    versioned.
-    """
+    """The local node's diagnostic details for `capsa doctor`."""
 
     code = 156
     listening: Addresses
     advertised: Addresses
     clocks_ahead: Annotated[tuple[float, ...], Meta(max_length=1024)]
+    """By how many seconds each member's clock was ahead of this node's clock at their last handshake."""
     duplicate: bool
+    """Whether another node runs with a copy of this data directory."""
     capacity: Count
+    """The bytes that this node offers to other members."""
     used: Count
+    """The bytes that other members use on this node."""
     copies: Count
+    """The network's default number of remote copies."""
     owners: Count
+    """The number of members who have a node."""
     versioned: bool = False
+    """Whether the store's bucket has versioning turned on."""
 
 
 class Probe(Message, frozen=True, array_like=True):
-    """Dial this address, and tell whether that node answers there. It may be the asked one itself."""
+    """Have the local node dial an address, and check that the given node, possibly itself, answers there."""
 
     code = 157
     address: Text
@@ -213,7 +223,7 @@ class Probe(Message, frozen=True, array_like=True):
 
 
 class Probed(Message, frozen=True, array_like=True):
-    """`expected`, `other` (another program answers) or `silent`, and the reason."""
+    """The result of dialling an address, with a reason: `expected`, `other` (another program answers) or `silent`."""
 
     code = 158
     outcome: Text
@@ -221,32 +231,33 @@ class Probed(Message, frozen=True, array_like=True):
 
 
 class Transfers(Message, frozen=True, array_like=True):
-    """Ask what went to and came from each node: totals, from which the asker makes rates."""
+    """Ask for the total traffic with each node, from which the caller computes rates. The reply is `TransfersReply`."""
 
     code = 160
 
 
 class NodeTransfers(msgspec.Struct, frozen=True, array_like=True):
-    """One node's totals since this one started; sizes are bytes of blocks, and never shrink while it runs.
-
-    `copies`: blocks of this home's own puts that are durable there; on the line of the asked node, at home.
-    `promised`: those that it gave receipts for, sent or not. `served`: read by it; `taken`: stored for it; `fetched`:
-    read from it. `under_way`: blocks on their way to or from it now.
-    """
+    """The traffic with one node since the local node started. Sizes are bytes of blocks, and never decrease."""
 
     node: Id
     copies: Count
+    """The number of blocks from this computer's puts that are durable on that node, which may be the local node."""
     copies_size: Count
     promised: Count
+    """The number of blocks for which that node gave receipts, whether or not they had to be sent."""
     promised_size: Count
     served_size: Count
+    """The bytes that the other node has read from the local node."""
     taken_size: Count
+    """The bytes that the local node has stored for the other node."""
     fetched_size: Count
+    """The bytes that the local node has read from the other node."""
     under_way: Count
+    """The number of blocks that are being transferred to or from that node now."""
 
 
 class TransfersReply(Message, frozen=True, array_like=True):
-    """The asked node's line, and those of others; of more than 1,024, those with most blocks and bytes."""
+    """The traffic totals of the local node and of other nodes; at most the 1,024 busiest."""
 
     code = 161
     nodes: Annotated[tuple[NodeTransfers, ...], Meta(max_length=1024)]
@@ -259,47 +270,49 @@ class Unfinished(Message, frozen=True, array_like=True):
 
 
 class UnfinishedReply(Message, frozen=True, array_like=True):
-    """`short`: claims by their copies, those that lack most first. `refilling`: lost data is being fetched.
-
-    `inheriting`: the members that answer are being asked for the claims of computers that the owner revoked; until
-    then `short` is incomplete. `unasked` are the members that may have more of them.
-
-    `catching_up`: this home was restored from a disk image, and the members that answer are being asked for the claims
-    that it made after the image was taken. Until then `short` is incomplete, too.
-    """
+    """The local node's outstanding work: missing copies, and data or claims that it is still fetching."""
 
     code = 163
     short: Annotated[tuple[ShortLine, ...], Meta(max_length=SHORT_LINES_MAX)]
+    """The numbers of under-replicated claims, grouped by their copies, worst first.
+
+    This is incomplete while the node is inheriting claims or catching up.
+    """
     refilling: bool
+    """Whether the node is downloading data that its store has lost."""
     inheriting: bool = False
+    """Whether the node is asking the reachable members for the claims of the owner's revoked computers."""
     unasked: Away = ()
+    """The members that could not be asked yet, and may have more claims of revoked computers."""
     catching_up: bool = False
+    """Whether the node was restored from a disk image, and is asking the members for the claims that it made later."""
 
 
 class Balance(Message, frozen=True, array_like=True):
-    """Ask how much this node keeps for each other owner, and each of them for this one."""
+    """Ask how much this node stores for each other member, and how much each of them stores for this node's owner."""
 
     code = 171
 
 
 class BalanceLine(msgspec.Struct, frozen=True, array_like=True):
-    """An owner: bytes that this node keeps for them, and that their nodes keep for this node's owner.
-
-    `limit` is how many bytes this node keeps for them at most, as things are; `limited` says that they have reached it.
-    `kept_by` is `estimated` by receipts for nodes that did not tell it.
-    """
+    """The storage that this node and one member provide for each other."""
 
     owner: Id
     name: Text
     kept_for: Count
+    """The bytes that this node stores for the member."""
     kept_by: Count
+    """The bytes that the member's nodes store for this node's owner."""
     limit: Count | None = None
+    """The most bytes that this node would currently store for the member."""
     limited: bool = False
+    """Whether the member has reached this node's storage limit."""
     estimated: bool = True
+    """Whether `kept_by` is estimated from receipts, because some of the member's nodes did not report it."""
 
 
 class BalanceReply(Message, frozen=True, array_like=True):
-    """The other owners; of more than 1,024, those for whom most is kept here and there. And the `own` owner."""
+    """The storage balance with each other member (at most the 1,024 largest), and with this node's own owner."""
 
     code = 172
     owners: Annotated[tuple[BalanceLine, ...], Meta(max_length=1024)]
@@ -307,25 +320,24 @@ class BalanceReply(Message, frozen=True, array_like=True):
 
 
 class MaintenanceStatus(Message, frozen=True, array_like=True):
-    """Ask what the node does for the blocks that it stores: deleting, and checking for damage."""
+    """Ask for the state of the store's garbage collection and scrubbing. The reply is `CareReply`."""
 
     code = 164
 
 
 class CareReply(Message, frozen=True, array_like=True):
-    """Blocks in the bin, and their bytes; why nothing is deleted from it now, or empty.
-
-    Of the current pass of scrubbing, or else the last one: how much is done, since when (Unix time; 0: there was none),
-    and the damaged blocks that it found; and when the last whole pass ended (0: none has).
-    """
+    """The state of the store's bin, and of the current or else the last scrub (check for damaged blocks)."""
 
     code = 165
     binned: Count
     binned_size: Count
     hindrance: Text
+    """Why nothing is being deleted from the bin now; empty if deletion is allowed."""
     scrub_percent: Count
     scrub_since: Count
+    """The Unix time at which the current or last scrub began; 0 if there was none."""
     scrub_finished: Count
+    """The Unix time at which the last complete scrub ended; 0 if none has."""
     scrub_damaged: Count
 
 
@@ -352,7 +364,7 @@ class ProbedNode(msgspec.Struct, frozen=True, array_like=True):
 
 
 class AddressesProbed(Message, frozen=True, array_like=True):
-    """All other nodes, or the first `PROBED_ADDRESSES_MAX`."""
+    """The results of trying the other nodes' addresses, for at most `PROBED_ADDRESSES_MAX` nodes."""
 
     code = 201
     nodes: Annotated[tuple[ProbedNode, ...], Meta(max_length=PROBED_ADDRESSES_MAX)]

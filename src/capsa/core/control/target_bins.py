@@ -1,4 +1,4 @@
-"""Messages to the home's node about what emptying the bin of a target would delete."""
+"""Control messages that preview what emptying a target's bin would delete."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ class DescribeTargetBin(Message, frozen=True, array_like=True):
     id: Text
     """The target's id."""
     after: Annotated[bytes, Meta(max_length=16)] = b""
-    """The `last` of the previous reply, to get the next claims."""
+    """The pagination cursor: the field `last` of the previous reply."""
     is_probe: bool = False
     """Whether to ask only if the node knows this message. Then the target is not read, and the reply is empty."""
 
@@ -39,6 +39,8 @@ class TargetBin(Message, frozen=True, array_like=True):
     only_there: Indexes
     """The indexes of those `claims` that would lose a block which this computer does not have."""
     last: Annotated[bytes, Meta(max_length=16)]
-    """The claim to go on after; empty at the end."""
+    """The claim after which the next request continues; empty at the end."""
     advice: Text = ""
-    """What ends the `hindrance`; empty if an update of the target or the advice of the status does."""
+    """What to do so that the bin can be emptied; empty if updating the target or following the status's advice
+    helps.
+    """

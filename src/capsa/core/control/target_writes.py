@@ -1,4 +1,4 @@
-"""Messages to the home's node about writes that need a holder, while targets take the place of members."""
+"""Control messages for writes that need a second copy at once, when targets stand in for other members."""
 
 from __future__ import annotations
 
@@ -7,22 +7,24 @@ from capsa.core.messages import Claim16, Ids, Message, Text
 
 
 class HoldOnTarget(Message, frozen=True, array_like=True):
-    """Find an independent target that can hold a write in place of a member. The reply is `HeldOnTarget`."""
+    """Have a target on another disk store a write, in place of another member. The reply is `HeldOnTarget`."""
 
     code = 330
     claim: Claim16 = bytes(CLAIM_ID_SIZE)
-    """The claim under which the `ids` are pending on the target."""
+    """The claim for which the target keeps the blocks provisionally."""
     ids: Ids = ()
     """Blocks to copy to the target now."""
     update: bool = False
-    """Whether the target must get the present catalog and all that it names."""
+    """Whether the target must get the current catalog, and all data that the catalog refers to."""
 
 
 class HeldOnTarget(Message, frozen=True, array_like=True):
-    """Whether a target has done what was asked."""
+    """The reply to `HoldOnTarget`: whether a target has stored the write."""
 
     code = 331
     is_held: bool
     reason: Text = ""
-    """Why no target has done it; empty if the network has other nodes, so that targets do not hold writes."""
+    """Why no target has stored the write; empty if the network has other nodes, so that targets are not used for
+    this.
+    """
     hint: Text = ""

@@ -1,4 +1,4 @@
-"""Messages to the home's node about targets: add, list and remove them, and have it work on one."""
+"""Control messages that add, list and remove targets, and run tasks such as an update on a target."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ class TargetAddress(Struct, frozen=True, array_like=True):
 
     location: _Path
     mount: _Path = b""
-    """The mount point of the folder's file system. The same path below another one is where the disk may turn up."""
+    """The mount point of the folder's file system, so that the disk can be found if it is mounted elsewhere."""
     endpoint: Text = ""
     region: Text = ""
     credentials: _Path = b""
@@ -34,7 +34,7 @@ class TargetAddress(Struct, frozen=True, array_like=True):
 
 
 class DeviceMark(Struct, frozen=True, array_like=True):
-    """The number of the newest head of a device that a target has."""
+    """A device, and the sequence number of its newest catalog head that a target has."""
 
     device: Id
     sequence: Count
@@ -45,13 +45,13 @@ class Condition(StrEnum):
 
     PRESENT = "present"
     ABSENT = "absent"
-    """Its disk is not plugged in or mounted, or its server is out of reach. That is normal, and it keeps counting."""
+    """The target's disk is not mounted, or its server is unreachable. This is normal, and its copies still count."""
     UNREADABLE = "unreadable"
-    """Requests to it fail. That says nothing about its contents, so it keeps counting, too."""
+    """Requests to the target fail. This says nothing about its contents, so its copies still count."""
     DAMAGED = "damaged"
-    """A read has found that it lacks data which it had. That data does not count until an update has replaced it."""
+    """The target has lost data that it had. That data does not count as a copy until an update has replaced it."""
     EMPTIED = "emptied"
-    """It answers, and has no backup of this computer."""
+    """The target is reachable, but no longer has a backup of this computer."""
 
 
 class ParityStatus(Struct, frozen=True, array_like=True):
@@ -62,13 +62,13 @@ class ParityStatus(Struct, frozen=True, array_like=True):
     corrected: Count = 0
     """How many bad sectors of 4 KiB this computer has corrected since it added the target."""
     acknowledged: Count = 0
-    """How many of those sectors the owner has acknowledged."""
+    """How many of the corrected sectors the owner has acknowledged."""
     unrepaired: Count = 0
     """How many files with corrected sectors have not been rewritten yet."""
     unprotected: Count = 0
     """How many of this computer's objects should have parity, and have none."""
     lacks_space: bool = False
-    """Whether the target is too full for the parity of those objects."""
+    """Whether the target is too full to store the missing parity."""
 
 
 class TargetLine(Struct, frozen=True, array_like=True):
@@ -79,59 +79,62 @@ class TargetLine(Struct, frozen=True, array_like=True):
     address: TargetAddress
     added: Count
     updated: Count = 0
-    """When it last had everything."""
+    """The Unix time at which the target was last completely up to date."""
     heads: Annotated[tuple[DeviceMark, ...], Meta(max_length=1024)] = ()
-    """The catalog that it had then."""
+    """The catalog heads that the target had at its last complete update."""
     is_current: bool = False
-    """Whether that is the catalog of this moment."""
+    """Whether the target has the current catalog."""
     is_present: bool = False
-    """Whether it was there when the node looked last."""
+    """Whether the target was available when the node last checked."""
     is_busy: bool = False
     shares_disk: bool = False
-    """Whether it is on the same disk as the files, and so would be lost with them."""
+    """Whether the target is on the same disk as the owner's files, and so would be lost with them."""
     size: Count = 0
-    """The bytes that this computer has on it."""
+    """The bytes that this computer stores on the target."""
     only_there: Count = 0
     """The bytes that are neither on this computer nor on another target."""
     bin_days: Count = 0
     failure: Text = ""
     """Why the last update did not finish, unless the target was simply absent."""
     lacks: SnapshotIds = ()
-    """The earlier snapshots that it lacks all the same, because their content is only on other targets."""
+    """The earlier snapshots that the target lacks despite an update, because their content is only on other targets."""
     may_lack_inherited: bool = False
-    """Whether a member has not answered since a revocation, or a lost catalog is not acknowledged."""
+    """Whether the target may lack files of the owner's revoked computers.
+
+    This is so if a member has not answered since a revocation, or if a lost catalog is not acknowledged.
+    """
     has_read_error: bool = False
-    """Whether reading a block from it has failed since its last update."""
+    """Whether reading a block from the target has failed since its last update."""
     fault: Condition | None = None
-    """`UNREADABLE`, `DAMAGED` or `EMPTIED`, if it was found to be so."""
+    """The problem that was found with the target: `UNREADABLE`, `DAMAGED`, `EMPTIED` or None."""
     listed: Count | None = None
-    """When its newest state was written; None if this computer has no record of what its states list."""
+    """When the target's newest state file was written; None if this computer has no record of the target's contents."""
     has_data: bool = False
-    """Whether a new computer could recover anything from it."""
+    """Whether a new computer could recover anything from the target."""
     lacks_other_computers: bool = False
-    """Whether another computer of the owner has files that it does not have."""
+    """Whether another computer of the owner has files that the target lacks."""
     is_out_of_reach: bool = False
-    """Whether it is on a server, and the last attempt could not connect to that server."""
+    """Whether the target is on a server to which the last connection attempt failed."""
     parity: ParityStatus = ParityStatus()
 
     @property
     def condition(self) -> Condition:
-        """Return the state in which it was found last."""
+        """Return the state in which the target was last found."""
         return self.fault or (Condition.ABSENT if self.is_absent else Condition.PRESENT)
 
     @property
     def is_absent(self) -> bool:
-        """Whether it is unplugged or out of reach, whatever else is wrong with it."""
+        """Whether the target is unplugged or unreachable, regardless of any other problem."""
         return self.is_unplugged or self.is_out_of_reach
 
     @property
     def is_unplugged(self) -> bool:
-        """Whether it is a disk or a share that was not there when the node looked last."""
+        """Whether the target is a disk or network share that was not mounted when the node last checked."""
         return self.address.kind.is_removable and not (self.is_present or self.fault is Condition.UNREADABLE)
 
     @property
     def as_of(self) -> int:
-        """Return the time at which it had what is recorded of it."""
+        """Return the Unix time at which the node's record of the target's contents was last known to be right."""
         return max(self.updated, self.listed or 0)
 
 
@@ -148,18 +151,17 @@ class Targets(Message, frozen=True, array_like=True):
 
 
 class AddTarget(Message, frozen=True, array_like=True):
-    """Use the target at an address from now on, and create it if there is none. The reply is `TargetAdded`.
-
-    `key` is the owner's `state_key`. Where a known target is expected, a new one is created only `in_its_place`.
-    """
+    """Use the target at an address from now on, and create it if there is none. The reply is `TargetAdded`."""
 
     code = 302
     address: TargetAddress
     key: Id
+    """The owner's `state_key`, which encrypts the target's state files."""
     name: Text = ""
     bin_days: Count = 0
     shares_disk: bool = False
     in_its_place: bool = False
+    """Whether a new target may be created at a location where a known target is expected."""
     parity: bool | None = None
     """Whether to write parity to the target; None keeps the present choice."""
 
@@ -168,7 +170,9 @@ class AddTarget(Message, frozen=True, array_like=True):
 
 
 class TargetAdded(Message, frozen=True, array_like=True):
-    """The target; whether it `is_new` to this computer; and the bytes of this computer's files."""
+    """The reply to `AddTarget`: the target, whether this computer did not know it, and the size of its files in
+    bytes.
+    """
 
     code = 303
     line: TargetLine
@@ -180,25 +184,28 @@ class Task(IntEnum):
     """What the node can do with a target."""
 
     UPDATE = 0
-    """Copy all that the target lacks, and write a new state."""
+    """Copy all data that the target lacks, and write a new state file."""
     CHECK = 1
-    """Read all of this computer's data on it first, and replace what is damaged."""
+    """Read all of this computer's data on the target, then update the target and replace any damaged data."""
     COLLECT = 2
-    """Update it, and delete what has been in its bin for long enough. The command vouches that this is safe."""
+    """Update the target, and delete the data that has expired from its bin. The sender guarantees that this is safe."""
     RECOVER = 3
-    """Take in the catalogs and claims of all computers that use it. The blocks stay there.
+    """Import the catalogs and claims of all computers that use the target. The blocks stay on the target.
 
-    With an address in place of an id, copy the owner's data from that node's data directory or bucket prefix."""
+    With an address in place of an id, copy the owner's data from that node's data directory or bucket prefix.
+    """
     IMPORT = 4
-    """Take the blocks that this node should hold from another member's target, which has only an address."""
+    """Copy the blocks that this node should hold from another member's target, which is given by its address."""
     REMOVE = 5
-    """Forget it, once the blocks that only it has are fetched."""
+    """Stop using the target, after downloading the blocks that exist only there."""
     ABANDON = 6
-    """Forget it, and give up those blocks."""
+    """Stop using the target, and accept the loss of the blocks that exist only there."""
     DROP_UNLISTED = 7
-    """As `COLLECT`, and also delete the released data that no state has ever listed, without the bin's period."""
+    """Do what `COLLECT` does, and at once delete released data that none of the target's state files has ever
+    listed.
+    """
     EMPTY = 8
-    """As `COLLECT`, but delete all released data without the bin's period."""
+    """Update the target, and delete all released data from it without waiting for the bin's period."""
 
     @property
     def collects(self) -> bool:
@@ -207,67 +214,70 @@ class Task(IntEnum):
 
 
 class WorkOnTarget(Message, frozen=True, array_like=True):
-    """Begin a task, or ask how far the one with this random `ticket` is. The reply is `TargetWork`, or its error."""
+    """Start a task on a target, or poll its progress. The reply is `TargetWork`, or the task's error."""
 
     code = 304
     ticket: Claim16
+    """A random id for the task. Repeating the request with the same id polls that task."""
     task: Task
     id: Text = ""
     address: TargetAddress | None = None
 
 
 class TargetWork(Message, array_like=True, frozen=True):
-    """How far a task is."""
+    """The progress or result of a task on a target."""
 
     code = 305
     is_done: bool
     copied: Count = 0
-    """In bytes."""
+    """The number of bytes copied so far."""
     lacking: Count = 0
-    """How many needed blocks could not be found, or had no room."""
+    """The number of needed blocks that could not be found, or for which there was no disk space."""
     repaired: Count = 0
     """How many blocks were missing or damaged on the target, and were written again."""
     freed: Count = 0
-    """In bytes."""
+    """The number of bytes freed on the target."""
     is_collection_due: bool = False
     as_of: Count = 0
     """The Unix time of the newest state that was recovered."""
     elsewhere: Count = 0
     """How many of the `lacking` blocks are on other targets, which are absent."""
     complete_as_of: Count = 0
-    """If a recovered state lacks blocks, the Unix time of the last one before it that lacked none."""
+    """If the recovered state of the target lacks blocks: the Unix time of its last earlier state that was complete."""
     may_lack_inherited: bool = False
-    """As in `TargetLine`."""
+    """Whether the target may lack files of the owner's revoked computers (see `TargetLine`)."""
     lacks_claims: bool = False
     """Whether `lacking` only stands for files of revoked computers whose claims this computer does not know."""
     skipped: Annotated[tuple[Text, ...], Meta(max_length=SKIPPED_MAX)] = ()
-    """The first files that were skipped as damaged, unreadable or not authentic, by their paths below its id."""
+    """The first files that were skipped as damaged, unreadable or not authentic, as paths within the target."""
     skipped_count: Count = 0
     """How many files were skipped, wholly or in part."""
     may_lack_newer: bool = False
-    """Whether one of the skipped files may be a newer state than those that a recovery has taken in."""
+    """Whether one of the skipped files may be a state file that is newer than the recovered ones."""
     unreadable: Count = 0
     """How many blocks and claim parts an import wanted, but found damaged or missing on the target."""
     found_fault: Condition | None = None
-    """`EMPTIED` or `DAMAGED`, if an update found the target so before it copied anything."""
+    """The problem, `EMPTIED` or `DAMAGED`, that an update found on the target before it copied anything; or None."""
     lacks_recovered: bool = False
     """Whether an update has left out recovered data of another computer, because no place had that data."""
 
 
 class RelyOnTarget(Message, frozen=True, array_like=True):
-    """Count the blocks that are only on other targets as lost, so that a backup stores them again from its folder.
+    """Treat blocks that exist only on other targets as lost, so that a backup reads them from its folder again.
 
-    That lasts until the session ends, or until this is sent again with the snapshots that the target then still
-    `lacks`: none if it lacks current files, too. The reply is `Done`.
+    This lasts until the connection closes, or until the message is sent again with `lacks`. The reply is `Done`.
     """
 
     code = 306
     id: Text
     lacks: SnapshotIds | None = None
+    """The snapshots that the target still lacks after the backup; empty if it also lacks current files."""
 
 
 class RemovalsCopied(Message, frozen=True, array_like=True):
-    """Say that this computer's catalog has those removals of these `heads` that concern it. The reply is `Done`.
+    """Tell the node that the removals of this computer's files were copied from other catalogs into its own.
+
+    `heads` identifies those other catalogs. The reply is `Done`.
 
     If they are the newest heads, targets may now get the releases that came from the owner's other computers.
     """
@@ -287,17 +297,17 @@ class ListHeldBack(Message, frozen=True, array_like=True):
 class HeldBack(Message, frozen=True, array_like=True):
     code = 309
     catalogs: Annotated[tuple[Blobs, ...], Meta(max_length=2)]
-    """The signed heads of the target's newest state, and of its last complete one."""
+    """The signed catalog heads in the target's newest state file, and in its last complete state file."""
     claims: Claims16
     last: Annotated[bytes, Meta(max_length=16)]
-    """The claim to go on after; empty at the end."""
+    """The claim after which the next request continues; empty at the end."""
 
 
 class ListSoleClaims(Message, frozen=True, array_like=True):
-    """Ask for the next claims that would be lost without a target, behind the claim `after`.
+    """List, in pages, the claims whose data would be lost without the given target. The reply is `SoleClaims`.
 
-    With an empty `id`, ask for this computer's claims that would be lost without the stores of other computers on its
-    targets. The reply is `SoleClaims`.
+    With an empty `id`, list this computer's claims that would be lost without the stores of other computers on its
+    targets.
     """
 
     code = 314
@@ -308,11 +318,14 @@ class ListSoleClaims(Message, frozen=True, array_like=True):
 class SoleClaims(Message, frozen=True, array_like=True):
     code = 315
     claims: Claims16
-    """In ascending order; empty at the end."""
+    """The next claims whose data exists only on the target, in ascending order; empty at the end."""
 
 
 class ReleaseOnTarget(Message, frozen=True, array_like=True):
-    """Have the next `Task.COLLECT` write a release of `HeldBack` claims, if the target is full. The reply is `Done`."""
+    """Give the node a signed release that the next garbage collection writes to a target, if the target is full.
+
+    It releases claims that `ListHeldBack` has listed. The reply is `Done`.
+    """
 
     code = 313
     id: Text
@@ -334,12 +347,12 @@ class TargetKinds(Message, frozen=True, array_like=True):
 
 
 class SeenCorrections(Struct, frozen=True, array_like=True):
-    """The corrections on one target that the owner has seen."""
+    """The number of bad sectors, corrected by parity on one target, that the owner acknowledges."""
 
     id: Text
     """The target's id."""
     sectors: Count
-    """Its `ParityStatus.corrected` at that time."""
+    """The target's total of corrected sectors (`ParityStatus.corrected`) that was shown to the owner."""
 
 
 class AcknowledgeCorrections(Message, frozen=True, array_like=True):

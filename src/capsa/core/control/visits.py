@@ -17,7 +17,7 @@ class TellPresence(Message, frozen=True, array_like=True):
 
 
 class Presence(Message, frozen=True, array_like=True):
-    """The other nodes of the network."""
+    """The reply to `TellPresence`: which other nodes are online, and which are offline."""
 
     code = 271
     online: Ids = ()
@@ -25,7 +25,7 @@ class Presence(Message, frozen=True, array_like=True):
 
 
 class ListPartsAt(Message, frozen=True, array_like=True):
-    """List the owner's claim parts on a node, which may be this one, `after` a digest. The reply is `Parts`."""
+    """List, in pages, the owner's claim parts that a node stores, possibly the local node. The reply is `Parts`."""
 
     code = 272
     node: Id
@@ -41,7 +41,7 @@ class FetchPartAt(Message, frozen=True, array_like=True):
 
 
 class FetchOnline(Message, frozen=True, array_like=True):
-    """Return a block of about this size as `Fetch` does, but dial no node that is offline. The reply is `Got`."""
+    """Get a block from the local store or an online holder, without dialling offline nodes. The reply is `Got`."""
 
     code = 274
     id: Id

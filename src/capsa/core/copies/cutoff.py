@@ -1,4 +1,4 @@
-"""Decide whether this node is probably cut off: many others vanished at once, and so many do not fail together."""
+"""Detect that this node is probably cut off from the network, because many other nodes went offline at once."""
 
 from __future__ import annotations
 
@@ -13,17 +13,20 @@ from capsa.core.peers.failure_detector import NodeState, NodeView
 VANISHED_WITHIN_SECONDS: Final = 600.0
 VANISHED_PERCENT: Final = 30
 MEMBERS_MIN: Final = 3
-"""In a smaller network, single nodes exceed the percentage."""
+"""The minimum number of other nodes for detecting a partition. With fewer, one failure would exceed the percentage."""
 VANISHED_MIN: Final = 3
-"""Before repair waits: fewer are often switched off together. For deletion, which is final, one can be enough."""
+"""The minimum number of nodes that must go offline together before repair is postponed.
+
+Fewer nodes are often switched off together. To postpone deletion, which is final, one node can be enough.
+"""
 CUT_OFF_SECONDS: Final = 3600.0
-"""How long a node assumes that it is cut off, if those that vanished at once do not come back."""
+"""How long a node assumes that it is cut off, if the nodes that went offline together do not return."""
 _CUT_OFF_PARTS: Final = 12
-"""The same as a part of `repair_after`, where that is shorter."""
+"""A node assumes that it is cut off for no longer than the setting `repair_after` divided by this number."""
 
 
 class Vanished(Struct, frozen=True):
-    """How many of the other members vanished at once; 0 unless they are so many that this node may be cut off."""
+    """How many of the other nodes went offline at once. The count is 0 unless it suggests that this node is cut off."""
 
     nodes: int
     members: int
@@ -33,8 +36,8 @@ class Vanished(Struct, frozen=True):
 
 
 def find_vanished(views: Iterable[NodeView], *, least: int = 1, assumed_s: float = CUT_OFF_SECONDS) -> Vanished:
-    """Return how many members went silent at once, as `count_vanished` has it."""
-    # What has no record was a command, which comes and goes without anything having happened to the network.
+    """Count the nodes that went offline at once, from the failure detector's views (see `count_vanished`)."""
+    # A peer without a node record was only a command. Its exit says nothing about the network.
     members = [view for view in views if view.record is not None]
     there = sum(view.state is not NodeState.GONE for view in members)
     silent = [view.seen_age_s for view in members if view.state is NodeState.GONE and view.seen_age_s is not None]
@@ -49,10 +52,11 @@ def assumed_for(repair_after_s: float) -> float:
 def count_vanished(
     there: int, silent_seconds: Iterable[float], *, least: int = 1, assumed_s: float = CUT_OFF_SECONDS
 ) -> Vanished:
-    """Return how many members vanished within ten minutes, if these are at least `least` and over 30 %.
+    """Count the nodes that went offline within the same ten minutes, if that suggests a network partition.
 
-    `there` counts those that answer; `silent_seconds` says for how long each of the others has been silent. Those that
-    have been silent for longer than `assumed_s` are no members here: they left before.
+    They must be more than 30 % of the nodes, and `least` is their minimum number. `there` is the number of nodes that
+    answer, and `silent_seconds` has the offline time of each other node. Nodes that have been offline for longer than
+    `assumed_s` are ignored.
     """
     silent = sorted(seconds for seconds in silent_seconds if seconds <= assumed_s)
     members = there + len(silent)

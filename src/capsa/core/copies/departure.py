@@ -1,7 +1,7 @@
-"""How a computer leaves its network: the messages from the command to its home's node, and whether it may go.
+"""The control messages with which a computer leaves its network, and the check of whether it can leave safely.
 
-The node takes nothing more, and moves what it keeps for others. Then the command signs the revocation of this device.
-All of it can be repeated: an interrupted departure goes on where it ended.
+The node stops accepting blocks, and moves the blocks that it stores for others. Then the command signs the revocation
+of this device. Every step can be repeated, so an interrupted departure can be resumed.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from capsa.core.messages import Count, Message
 
 
 class LeaveStep(IntEnum):
-    """What the node is to do."""
+    """A step of leaving the network: query the progress, begin, cancel or finish."""
 
     ASK = 0
     BEGIN = 1
@@ -24,32 +24,32 @@ class LeaveStep(IntEnum):
 
 
 class Leave(Message, frozen=True, array_like=True):
-    """Take a step towards leaving the network; the reply is `LeaveReply`.
-
-    To end, the signed `revocation` of this device is taken in, and told to all that can be reached.
-    """
+    """Carry out a step of leaving the network. The reply is `LeaveReply`."""
 
     code = 216
     step: LeaveStep = LeaveStep.ASK
     revocation: Annotated[bytes, Meta(max_length=48 * 1024)] = b""
+    """For the last step: the signed revocation of this device, which the node stores and sends to all reachable
+    nodes.
+    """
 
 
 class LeaveReply(Message, frozen=True, array_like=True):
-    """Whether the node is `leaving`, and whether it has `left`; what is still here.
-
-    `moving` bytes for others are still to be moved or looked at. Too few other nodes have `stuck` bytes, and none takes
-    them. `alone` of this home's own claims are on no other node that answers. `others` are the nodes that do; `told`
-    says how many of them heard of the revocation.
-    """
+    """The node's progress in leaving the network."""
 
     code = 217
     leaving: bool
     left: bool
     moving: Count = 0
+    """The bytes of other members' data that must still be moved or checked."""
     stuck: Count = 0
+    """The bytes that have too few copies elsewhere, and that no other node accepts."""
     alone: Count = 0
+    """The number of this computer's own claims that no other reachable node stores."""
     others: Count = 0
+    """The number of other nodes that are reachable."""
     told: Count = 0
+    """The number of nodes that have received this device's revocation."""
 
 
 class Readiness(StrEnum):
@@ -58,15 +58,15 @@ class Readiness(StrEnum):
     READY = "ready"
     MOVING = "moving"
     NO_OTHERS = "no others"
-    """Nothing can be moved, and no node would learn that it left."""
+    """No other node is reachable, so nothing can be moved, and nobody would learn that this node has left."""
     STUCK = "stuck"
-    """Other nodes take no more of what is here."""
+    """Some blocks cannot be moved away, because no other node accepts them."""
     ALONE = "alone"
-    """Files of its owner are on no other node that answers."""
+    """Some of the owner's own files are on no other reachable node."""
 
 
 def judge_readiness(reply: LeaveReply) -> Readiness:
-    """Return what still keeps a node from leaving, the first thing to do first."""
+    """Return whether a node is ready to leave the network, or else the obstacle to deal with first."""
     if not reply.others:
         return Readiness.NO_OTHERS
     if reply.moving:

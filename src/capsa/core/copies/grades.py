@@ -1,7 +1,8 @@
-"""Grade how well a claim is kept, and the messages by which commands learn that of all claims of their owner.
+"""Grade how well a claim is replicated, and define the control messages that report these grades.
 
-A node grades claims without keys. Only the catalog tells which claims are files, and whether a file has a claim that no
-node knows. So a command with keys makes a `FileCount`, and the node remembers it for those without.
+A node grades claims without the owner's keys. But only the catalog tells which claims are files, and whether a file has
+a claim that no node knows. So a command with keys counts the files (`FileCount`), and the node caches that count for
+commands without keys.
 """
 
 from __future__ import annotations
@@ -25,22 +26,23 @@ TargetIds = Annotated[tuple[Text, ...], Meta(max_length=TARGETS_MAX)]
 
 
 class Grade(IntEnum):
-    """How a claim is kept, by its worst block; from good to bad."""
+    """How safely a claim is replicated, judged by its worst block. Higher values are worse."""
 
     SAFE = 0
-    """It has all its copies, and one is on another computer that answers.
+    """The claim has all its copies, and at least one is on another computer that is online.
 
-    While the network has no other node: it is on a target that is not on the same disk as the owner's files."""
+    In a network without other nodes, the claim is on a target that is not on the same disk as the owner's files.
+    """
     ASLEEP = 1
-    """It has all its copies, but the other computers that have them do not answer."""
+    """The claim has all its copies, but the other computers that store them are offline."""
     SHORT = 2
-    """It is on a second computer, and lacks further copies."""
+    """The claim is stored on at least two computers, but has fewer copies than wanted."""
     ALONE = 3
-    """It is on one computer only, and waits for copies."""
+    """The claim is stored on only one computer, and is waiting for its copies."""
     UNCOPIED = 4
-    """It is on one of the owner's computers only, as its owner asked."""
+    """The claim is stored on only one of the owner's computers, because the owner asked for no further copies."""
     UNKNOWN = 5
-    """No computer that could be asked has it. A target may have it."""
+    """No reachable computer has the claim's data. A target may have it."""
     LOST = 6
 
 
@@ -53,24 +55,24 @@ class Replication(Struct, frozen=True, array_like=True, gc=False):
 
     grade: Grade
     remote: Count = 0
-    """Copies of its worst block on computers other than its home, however long these have been offline."""
+    """The number of remote copies of the claim's worst block, however long their holders have been offline."""
     goal: Count = 0
-    """How many such copies are wanted."""
+    """The number of remote copies that are wanted."""
     claimed: bool = True
-    """Whether the node knows the whole claim, and no release of it."""
+    """Whether the node knows all parts of the claim, and the claim is not released."""
     exact: bool = True
-    """Whether `remote` is all: no member that could not be asked may have further copies."""
+    """Whether the count of remote copies is exact. It is not if an unreachable member may have further copies."""
     released: bool = False
     waived: Count = 0
-    """By how many copies the owner has lowered the goal. Releases and keep rules do not allow for that."""
+    """By how many copies the owner has lowered the goal since. Releases and keep rules ignore this."""
     watched: bool = False
     """Whether the node only watches the claim, because another computer of the owner repairs it."""
     targets: TargetIds = ()
-    """The targets that count for the claim (`capsa.core.copies.locations`)."""
+    """The ids of the targets that have a complete copy of the claim (`capsa.core.copies.locations`)."""
     is_only_on_targets: bool = False
-    """Whether the claim would be lost without these targets."""
+    """Whether the claim's data exists only on targets, and on no node."""
     has_enough_targets: bool | None = None
-    """Whether these targets are enough in place of members; None unless targets take the place of members."""
+    """Whether the claim is on enough targets; None unless targets stand in for other members."""
 
     @property
     def is_lost_at_nodes(self) -> bool:
@@ -84,7 +86,9 @@ class Replication(Struct, frozen=True, array_like=True, gc=False):
 
     @property
     def has_enough_places(self) -> bool:
-        """Whether the claim `has_enough`, or else enough targets where these replace members. Reports go by this."""
+        """Whether reports show the claim as fully copied: on enough nodes, or on targets if these stand in for
+        members.
+        """
         if self.has_enough_targets is None:
             return self.has_enough
         return self.has_enough_targets and not self.is_lost_at_nodes
@@ -98,14 +102,18 @@ class Replication(Struct, frozen=True, array_like=True, gc=False):
         return self.claimed and not self.is_lost_at_nodes and self.remote >= self.goal
 
     def can_replace(self, old: Replication) -> bool:
-        """Whether this claim is live, and has the lesser of its goal and the copies of an `old` one."""
+        """Whether this claim is replicated well enough that an old claim can be released in its favour.
+
+        It must be live, and have either all its wanted copies or as many as the old claim. An old claim that is
+        released or lost can always be replaced.
+        """
         if old.released or old.grade is Grade.LOST or self.is_complete:
             return True
         return self.claimed and not self.is_lost_at_nodes and old.exact and self.remote >= old.remote
 
 
 def grade_own(status: CopyStatus, *, whole: bool = True) -> Grade:
-    """Grade a claim by its receipts. A copy at home is gone unless the store is `whole`."""
+    """Grade the replication of one of this computer's claims. `whole` is false if the local store has lost data."""
     away, gone = status.durable - status.at_home, status.at_home and not whole
     if status.durable <= gone:
         return Grade.LOST
@@ -119,9 +127,10 @@ def grade_own(status: CopyStatus, *, whole: bool = True) -> Grade:
 def count_other(
     claim: ClaimRange, held: Mapping[NodeId, int], statuses: Mapping[NodeId, HolderStatus], *, home: NodeId
 ) -> CopyStatus:
-    """Count the copies of a claim of another `home` of the owner, as that home does (`count_copies`).
+    """Count the copies of a claim that another of the owner's computers made, as that computer would (`count_copies`).
 
-    The home's own copy counts like any other: as offline while the home is silent, and as missing once it is lost.
+    `home` is that computer. Its local copy counts like any other: as offline while it does not answer, and as missing
+    once it counts as lost.
     """
     home_status = statuses.get(home, HolderStatus.LOST)
     if home_status is HolderStatus.LOST:
@@ -139,10 +148,11 @@ def grade_other(
     me: NodeId,
     computers: Set[NodeId] = frozenset(),
 ) -> Grade:
-    """Grade a claim of another `home` of the owner, by the blocks that nodes have (as for `count_copies`).
+    """Grade the replication of a claim that another of the owner's computers (`home`) made.
 
-    `computers` are the owner's other computers, which give the same grade. The copy of a home that is not among them
-    is not missed: that home was revoked, and its claims are counted in full when they are inherited.
+    `held` has each node's blocks as a bit mask. `computers` are the owner's other computers, which arrive at the same
+    grade. If the claim's computer is not among them, it was revoked, and its copy is not counted as missing: its claims
+    are counted in full when they are inherited.
     """
     every, statuses = claim.bits, {**statuses, me: HolderStatus.PRESENT}
     counting = {node for node in held if statuses.get(node, HolderStatus.LOST) is not HolderStatus.LOST}
@@ -156,7 +166,7 @@ def grade_other(
     if not have_all(counting):
         return Grade.UNKNOWN
     if not have_all(counting - {home}) or not have_all(counting - {me}):
-        # A home without a local copy wants no further one, if its only copy is on this computer.
+        # A computer that keeps no local copy and wants one remote copy is satisfied by the copy on this computer.
         is_as_asked = claim.copies == 1 and statuses.get(home) is HolderStatus.PRESENT and have_all(counting - {home})
         return Grade.ALONE if claim.copies and not is_as_asked else Grade.UNCOPIED
     counted = claim if home in computers else replace(claim, offloaded=True, without_local_copy=True)
@@ -168,27 +178,31 @@ def grade_other(
 
 
 def rest_after(seconds: float) -> float:
-    """Return for how long to pause after a count or a search that took so long: a twentieth of the time is theirs."""
+    """Return how long to pause after a file count or search of this duration, so that these use about 5 % of the
+    time.
+    """
     return 20 * seconds if seconds > _QUICK_SECONDS else 0.0
 
 
 class Marks(Struct, frozen=True, array_like=True):
-    """Hashes of what a count depends on.
+    """Hashes of the inputs of a file count (`FileCount`), which tell whether that count is still current.
 
-    These are the newest `heads` of the owner's computers; the `faults`: the claims that lack copies, with the heads
-    that may name them; and the node's further `knowledge`: of claim parts, and of which holders answer.
-    `interference` changes when another computer, or another copy of this home, may have ended claims of this one.
-    A count loses its marks when one of its `lost_pages` returns, which may list files that nothing claims.
+    A count loses these hashes when one of its lost catalog pages reappears, since that page may list files that nothing
+    claims.
     """
 
     heads: Root = b""
+    """A hash of the newest catalog heads of the owner's computers."""
     faults: Root = b""
+    """A hash of the claims that lack copies, and of the catalog heads that may refer to them."""
     knowledge: Root = b""
+    """A hash of the claim parts that the node knows, and of which holders are online."""
     interference: Root = b""
+    """A hash that changes when another computer, or a copy of this one, may have released this computer's claims."""
 
 
 class NeededClaim(Struct, frozen=True, array_like=True):
-    """A claim that the catalog needs, and how many `blocks` it has at least."""
+    """A claim that the catalog refers to, and the minimum number of blocks that it must have."""
 
     claim: Claim16
     blocks: Count
@@ -198,27 +212,27 @@ class LostCatalog(Struct, frozen=True, array_like=True):
     """The newest catalog of a revoked computer, of which no member has all pages."""
 
     head: Id
-    """The digest of its head."""
+    """The digest of the lost catalog's head."""
     computer: Text
     """The name of the computer, or the beginning of its id."""
 
 
 def unacknowledged(lost: Iterable[LostCatalog], acknowledged: Container[bytes]) -> tuple[LostCatalog, ...]:
-    """Return up to `LIST_MAX` lost catalogs whose heads are not among the `acknowledged` ones."""
+    """Return up to `LIST_MAX` lost catalogs whose loss the owner has not acknowledged, given the acknowledged heads."""
     return tuple(one for one in lost if one.head not in acknowledged)[:LIST_MAX]
 
 
 class TargetShare(Struct, frozen=True, array_like=True):
-    """How much of the needed data a count found on one target."""
+    """How much of the owner's data one target has, according to a file count."""
 
     target: Text
     """The id of the target."""
     files: Count
-    """The number of current files for which the target counts."""
+    """The number of current files of which the target has a complete copy."""
     has_rest: bool
-    """Whether it also counts for all earlier versions, snapshots and pages of the catalog."""
+    """Whether the target also has all earlier versions, snapshots and catalog pages."""
     has_last_copies: bool = False
-    """Whether it has needed data that no node has."""
+    """Whether the target has needed data that no node has."""
 
 
 class TargetCoverage(Struct, frozen=True, array_like=True):
@@ -229,33 +243,33 @@ class TargetCoverage(Struct, frozen=True, array_like=True):
     has_catalog: bool = False
     """Whether a target has the newest catalog of this computer."""
     has_enough: bool = False
-    """Whether the targets replace members, have that catalog, and are enough for every claim."""
+    """Whether targets stand in for other members, have the newest catalog, and store every claim sufficiently."""
     complete: TargetIds = ()
-    """The targets that have the newest catalogs of all of the owner's computers, and count for every claim."""
+    """The targets that have the newest catalogs of all of the owner's computers, and the data of every claim."""
 
 
 class FileCount(Struct, frozen=True, array_like=True):
-    """How many current `files` had each grade, `at` a Unix time.
-
-    `rest` is the worst grade of all else that the catalog needs: earlier versions, snapshots, and its own pages.
-    `only_snapshots`: there are some, and no current file. `damaged` has the ids of the first snapshots that cannot be
-    restored whole. `lost_pages` are the first pages of the catalog that were written off: the count knows nothing of
-    what they list, so it holds only while they stay away. `unclaimed` has the first claims of revoked computers that
-    the node does not know in full, or only watches.
-    """
+    """The result of counting the owner's files by how safely they are replicated."""
 
     files: Annotated[tuple[Count, ...], Meta(min_length=_GRADES, max_length=_GRADES)]
+    """The number of current files with each grade, indexed by `Grade`."""
     rest: Grade = Grade.SAFE
+    """The worst grade among all other needed data: earlier versions, snapshots and catalog pages."""
     marks: Marks = Marks()
     at: Count = 0
+    """The Unix time at which the files were counted."""
     only_snapshots: bool = False
+    """Whether the owner has snapshots, but no current files."""
     damaged: Annotated[tuple[Text, ...], Meta(max_length=LIST_MAX)] = ()
+    """The ids of the first snapshots that cannot be restored completely."""
     lost_pages: Annotated[tuple[Id, ...], Meta(max_length=LIST_MAX)] = ()
+    """The first catalog pages that were given up as lost. The count is valid only while they stay missing."""
     unclaimed: Annotated[tuple[NeededClaim, ...], Meta(max_length=LIST_MAX)] = ()
+    """The first claims of revoked computers that the node does not know in full, or has not taken over yet."""
     lost_catalogs: Annotated[tuple[LostCatalog, ...], Meta(max_length=LIST_MAX)] = ()
     """The catalogs that the count had to skip, wholly or in part, whether or not the owner has acknowledged that."""
     shares: Annotated[tuple[TargetShare, ...], Meta(max_length=TARGETS_MAX)] = ()
-    """What each target had; one that had nothing is left out."""
+    """How much of the data each target had. Targets that had nothing are left out."""
     conflicts: Count = 0
     """How many files had conflicting versions. The node must not learn their names."""
 
@@ -275,14 +289,15 @@ class FileCount(Struct, frozen=True, array_like=True):
 
 
 class SummarizeGrades(Message, frozen=True, array_like=True):
-    """Ask how the owner's claims are kept, those of all computers. With `at_once`, no member is asked first."""
+    """Ask how well the claims of all of the owner's computers are replicated. The reply is `GradeSummary`."""
 
     code = 250
     at_once: bool = False
+    """Whether to reply from what the node already knows, without asking any member first."""
 
 
 class ShortLine(Struct, frozen=True, array_like=True):
-    """How many claims have this many durable copies of this many wanted ones, the home's included."""
+    """The number of claims with a given number of durable and of wanted copies, both including the local copy."""
 
     durable: Count
     wanted: Count
@@ -290,35 +305,41 @@ class ShortLine(Struct, frozen=True, array_like=True):
 
 
 class GradeSummary(Message, frozen=True, array_like=True):
-    """`worst` is the worst grade of any claim, and some may be `asleep` besides.
-
-    Those that lack copies are to be on up to `wanted` other nodes. `entries` are those of all catalogs. `uploading`: a
-    put is under way. `searching`: the members are being asked for the claims of the owner's other computers.
-    `unchecked`: one of these has a head of which neither itself nor a count showed that the node knows all claims.
-    `count` is the last one; while the node is `resting` from it, only an outdated loss is worth another.
-    """
+    """A summary of how well all of the owner's claims are replicated, with the last file count."""
 
     code = 251
     worst: Grade
+    """The worst grade of any claim."""
     asleep: bool = False
+    """Whether the remote copies of some claims are all on offline nodes."""
     wanted: Count = 0
+    """The highest number of remote copies that any under-replicated claim wants."""
     entries: Count = 0
+    """The total number of entries in all of the owner's catalogs."""
     uploading: bool = False
+    """Whether a put is running."""
     searching: bool = False
+    """Whether the node is asking the members for the claims of the owner's other computers."""
     unchecked: bool = False
+    """Whether another of the owner's computers has a catalog head that may need claims which this node does not know.
+
+    Either that computer or a file count can rule this out.
+    """
     marks: Marks = Marks()
     count: FileCount | None = None
+    """The last file count, which may be out of date."""
     resting: bool = False
+    """Whether the last file count was so recent that only an outdated report of a loss justifies another."""
     has_only_copy: bool = False
     """Whether this node has the one wanted copy of data that another computer stored without a local copy."""
     damaged_own: Count = 0
-    """Damaged blocks in this node's store that only claims of its owner keep."""
+    """The number of damaged blocks in this node's store that only its own owner's claims need."""
     unanswered: NamedNodes = ()
     """The members that have not told which blocks of the owner's other computers they have."""
     acknowledged: Ids = ()
     """The heads of the lost catalogs that the owner has acknowledged on this computer."""
     coverage: TargetCoverage | None = None
-    """None from a node of capsa 0.4.0 or earlier. Read it through `targets`."""
+    """What the targets have; None from a node of capsa 0.4.0 or earlier. Read it through `targets`."""
     watched_short: Annotated[tuple[ShortLine, ...], Meta(max_length=SHORT_LINES_MAX)] = ()
     """The claims of the owner's other computers that lack copies; none if the summary was asked for `at_once`."""
     awaits_writer: bool = False
@@ -328,7 +349,7 @@ class GradeSummary(Message, frozen=True, array_like=True):
 
     @property
     def targets(self) -> TargetCoverage:
-        """Return what this computer's targets have."""
+        """Return how much of the owner's data this computer's targets have."""
         return self.coverage or TargetCoverage()
 
     @property
@@ -338,7 +359,7 @@ class GradeSummary(Message, frozen=True, array_like=True):
 
     @property
     def current(self) -> FileCount | None:
-        """Return the last count, if nothing has changed since."""
+        """Return the last file count if it is still up to date; otherwise None."""
         return self.count if self.count is not None and self.count.marks == self.marks else None
 
     @property
@@ -348,7 +369,9 @@ class GradeSummary(Message, frozen=True, array_like=True):
 
     @property
     def is_loss_outdated(self) -> bool:
-        """Whether the last count missed something, and the catalog has changed since: it may be needed no more."""
+        """Whether the last file count found data missing, which the catalog may no longer need because it has
+        changed.
+        """
         return (
             self.count is not None and self.count.worst >= Grade.UNKNOWN and self.count.marks.heads != self.marks.heads
         )
@@ -374,10 +397,11 @@ class GradeSummary(Message, frozen=True, array_like=True):
 
 
 def weigh(summary: GradeSummary) -> tuple[Grade, FileCount | None]:
-    """Return the worst grade of what the catalog needs, and a count whose figures fit it.
+    """Return the worst replication grade of the needed data, and the last file count if it agrees with that grade.
 
-    Without a current count the claims decide, but the last count corrects them. What it could not account for stays so
-    until the next count. Claims that it found no file for, as of a put that never ended, are still no fault.
+    Without a current count, the grades of the claims decide, with two corrections from the last count. Data that it
+    found missing stays missing until the next count. Claims for which it found no file, such as those of an unfinished
+    put, still do not lower the grade.
     """
     count, worst = summary.count, summary.worst
     if count is None:
@@ -390,21 +414,25 @@ def weigh(summary: GradeSummary) -> tuple[Grade, FileCount | None]:
 
 
 def is_passing(count: FileCount, before: FileCount | None, summary: GradeSummary) -> bool:
-    """Whether the claims explain what a count did not find: then they also show, without keys, when it is back."""
+    """Whether the data that a file count missed is only temporarily unreachable, as the claims' grades show too.
+
+    In that case the node can tell without the owner's keys when the data is back.
+    """
     knew_all = not summary.unchecked and (before is None or before.worst < Grade.UNKNOWN)
     return count.worst is Grade.UNKNOWN and knew_all and (summary.asleep or summary.worst >= Grade.UNKNOWN)
 
 
 class GradeClaims(Message, frozen=True, array_like=True):
-    """Ask for the grades of claims. One of which the node knows fewer than its `blocks` is not accounted for."""
+    """Ask for the replication grades of some claims. The reply is `Grades`."""
 
     code = 252
     claims: Claims16
     blocks: Counts
+    """The expected number of blocks of each claim. If the node knows fewer, the claim counts as unaccounted for."""
 
 
 class Grades(Message, frozen=True, array_like=True):
-    """The grade of each claim, and the same with `details`, which nodes of capsa 0.3.0 leave out."""
+    """The replication grade of each requested claim. Nodes of capsa 0.3.0 leave out the details."""
 
     code = 253
     grades: Annotated[tuple[Grade, ...], Meta(max_length=LIST_MAX)]
@@ -412,7 +440,7 @@ class Grades(Message, frozen=True, array_like=True):
 
 
 class KeepCount(Message, frozen=True, array_like=True):
-    """Remember a count that took so many `milliseconds`, unless a head is newer. The reply is `Done`."""
+    """Have the node cache a file count and its duration, unless the catalog has changed since. The reply is `Done`."""
 
     code = 254
     count: FileCount
@@ -427,13 +455,14 @@ class AcknowledgeCatalogs(Message, frozen=True, array_like=True):
 
 
 class KeptCount(Struct, frozen=True, array_like=True):
-    """What `state.db` keeps: the last count, and the digests of `checked` heads (`GradeSummary.unchecked`)."""
+    """The last file count and its related state, as stored in `state.db`."""
 
     count: FileCount | None = None
     checked: tuple[Id, ...] = ()
+    """The digests of the catalog heads whose claims are all known to the node (see `GradeSummary.unchecked`)."""
     discoveries: Count = 0
-    """How many counts met `unclaimed` data or returned pages. Each such count makes all targets outdated."""
+    """How many file counts found unclaimed data or reappeared catalog pages. Each makes all targets outdated."""
     acknowledged: Ids = ()
-    """As in `GradeSummary`."""
+    """The heads of the lost catalogs that the owner has acknowledged on this computer."""
     reports_lost_catalogs: bool = False
-    """False if an earlier release wrote this: it took a head for checked even if the catalog was lost."""
+    """Whether the release that wrote this record reports lost catalogs. Earlier ones marked their heads as checked."""

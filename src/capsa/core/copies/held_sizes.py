@@ -1,4 +1,4 @@
-"""Add up the bytes that nodes hold of a home's claims. A block counts once, however many claims name it."""
+"""Estimate how many bytes each node stores for this computer. A block counts once, however many claims list it."""
 
 from __future__ import annotations
 
@@ -10,15 +10,21 @@ from capsa.core.claims import ClaimPart
 from capsa.core.ids import ClaimId, NodeId
 
 REMEMBERED: Final = 65_536
-"""Copies that are told apart. Of more, a sample by id is: equal blocks are all in it, or none is."""
+"""The maximum number of block copies that are tracked to detect duplicates.
+
+Beyond this, blocks are sampled by id, so that either all copies of a block are in the sample or none is.
+"""
 READ_MAX: Final = 1 << 20
-"""Copies after which the parts that were added stand for the others."""
+"""The number of block copies to examine before the result is extrapolated to the remaining claim parts."""
 _REPEATS_PER_COPY: Final = 8
-"""So many further claims on a block of a part count as one such copy."""
+"""How many repeated references to a block in one claim part count as one copy towards the work limit `READ_MAX`."""
 
 
 class HeldSizes:
-    """The sums, while claim parts are added. `receipts` says for how many blocks of all parts each node gave one."""
+    """Estimates the bytes that each node stores for this computer, from claim parts that are added one by one.
+
+    `receipts` is the number of blocks, over all claim parts, for which each node gave a receipt.
+    """
 
     def __init__(self, receipts: Mapping[NodeId, int], remembered: int = REMEMBERED, read_max: int = READ_MAX) -> None:
         self._receipts = receipts
@@ -31,11 +37,11 @@ class HeldSizes:
 
     @property
     def has_enough(self) -> bool:
-        """Whether further parts need not be added."""
+        """Whether enough claim parts were added to extrapolate the result."""
         return self._work >= self._read_max
 
     def add(self, part: ClaimPart, held: Mapping[NodeId, int], released: Container[ClaimId]) -> None:
-        """Add a part; `held` has the blocks of each node, as bits by index."""
+        """Add a claim part to the estimate. `held` has each node's blocks of that part, as a bit mask."""
         places = dict.fromkeys(part.sizes, 0)
         for index, (block, _, item) in enumerate(part.blocks):
             places[block] |= (item.claim not in released) << index
@@ -53,7 +59,7 @@ class HeldSizes:
         return int.from_bytes(block[:4], "big") % self._one_in == 0
 
     def result(self) -> dict[NodeId, int]:
-        """Return the bytes of each node. One that holds nothing of the added parts is taken to be like the others."""
+        """Return the estimated bytes on each node. For a node outside the sample, the average block size is used."""
         sizes = {node: sum(blocks.values()) * self._one_in for node, blocks in self._sampled.items()}
         return {
             node: blocks * sizes[node] // self._read[node]

@@ -22,28 +22,30 @@ class HolderStatus(StrEnum):
 
     PRESENT = "present"
     OFFLINE = "offline"
-    """The node does not answer. Home machines sleep: its copies count for a while, shown as offline."""
+    """The node does not answer. Since household computers sleep, its copies count for a while, shown as offline."""
     AWAY = "away"
-    """The node is silent for long, but announced that. Its copies count where others are left, too."""
+    """The node has long been offline, but announced that. Its copies count if enough other copies are left."""
     LOST = "lost"
-    """The node is silent for too long, no longer a member's, or keeps losing blocks: its copies are replaced."""
+    """The node's copies must be replaced: it was offline too long, is no longer a member's, or keeps losing blocks."""
 
 
 class ClaimRange(Struct, frozen=True, gc=False):
-    """The blocks of one claim within a claim part: `blocks` of them from index `first` on, each wanted on `copies`
-    nodes besides the home. If they are `offloaded`, one more node has them in the home's place, unless
-    `without_local_copy`."""
+    """The consecutive blocks of one claim within a claim part, and how many copies they need."""
 
     claim: ClaimId
     first: int
+    """The index of the claim's first block in the claim part."""
     blocks: int
     copies: int
+    """The number of remote copies that the claim asks for."""
     offloaded: bool = False
+    """Whether the local copy was deleted. Normally one more remote copy replaces it."""
     without_local_copy: bool = False
+    """Whether the local copy was dropped without an additional remote copy to replace it."""
 
     @property
     def bits(self) -> int:
-        """Return the blocks as bits by their index."""
+        """Return a bit mask of this claim's blocks, by their indexes in the claim part."""
         return ((1 << self.blocks) - 1) << self.first
 
     @property
@@ -66,11 +68,11 @@ def indexes_of(bits: int) -> list[int]:
 
 
 SILENT: Final = frozenset((HolderStatus.OFFLINE, HolderStatus.AWAY))
-"""Nodes that do not answer now, and whose copies count."""
+"""The statuses of nodes that do not answer now, but whose copies still count."""
 LONG_ABSENT: Final = frozenset((HolderStatus.AWAY, HolderStatus.LOST))
-"""Homes that do not repair their own files now, so that holders do."""
+"""The statuses in which an owner's node has been offline so long that the holders repair its files instead."""
 _LEFT_MIN: Final = 2
-"""Other copies of a block, the home's own included, with which those on nodes that are away count."""
+"""The number of other copies, including the local copy, that a block needs for copies on away nodes to count."""
 
 
 def status_of_holder(
@@ -87,7 +89,7 @@ def status_of_holder(
 def counting_holders(
     holders: Iterable[NodeId], statuses: Mapping[NodeId, HolderStatus], *, at_home: bool
 ) -> set[NodeId]:
-    """Return those holders of a block whose copies count; `at_home` says whether its home has one as well."""
+    """Return the holders of a block whose copies count. `at_home` says whether the owner's node has a copy too."""
     known = {node: statuses.get(node, HolderStatus.LOST) for node in holders}
     left = {node for node, status in known.items() if status in (HolderStatus.PRESENT, HolderStatus.OFFLINE)}
     away = {node for node, status in known.items() if status is HolderStatus.AWAY}
@@ -100,10 +102,10 @@ def count_copies(
     statuses: Mapping[NodeId, HolderStatus],
     damaged: int = 0,
 ) -> dict[ClaimId, CopyStatus]:
-    """Return the copies of each claim of a part.
+    """Count the copies of each claim in a claim part.
 
-    `held` has, for each holder, the blocks that it gave a receipt for, as set bits by index. The home has all that are
-    neither offloaded nor `damaged`. A node without a status counts as lost.
+    `held` has a bit mask for each holder, of the blocks for which it gave a receipt. The owner's node has all blocks
+    that are neither offloaded nor in the bit mask `damaged`. A node without a status counts as lost.
     """
     present = [bits for node, bits in held.items() if statuses.get(node) is HolderStatus.PRESENT]
     left = present + [bits for node, bits in held.items() if statuses.get(node) is HolderStatus.OFFLINE]
@@ -112,6 +114,7 @@ def count_copies(
     for bits in held.values():
         changes |= bits ^ bits << 1
     found: dict[ClaimId, CopyStatus] = {}
+    # Neighbouring claims usually have the same holders, so a result is reused until the holders change.
     kind, alike, status = None, range(0), CopyStatus(0, 0)
     for claim in claims:
         last = claim.first + claim.blocks - 1

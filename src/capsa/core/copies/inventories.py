@@ -1,8 +1,8 @@
-"""Compare what two nodes hold of an owner's claims, by sums of block ids.
+"""Compare cheaply what two nodes store of an owner's claims, using sums of block ids as checksums.
 
-A claim part has the sum of those of its blocks that a node holds, and an owner 256 sums, by the first byte of the
-parts' digests. A sum shows what an honest node lost; what a liar holds shows only by proof
-(`capsa.core.copies.proofs`).
+For each claim part, a node adds up the ids of the blocks that it has. These sums are combined into 256 group sums, by
+the first byte of the parts' digests. A sum shows what an honest node has lost. Only a proof shows what a dishonest node
+has (`capsa.core.copies.proofs`).
 """
 
 from __future__ import annotations
@@ -17,41 +17,41 @@ from capsa.errors import ProtocolError
 
 GROUPS: Final = 256
 ADDED_SIZE: Final = 8
-"""Bytes of an id that are added up: its first ones, little-endian, modulo 2^64."""
+"""The number of leading bytes of each block id that a checksum adds up, as little-endian numbers modulo 2^64."""
 SUM_SIZE: Final = 8
 ROOT_SIZE: Final = 16
 _MODULUS: Final = 1 << 8 * SUM_SIZE
 
 
 def sum_of(ids: Collection[bytes]) -> int:
-    """Return the sum of block ids, or of their first `ADDED_SIZE` bytes."""
+    """Return an order-independent checksum of block ids: the sum of their first `ADDED_SIZE` bytes."""
     return sum(struct.unpack(f"<{len(ids)}Q", b"".join([block[:ADDED_SIZE] for block in ids]))) % _MODULUS
 
 
 def pack_sums(sums: Collection[int]) -> bytes:
-    """Return sums as they travel."""
+    """Encode 64-bit checksums for a message."""
     return struct.pack(f"<{len(sums)}Q", *sums)
 
 
 def unpack_sums(packed: bytes, count: int) -> tuple[int, ...]:
-    """Return `count` sums; `ProtocolError` if there are more or fewer."""
+    """Decode 64-bit checksums from a message. Raises `ProtocolError` unless there are exactly `count`."""
     if len(packed) != count * SUM_SIZE:
         raise ProtocolError("A node sent a list of sums of the wrong length.")
     return struct.unpack(f"<{count}Q", packed)
 
 
 class GroupSums:
-    """The sums of an owner's groups of claim parts, while they are added up."""
+    """Accumulates the checksums of an owner's claim parts into 256 groups."""
 
     def __init__(self) -> None:
         self._sums = [0] * GROUPS
 
     def add(self, part: bytes, added: int) -> None:
-        """Add the sum of a claim part, given by its digest."""
+        """Add a claim part's checksum (`added`) to its group. `part` is the claim part's digest."""
         self._sums[group_of(part)] = (self._sums[group_of(part)] + added) % _MODULUS
 
     def packed(self) -> bytes:
-        """Return the sums as they travel."""
+        """Encode the 256 group checksums for a message."""
         return pack_sums(self._sums)
 
 
@@ -61,12 +61,15 @@ def group_of(part: bytes) -> int:
 
 
 def root_of(packed: bytes) -> bytes:
-    """Return the hash that stands for all sums of an owner."""
+    """Return one short hash of all of an owner's encoded group checksums."""
     return blake3(packed).digest(ROOT_SIZE)
 
 
 def changed_groups(before: bytes, after: bytes) -> set[int]:
-    """Return the groups whose sums differ; all of them if there were none before. `ProtocolError` as `unpack_sums`."""
+    """Compare two encoded lists of group checksums, and return the groups that differ; all if `before` is empty.
+
+    Raises `ProtocolError` if a list has the wrong length.
+    """
     sums = unpack_sums(after, GROUPS)
     known = unpack_sums(before, GROUPS) if before else (None,) * GROUPS
     return {group for group, one in enumerate(sums) if one != known[group]}

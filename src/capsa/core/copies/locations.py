@@ -1,4 +1,4 @@
-"""Add targets to what the nodes have of a claim: the one place that decides what a target is worth.
+"""Decide how the copies on targets affect a claim's replication grade. No other module decides this.
 
 A target *counts* for a claim if its newest states list all of the claim's parts, and no block of the claim is known to
 be missing or damaged there. It is an *independent* copy if it is not on the same disk as the owner's files.
@@ -24,9 +24,9 @@ from msgspec.structs import replace
 from capsa.core.copies.grades import Grade, Replication, TargetShare
 
 TOGETHER: Final = ""
-"""In place of the id of a target: all independent targets together."""
+"""A pseudo target id that stands for the union of all targets that are not on the disk with the owner's files."""
 Gaps: TypeAlias = Mapping[str, int]
-"""The targets that list one claim part, by their ids. Each has the blocks that do not count there, as bits by index."""
+"""For each target that lists a claim part, by its id: a bit mask of the part's blocks that the target lacks."""
 
 
 class ClaimSpan(Struct, frozen=True, gc=False):
@@ -41,27 +41,27 @@ class ClaimSpan(Struct, frozen=True, gc=False):
 
     @property
     def bits(self) -> int:
-        """Return the blocks as bits by their index."""
+        """Return a bit mask of this claim's blocks, by their indexes in the claim part."""
         return ((1 << self.blocks) - 1) << self.first
 
 
 class TargetRule(Struct, frozen=True):
-    """Which of this computer's targets may count, and for how much."""
+    """Which of this computer's targets count as copies, and whether they stand in for other members."""
 
     usable: tuple[str, ...] = ()
     """The ids of the targets from which a new computer could recover, as far as is known."""
     independent: frozenset[str] = frozenset()
-    """Those of them that are not on the same disk as the owner's files."""
+    """The ids of the usable targets that are not on the same disk as the owner's files."""
     replace_members: bool = False
     """Whether this computer has targets, and the network has no other node."""
 
     @property
     def may_combine(self) -> bool:
-        """Whether `TOGETHER` may be enough where no single target is."""
+        """Whether several independent targets may together count as a complete copy, although none does by itself."""
         return self.replace_members and len(self.independent) > 1
 
     def has_independent(self, targets: Sequence[str]) -> bool:
-        """Whether some targets would outlive the disk with the owner's files."""
+        """Whether any of the given targets would survive the loss of the disk with the owner's files."""
         return TOGETHER in targets or not self.independent.isdisjoint(targets)
 
     def is_enough(self, targets: Sequence[str], goal: int) -> bool:
@@ -75,7 +75,10 @@ class TargetRule(Struct, frozen=True):
 def find_counting_targets(
     spans: Iterable[ClaimSpan], gaps: Mapping[bytes, Gaps], rule: TargetRule
 ) -> dict[bytes, tuple[str, ...]]:
-    """Return the ids of the targets that count for each claim, given all of its spans and the gaps of their parts."""
+    """Return, for each claim, the ids of the targets that have all of its blocks.
+
+    `spans` must cover each claim completely. `gaps` has the blocks that the targets lack, by claim part.
+    """
     found: dict[bytes, tuple[str, ...]] = {}
     for span in spans:
         listing, bits = gaps.get(span.part, {}), span.bits
@@ -85,19 +88,19 @@ def find_counting_targets(
 
 
 def combine_gaps(gaps: Gaps, rule: TargetRule) -> int | None:
-    """Return the blocks of a part that count on no independent target; None if none of these lists the part."""
+    """Return a bit mask of a claim part's blocks that all independent targets lack; None if none lists the part."""
     listed = [bits for target, bits in gaps.items() if target in rule.independent]
     return reduce(and_, listed) if listed else None
 
 
 def lacked_by_all(lacking: Mapping[str, Set[bytes]], targets: Iterable[str]) -> set[bytes] | None:
-    """Return the parts that each of some targets is `lacking`; None if there is no target, which lacks everything."""
+    """Return the claim parts that every one of the given targets lacks; None, meaning all, if no target is given."""
     sets = [set(lacking[target]) for target in targets]
     return set.intersection(*sets) if sets else None
 
 
 def grade_with_targets(at_nodes: Replication, targets: tuple[str, ...], rule: TargetRule) -> Replication:
-    """Return how a claim is kept in all places, given what the nodes have of it and the `targets` that count for it."""
+    """Combine a claim's replication on nodes with the targets that have a complete copy of it."""
     if not at_nodes.claimed or not (targets or rule.replace_members):
         return at_nodes
     single = tuple(one for one in targets if one != TOGETHER)
@@ -123,11 +126,11 @@ class ShareCount:
         self._files = Counter[tuple[str, ...]]()
         """How many current files are on each combination of targets."""
         self._rest = set[tuple[str, ...]]()
-        """The combinations of targets on which any other needed data is."""
+        """The combinations of targets that store the needed data other than current files."""
         self._with_last_copies = set[str]()
 
     def add(self, replication: Replication, *, is_file: bool) -> None:
-        """Count one needed claim, which is that of a current file, or else of any other needed data."""
+        """Count one needed claim. `is_file` says whether it belongs to a current file."""
         if is_file:
             self._files[replication.targets] += 1
         else:
@@ -136,7 +139,7 @@ class ShareCount:
             self._with_last_copies.update(replication.targets)
 
     def result(self, *, is_whole: bool) -> tuple[TargetShare, ...]:
-        """Return the share of each target that has anything. Unless the count `is_whole`, no target has the rest."""
+        """Return how much data each non-empty target has. If `is_whole` is false, no target is reported as complete."""
         return tuple(
             TargetShare(
                 target,

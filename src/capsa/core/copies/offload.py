@@ -1,8 +1,8 @@
-"""Decide which blocks of an offloaded file stay at home, and the messages by which commands offload files.
+"""Decide which blocks of an offloaded file stay in the local store, and define the control messages for offloading.
 
-An offloaded file has its copies on other nodes alone: one more of them has it in the home's place. Its pages stay at
-home, so that `ls` and `info` work while no other node is online. A backup without a local copy *sheds* its files
-instead: no node takes the home's place, and only tiny blocks stay.
+An offloaded file is stored only on other nodes, and one additional remote copy replaces the local copy. Its pages stay
+local, so that `ls` and `info` work while no other node is online. A backup without a local copy differs in two ways: it
+gets no additional remote copy, and only tiny blocks stay local.
 """
 
 from __future__ import annotations
@@ -24,28 +24,34 @@ if TYPE_CHECKING:  # every command imports the messages here, and few need claim
     from capsa.core.copies.redundancy import Redundancy
 
 PAGE_BLOCK_SIZE_MAX: Final = sealed_size(PAGE_SIZE_MAX)
-"""No page of a file is a larger block. The node cannot read which blocks are pages, so that all of this size stay."""
+"""The size of the largest block that can be a file's page. Offloading keeps all blocks up to this size locally.
+
+The node goes by size because it cannot read which blocks are pages.
+"""
 TINY_SIZE_MAX: Final = 1024
-"""Blocks and files of up to so many bytes are not shed: the records of that would take nearly as much."""
+"""The size in bytes up to which a local copy is always kept, since recording its removal takes nearly as much."""
 PROOF_SECONDS: Final = 7 * 24 * 3600
-"""How long a proof counts for the further copies of a shed block. One holder must always prove its copy now."""
+"""How long a holder's proof of storage counts towards dropping the local copy. One proof must always be fresh."""
 
 
 class OffloadStep(IntEnum):
-    """What the node does with some claims; a file is offloaded by the first two, in this order."""
+    """A step in deleting or restoring the local copy of some claims. Offloading is `SPREAD` followed by `FREE`."""
 
     SPREAD = 0
-    """Let other nodes have and prove all copies, and count the home's own no more."""
+    """Make and verify all remote copies, and stop counting the local copy."""
     FREE = 1
-    """Delete the blocks at home that other nodes prove to have, and compact the store."""
+    """Delete the local blocks that other nodes have proved to store, and compact the store."""
     RETURN = 2
-    """Fetch the blocks back, and count the home's copy again."""
+    """Download the blocks, and count the local copy again."""
     DROP_LOCAL_COPY = 3
     """Do as `SPREAD` and `FREE` without a further copy; where too few nodes prove theirs, the node does so later."""
 
 
 class Offload(Message, frozen=True, array_like=True):
-    """Take a step with the next claim part that has blocks of these claims, from the part number `part` on."""
+    """Carry out an offloading step for the next claim part with blocks of these claims. The reply is `OffloadReply`.
+
+    `part` is the number of the claim part at which to continue.
+    """
 
     code = 173
     claims: Annotated[tuple[Claim16, ...], Meta(max_length=1024)]
@@ -54,26 +60,28 @@ class Offload(Message, frozen=True, array_like=True):
 
 
 class OffloadReply(Message, frozen=True, array_like=True):
-    """Where to go on (`part`; 0: that was all), and what was done: `size` bytes were attended to, `freed` ones deleted.
-
-    `short` are the places in the request of claims that too few other nodes have: of the worst one's blocks, `durable`
-    nodes have each, of the `wanted` ones. Those in `away` do not answer.
-    """
+    """The result of one offloading step for one claim part."""
 
     code = 174
     part: Count = 0
+    """The number of the claim part at which the next request continues; 0 at the end."""
     size: Count = 0
+    """The number of bytes that were processed."""
     freed: Count = 0
+    """The number of bytes that were deleted from the local store."""
     short: Indexes = ()
+    """The indexes of the requested claims that have too few remote copies."""
     durable: Count = 0
+    """The number of remote copies that the worst of the under-replicated claims has."""
     wanted: Count = 0
     away: Away = ()
+    """The nodes that do not answer."""
 
 
 class TellRoom(Message, frozen=True, array_like=True):
-    """Ask how much the home can store. The reply is `RoomReply`.
+    """Ask how much free space the local store has. The reply is `RoomReply`.
 
-    A node that knows this message also supports the step `DROP_LOCAL_COPY`.
+    A node that knows this message can also drop local copies (the last of the `OffloadStep`s).
     """
 
     code = 178
@@ -81,41 +89,46 @@ class TellRoom(Message, frozen=True, array_like=True):
 
 
 class RoomReply(Message, frozen=True, array_like=True):
-    """The bytes until the disk refuses blocks, the nodes that take some, and whether any of the claims is shed."""
+    """The local store's free space, and whether any of the requested claims is stored without a local copy."""
 
     code = 179
     room: Count
+    """The number of bytes that can be stored before the disk refuses blocks."""
     takers: Count
+    """The number of other nodes that accept blocks."""
     without_local_copy: bool
     to_targets: bool = False
-    """Whether the step `DROP_LOCAL_COPY` moves blocks to targets, since the network has no other node."""
+    """Whether dropping the local copy moves blocks to targets, because the network has no other node."""
 
 
 def window_size(room: int) -> int:
-    """Return the bytes that a put stores before it sheds them. Two windows, and their compaction, must fit `room`."""
+    """Return how many bytes a put may store locally before it drops their local copies, given the free bytes.
+
+    Two such windows, and their compaction, must fit into the free space.
+    """
     return max(1, min(room // 8, 256 * 1024 * 1024))
 
 
 def is_copy_of(blocks: Sequence[BlockId], others: Container[BlockId]) -> bool:
-    """Whether blocks are among `others`, but for the new root page of a file that is copied or moved."""
+    """Whether a file's blocks are all among the other blocks, except for one: a copy or move makes a new root page."""
     return sum(block in others for block in blocks) >= max(1, len(blocks) - 1)
 
 
 def freed_blocks(part: ClaimPart, offloaded: Set[ClaimId], page_size: int) -> dict[BlockId, int]:
-    """Return the blocks of a part that need not be at home, with their sizes: those larger than a page can be."""
+    """Return the ids and sizes of a claim part's offloaded blocks that are too large to be pages, and need not stay."""
     return {block: size for block, size, item in part.blocks if item.claim in offloaded and size > page_size}
 
 
 def freed_sizes(part: ClaimPart, offloaded: Set[ClaimId], page_size: int) -> dict[ClaimId, list[int]]:
-    """Return the sizes of `freed_blocks` by claim. A block counts for the first claim that names it."""
+    """Return, by claim, the sizes of the blocks that offloading frees. A shared block counts for its first claim."""
     left, items = freed_blocks(part, offloaded, page_size), (item for item in part.items if item.claim in offloaded)
     return {item.claim: [left.pop(block) for block in item.ids if block in left] for item in items}
 
 
 def strictest(claims: Set[ClaimId], offloaded: Mapping[ClaimId, Redundancy]) -> Redundancy | None:
-    """Return the redundancy that a block with these claims must have before it is deleted at home.
+    """Return the highest redundancy among a block's claims, which it must reach before its local copy is deleted.
 
-    None if it stays, as one of the claims is not among the `offloaded` ones.
+    Return None if the local copy must stay, because one of the claims is not offloaded.
     """
     if not claims or not claims <= offloaded.keys():
         return None

@@ -1,4 +1,4 @@
-"""What missing copies wait for, so that no message presents them as under way when they are not."""
+"""Explain to the user what missing copies are waiting for, so that no message wrongly says they are being made."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ class CopyOutlook(Struct, frozen=True):
     others: int
     """How many other computers the network has."""
     online: int
-    """How many of these answer."""
+    """How many of the other computers are online."""
     is_serving: bool = True
     """Whether a node keeps running after the command."""
     is_shut_out: bool = False
@@ -40,7 +40,10 @@ class CopyOutlook(Struct, frozen=True):
         )
 
     def explain(self, wanted: int) -> str:
-        """Return a clause that says what makes the missing copies, if `wanted` remote copies should exist."""
+        """Return a clause that tells the user how or when the missing copies will be made.
+
+        `wanted` counts remote copies.
+        """
         if self.is_shut_out:
             return "members refuse the missing copies"
         if not self.others and self.has_targets and not self.has_only_same_disk:

@@ -21,7 +21,7 @@ from capsa.core.keys import Label, length_prefixed
 
 GROUP_BITS: Final = 16
 ORDERS_KEPT_MAX: Final = 4096
-"""Groups whose order `Orders` remembers: at 50 nodes about 2 MB."""
+"""The maximum number of placement groups whose node ranking is cached. With 50 nodes this takes about 2 MB."""
 
 _LABEL: Final = Label.PLACEMENT.encode()
 _HASH_BITS: Final = 64
@@ -32,7 +32,7 @@ _first = itemgetter(0)
 
 
 class Candidate(Struct, frozen=True):
-    """A node that may hold blocks: `capacity` in bytes as declared, `full` as it last signed."""
+    """A node on which blocks may be placed, with the capacity in bytes and the fullness that it last announced."""
 
     node: NodeId
     owner: OwnerId
@@ -47,14 +47,14 @@ def group_of(block: BlockId) -> int:
 
 
 class Orders:
-    """The order of a fixed set of candidates for every group, computed when asked and remembered."""
+    """Ranks a fixed set of nodes for each placement group by rendezvous hashing, and caches the rankings."""
 
     def __init__(self, candidates: Iterable[Candidate]) -> None:
         self._weighted = _weigh(candidates)
         self._kept: dict[int, tuple[Candidate, ...]] = {}
 
     def of_group(self, group: int) -> tuple[Candidate, ...]:
-        """Return all candidates with capacity, the one that should hold the group's blocks first."""
+        """Rank all nodes that have capacity for a placement group, the preferred holder first."""
         order = self._kept.get(group)
         if order is None:
             while len(self._kept) >= ORDERS_KEPT_MAX:
@@ -63,7 +63,7 @@ class Orders:
         return order
 
     def of(self, block: BlockId) -> tuple[Candidate, ...]:
-        """Return the order for a block's group."""
+        """Rank all nodes that have capacity for a block, the preferred holder first."""
         return self.of_group(group_of(block))
 
 
@@ -77,11 +77,11 @@ def picks(
     holds: Container[NodeId] = (),
     avoid: Container[NodeId] = (),
 ) -> list[NodeId]:
-    """Return the first `copies` holders: by order, new owners first, then new zones, then new nodes.
+    """Choose a block's holders from its node ranking, preferring different owners, and then different zones.
 
-    The claim's home device is skipped; its owner and zone count as used. A full node is taken only if it is in `holds`,
-    the nodes known to hold the block already. Nodes in `avoid` are skipped, and the next in order replace them. Returns
-    fewer if there are no more. The picks for fewer copies are a prefix of those for more.
+    The owner's node (`home`) is skipped, and its owner and zone count as used. A full node is chosen only if it is in
+    `holds`, the nodes known to have the block already. Nodes in `avoid` are skipped. The result is shorter than
+    `copies` if there are too few nodes. The choice for fewer copies is a prefix of the choice for more.
     """
     left = [c for c in order if c.node != home and c.node not in avoid and (not c.full or c.node in holds)]
     owners, zones = {home_owner}, {home_zone}
@@ -102,18 +102,18 @@ def picks(
 
 
 class _Weighed(NamedTuple):
-    """A candidate with its weight: its score is −log2 of its random number, shifted to the left by `shift`."""
+    """A node with its weight for rendezvous hashing. Its score is −log2 of its hash, shifted left by `shift`."""
 
     shift: int
     doubt: float
-    """The largest error of its score in floating point."""
+    """The largest possible rounding error of the node's score in floating point."""
     drawn: bytes
-    """The input of the hash for its random number, behind the group."""
+    """The node's part of the hash input, which follows the placement group."""
     candidate: Candidate
 
 
 def _weigh(candidates: Iterable[Candidate]) -> list[_Weighed]:
-    """Weigh those with capacity by the log2 of it, relative to the median (the lower one of an even count)."""
+    """Weight the nodes by their capacity, rounded down to a power of two and capped relative to the lower median."""
     exponents = [(c.capacity.bit_length() - 1, c) for c in candidates if c.capacity > 0]
     if not exponents:
         return []
@@ -124,11 +124,12 @@ def _weigh(candidates: Iterable[Candidate]) -> list[_Weighed]:
 
 
 def _rank(group: int, weighed: Sequence[_Weighed]) -> tuple[Candidate, ...]:
-    """Sort by score: in floating point, unless two scores are so close that rounding could decide."""
+    """Sort nodes by their rendezvous score for a group. Exact integers are used only if rounding could matter."""
     head = length_prefixed(_LABEL, group.to_bytes(GROUP_BITS // 8, "big"))
     drawn = [(_luck(head + one.drawn), one) for one in weighed]
     rough = sorted([(math.ldexp(_HASH_BITS - math.log2(luck), one.shift), one) for luck, one in drawn], key=_first)
-    reached = -math.inf  # by the one before, were its score as high as it may be
+    # The highest value that the previous node's score could have without rounding.
+    reached = -math.inf
     for score, one in rough:
         if score - one.doubt <= reached:
             scored = [(((_HASH_BITS << _FRACTION_BITS) - _log2(u)) << o.shift, o.candidate.node, o) for u, o in drawn]
@@ -138,7 +139,7 @@ def _rank(group: int, weighed: Sequence[_Weighed]) -> tuple[Candidate, ...]:
 
 
 def _luck(drawn: bytes) -> int:
-    """Return a node's random number in a group: 1 to 2^64, so that the logarithm exists."""
+    """Hash a group and a node to a pseudo-random number from 1 to 2^64. Zero is excluded, as it has no logarithm."""
     return int.from_bytes(blake3(drawn).digest(_HASH_BITS // 8), "big") + 1
 
 

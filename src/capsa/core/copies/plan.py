@@ -18,11 +18,13 @@ from capsa.core.copies.redundancy import Redundancy
 from capsa.core.ids import BlockId, ClaimId, NodeId
 
 Plan: TypeAlias = dict[NodeId, list[int]]
-"""The blocks that each node gets."""
+"""For each node, the indexes of the blocks of a claim part that are to be sent to it."""
 
 
 class Need(Struct, frozen=True, gc=False):
-    """A block that so many nodes besides its home should hold, its `holders`, and all that may hold it, best first."""
+    """The replication state of one block: its wanted remote copies, its holders, and the candidate nodes, best
+    first.
+    """
 
     wanted: int
     holders: Collection[NodeId]
@@ -35,9 +37,9 @@ class Need(Struct, frozen=True, gc=False):
 
 
 def plan(needs: Mapping[int, Need], takers: Container[NodeId], *, hand_off: bool = False) -> Plan:
-    """Give each block the holders that it lacks, as far as there are `takers`. No node gets a block that it has.
+    """Assign each block's missing copies to the best nodes that accept blocks (`takers`) and do not have it yet.
 
-    With `hand_off`, a block also goes to its picks, the first `wanted` preferred nodes, if others stood in for them.
+    If `hand_off` is true, a block is also sent to its preferred holders when other nodes have stood in for them.
     """
     planned: Plan = {}
     for index, need in needs.items():
@@ -57,9 +59,10 @@ def group_alike(
     without_local_copy: Set[ClaimId],
     holders: Collection[int],
 ) -> dict[int, list[int]]:
-    """Group the indexes of these claims for which one decision holds, under the first of each group.
+    """Group the block indexes of a claim part that can share one replication decision, keyed by each group's first.
 
-    They name one block, want the same copies of it, and have the same `holders`, which are as for `missing_size`.
+    The indexes of a group refer to the same block, want the same copies, and have the same holders. `holders` has a bit
+    mask of blocks for each node. Only the given claims are included.
     """
     groups: defaultdict[object, list[int]] = defaultdict(list)
     for index, (block, _, item) in enumerate(part.blocks):
@@ -70,12 +73,12 @@ def group_alike(
 
 
 def holders_first(preferred: Sequence[NodeId], having: Container[NodeId]) -> list[NodeId]:
-    """Put the nodes that have a block before those that would have to get it, each in the order of placement."""
+    """Reorder nodes so that those which already have a block come first, otherwise keeping the order of placement."""
     return sorted(preferred, key=lambda node: node not in having)
 
 
 def room_first(preferred: Sequence[NodeId], full: Sequence[NodeId], refusing: Container[NodeId]) -> list[NodeId]:
-    """Order the nodes for a catalog page: those that take it only beyond their limits come last."""
+    """Order the candidate nodes for a catalog page, putting last those that would have to exceed their limits."""
     return list(dict.fromkeys([*(node for node in preferred if node not in refusing), *preferred, *full]))
 
 
@@ -88,10 +91,11 @@ def missing_size(
     offloaded: Container[ClaimId] = (),
     seen: set[BlockId] | None = None,
 ) -> int:
-    """Return the bytes to send until the blocks of these claims have their copies, or one on each of the `takers`.
+    """Return the bytes that must be uploaded to give some claims of a claim part all their copies.
 
-    `holders` has, for each node that counts, the blocks that it holds, as set bits by index. Of `offloaded` claims, one
-    more node gets a copy. Equal blocks are sent once; `seen` is as for `sum_once`.
+    `takers` is the number of nodes that accept blocks, which caps the copies. `holders` has a bit mask of blocks for
+    each node that counts. Offloaded claims need one more remote copy. Equal blocks are counted once; `seen` is as for
+    `sum_once`.
     """
     missing: dict[BlockId, int] = {}
     for index, (block, size, item) in enumerate(part.blocks):
@@ -103,7 +107,10 @@ def missing_size(
 
 
 def sum_once(part: ClaimPart, sizes: Mapping[BlockId, int], seen: set[BlockId]) -> int:
-    """Add up sizes of a part's blocks, but not those `seen` before. Only shared ones are added: all are too many."""
+    """Add up the sizes of a claim part's blocks, skipping the blocks in `seen`, which were counted before.
+
+    To save memory, only the blocks that the part lists more than once are added to `seen`.
+    """
     new = {block: size for block, size in sizes.items() if size and block not in seen}
     seen |= part.shared & new.keys()
     return sum(new.values())

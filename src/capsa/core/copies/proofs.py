@@ -22,7 +22,9 @@ _LABEL: Final = Label.HAVE_PROOF.encode()
 
 
 def sample_offset(nonce: bytes, block: BlockId) -> int:
-    """Return where the sample begins, below 2^63, to be taken modulo the block's length (`BlockStore.sample` does).
+    """Return the offset of the sample that a storage proof covers.
+
+    It is below 2^63, and `BlockStore.sample` reduces it modulo the block's length.
 
     It does not depend on the holder, so that one sample serves to check the proofs of several.
     """
@@ -40,5 +42,5 @@ def proof(nonce: bytes, holder: NodeId, block: BlockId, sample: Buffer, length: 
 
 
 def proves(given: bytes, nonce: bytes, holder: NodeId, block: BlockId, sample: Buffer, length: int) -> bool:
-    """Whether `given` is `holder`'s proof; `sample` and `length` are of the asker's own copy."""
+    """Whether a holder's storage proof is valid, checked against the sample and length of the verifier's own copy."""
     return hmac.compare_digest(given, proof(nonce, holder, block, sample, length))

@@ -13,16 +13,13 @@ from msgspec import Struct
 
 
 class CopyStatus(Struct, frozen=True):
-    """The copies of a claim's worst block: how many are durable, how many are wanted, and how many are offline.
-
-    Both counts include the home's own copy if that block is `at_home`. Of a claim with several parts, some may be at
-    home while others are offloaded. Surplus copies are not counted.
-    """
+    """The copies of a claim's worst block: how many are durable, wanted and offline. Surplus copies are not counted."""
 
     durable: int
     wanted: int
     offline: int = 0
     at_home: bool = True
+    """Whether the block has a local copy, which the counts then include. This may differ between a claim's parts."""
 
     @property
     def under_replicated(self) -> bool:
@@ -31,45 +28,50 @@ class CopyStatus(Struct, frozen=True):
 
 
 class Redundancy(Struct, frozen=True, gc=False):
-    """A claim's `copies` on other nodes, and one at its home.
-
-    Unless `at_home`, another node holds the home's copy: the home offloaded it, is lost, or cannot be relied on.
-    If it is `without_local_copy`, none does: the file in the owner's folder stands for the home's copy, and is in no
-    count.
-    """
+    """The copies that a claim should have: a number of remote copies, and normally a local copy."""
 
     copies: int
     at_home: bool = True
+    """Whether the owner's node keeps a local copy.
+
+    If that node has offloaded the claim, is lost or is unreliable, an additional remote copy replaces the local copy.
+    """
     without_local_copy: bool = False
+    """Whether the local copy is dropped without a replacement.
+
+    The original file stands in for it, but is not counted.
+    """
 
     @property
     def wanted(self) -> int:
-        """Return the number of all copies, the home's included."""
+        """Return the total number of wanted copies, including the local copy."""
         return self.copies + (not self.without_local_copy)
 
     @property
     def elsewhere(self) -> int:
-        """Return how many nodes other than the home should hold a block."""
+        """Return how many nodes other than the owner's node should store each block."""
         return self.wanted - self.at_home
 
     @property
     def before_drop(self) -> int:
-        """Return how many other nodes must prove that they hold a block before a node deletes its own copy.
+        """Return how many other nodes must prove that they store a block before a node deletes its own copy.
 
-        The home's word alone is never enough.
+        This is at least one, because a copy on the owner's node alone is never enough.
         """
         return max(1, self.elsewhere)
 
     def may_drop(self, proven: int) -> bool:
-        """Whether a node may delete its copy, now that so many nodes besides it and the home proved theirs."""
+        """Whether a node may delete its copy, given how many other nodes, not counting the owner's, have proved
+        theirs.
+        """
         return proven >= self.before_drop
 
     def status(self, holders: int, online: int) -> CopyStatus:
-        """Return the copies of a block with so many `holders` besides the home, of which some are `online`."""
+        """Return a block's copy status, given the number of its remote holders and how many of them are online."""
         durable = min(holders, self.elsewhere)
         return CopyStatus(durable + self.at_home, self.wanted, durable - min(online, durable), self.at_home)
 
 
 def worst(statuses: Iterable[CopyStatus]) -> CopyStatus:
-    """Return the worst of several, at least one: of one claim's parts, or of a file and its pages."""
+    """Return the status that lacks the most copies, for example among a claim's parts. At least one must be given."""
     return min(statuses, key=lambda each: (each.durable - each.wanted, each.durable, -each.at_home, -each.offline))

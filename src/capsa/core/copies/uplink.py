@@ -1,7 +1,7 @@
-"""Decide, by measured speed, whether this node sends all copies of a block itself, or one that the holders pass on.
+"""Decide by measurement whether this node uploads every copy of a block, or one copy that the holders forward.
 
-Both ways are measured by how fast blocks reach all their holders, and the faster one is taken. So the speed of the line
-need not be configured, and changes are noticed.
+Both modes are measured by how fast blocks reach all their holders, and the faster mode is used. So the bandwidth need
+not be configured, and changes are noticed.
 """
 
 from __future__ import annotations
@@ -11,17 +11,17 @@ from typing import Final
 from msgspec import Struct
 
 FAST_RATE: Final = 20e6
-"""Bytes a second to all holders; if sending each its copy is as fast, the other way is not tried."""
+"""The speed, in bytes per second, from which direct uploads are so fast that forwarding by holders is not tried."""
 PERIOD_SIZE: Final = 4 * 1024 * 1024
-"""Bytes of blocks in one measurement."""
+"""The number of uploaded bytes over which one speed measurement is taken."""
 _FAST_PERIODS: Final = 8
-"""So many times as much on a line that was fast: a disk that pauses once does not make it a slow one."""
+"""How many times longer a measurement is on a fast connection, so that one disk stall does not make it look slow."""
 LASTING_SECONDS: Final = 600.0
-"""How long a measurement counts."""
+"""How long a measurement of the upload speed stays valid."""
 
 
 class Period(Struct, eq=False):
-    """A measurement of one way: whether holders pass blocks on."""
+    """One measurement of the upload speed. `passes_on` says whether the holders forward the blocks during it."""
 
     passes_on: bool
     under_way: int = 0
@@ -31,27 +31,32 @@ class Period(Struct, eq=False):
 
 
 class Uplink:
-    """The measured speeds. `now` is in seconds, of a clock that never goes back."""
+    """Measures upload speeds, and chooses between uploading to every holder and letting the holders forward blocks.
+
+    `now` is always in seconds of a monotonic clock.
+    """
 
     def __init__(self, *, fast_rate: float = FAST_RATE, period_size: int = PERIOD_SIZE) -> None:
         self._fast_rate = fast_rate
         self._period_size = period_size
         self._rates: dict[bool, tuple[float, float]] = {}
-        """For each way, bytes a second, and when they were measured."""
+        """The last speed in bytes per second, and when it was measured, keyed by whether holders forwarded the
+        blocks.
+        """
         self._period = Period(passes_on=False)
         self._before: Period | None = None
 
     @property
     def passes_on(self) -> bool:
-        """Whether holders are to pass on the next blocks."""
+        """Whether the next blocks should be uploaded once, and forwarded by the holders."""
         return self._period.passes_on
 
     def is_known(self, now: float) -> bool:
-        """Whether it was measured lately what becomes of blocks that are sent to each holder."""
+        """Whether the speed of uploading directly to every holder was measured recently."""
         return self._lasting(False, now) is not None
 
     def begin(self, now: float) -> Period:
-        """Note that blocks begin to leave; `end` follows."""
+        """Record the start of an upload. Return the current measurement, which must be passed to `end`."""
         period = self._period
         if not period.under_way:
             period.since = now
@@ -59,10 +64,11 @@ class Uplink:
         return period
 
     def end(self, period: Period, now: float, size: int) -> None:
-        """Note that `size` bytes of them have arrived; 0 if they have not."""
+        """Record the end of an upload. `size` is the number of bytes that arrived, or 0 if the upload failed."""
         period.under_way -= 1
         if period is self._before:
-            if not period.under_way:  # only now does the newer one use the line alone
+            # The newer measurement starts again, because only now does it have the connection to itself.
+            if not period.under_way:
                 self._before = None
                 self._period.since, self._period.busy, self._period.size = now, 0.0, 0
             return
@@ -82,11 +88,11 @@ class Uplink:
         return self._period_size * (_FAST_PERIODS if was_fast else 1)
 
     def _is_slow(self, period: Period) -> bool:
-        """Whether the line is so slow that the other way will be tried: all copies leave it until then."""
+        """Whether direct uploads are so slow that their measurement should end early, to try forwarding sooner."""
         return not period.passes_on and period.size < period.busy * self._fast_rate / 4
 
     def _better(self, now: float) -> bool:
-        """Whether the next period's blocks are to be passed on."""
+        """Whether holders should forward the blocks in the next measurement, because that is faster or untried."""
         each, passed_on = (self._lasting(way, now) for way in (False, True))
         if each is None or each >= self._fast_rate:
             return False

@@ -1,7 +1,7 @@
-"""What a node knows of a claim part that another computer of its owner stored, and how these computers share that.
+"""Track the copies of claim parts that the owner's other computers stored, and share this among those computers.
 
-Each computer asks the nodes that answer. For the silent ones, it takes the receipts of the part's home; while that is
-silent too, it adds up what the owner's computers remember. So all of them count from the same facts.
+Each computer asks the online nodes directly. For offline nodes, it uses the receipts of the computer that stored the
+part. If that is offline too, it combines what the owner's computers remember. So all of them count from the same facts.
 """
 
 from __future__ import annotations
@@ -17,26 +17,29 @@ from capsa.core.messages import PartReport
 
 
 class WatchedPart(Struct):
-    """A claim part and its holders. Blocks are bits, by their index."""
+    """What this node knows about the holders of a claim part that another of the owner's computers stored.
+
+    Sets of blocks are bit masks, by the blocks' indexes in the part. `home` is the computer that stored it.
+    """
 
     home: NodeId
     claimed: dict[int, int] = field(default_factory=dict)
-    """The blocks of the live claims, by the number of copies that these name."""
+    """Bit masks of the blocks of unreleased claims, keyed by the number of copies that those claims want."""
     released: int = -1
     """How many released claims `claimed` leaves out."""
     held: dict[NodeId, int] = field(default_factory=dict)
     sums: dict[NodeId, int | None] = field(default_factory=dict)
-    """Each node's sum of its blocks, when it last told which it has."""
+    """Each node's checksum of its blocks of this part, from the time when it last listed them."""
     offloaded: int = 0
     without_local_copy: int = 0
     has_receipts: bool = False
-    """This field and the two before it are as in `PartReport`."""
+    """Whether this information includes the receipts of the computer that stored the part (see `PartReport`)."""
     receipts: dict[NodeId, int] = field(default_factory=dict)
-    """The blocks for which the home had each node's receipt, when it reported last."""
+    """For each node, a bit mask of the blocks for which the storing computer last reported having its receipt."""
 
     @classmethod
     def at_home(cls, home: NodeId, claims: Sequence[ClaimRange], receipts: Mapping[NodeId, int]) -> Self:
-        """Return a part as its home knows it."""
+        """Build the record for a claim part that this computer stored itself, from its own receipts."""
         offloaded = sum(claim.bits for claim in claims if claim.offloaded)
         without_local_copy = sum(claim.bits for claim in claims if claim.without_local_copy)
         return cls(
@@ -44,12 +47,16 @@ class WatchedPart(Struct):
         )
 
     def report(self, nodes: Sequence[bytes]) -> PartReport:
-        """Return what to tell a computer that asks about these nodes."""
+        """Return a report, for another of the owner's computers, of which blocks the given nodes store."""
         held = tuple(_pack(self.held.get(NodeId(node), 0)) for node in nodes)
         return PartReport(held, _pack(self.offloaded), _pack(self.without_local_copy), self.has_receipts)
 
     def learn(self, report: PartReport, nodes: Sequence[NodeId], *, sender: NodeId, silent: Container[NodeId]) -> None:
-        """Take a report on some nodes. The home's replaces what was known of `silent` ones; any other adds to it."""
+        """Merge another computer's report on which blocks the given nodes store.
+
+        For offline nodes (`silent`), a report from the computer that stored the part replaces what was known. Any other
+        report adds to it.
+        """
         is_from_home = sender == self.home
         if is_from_home:
             self.offloaded = self.without_local_copy = 0
@@ -72,10 +79,10 @@ class WatchedPart(Struct):
         self.offloaded = self.without_local_copy = sum(self.claimed.values()) & ~self.held.get(self.home, 0)
 
     def holders(self, statuses: Mapping[NodeId, HolderStatus]) -> Mapping[NodeId, int]:
-        """Return the blocks that count on each node.
+        """Return, for each node, a bit mask of the blocks that count as copies there.
 
-        While the home answers and has a block, only the copies count that it counts itself, and no cached ones. A
-        silent home that was never asked is assumed to have the blocks that it has sent out.
+        While the storing computer is online and has a block, only the copies for which it has receipts count, and no
+        cached copies. If it is offline and was never asked, it is assumed to have the blocks that it has uploaded.
         """
         if statuses.get(self.home) is HolderStatus.PRESENT:
             at_home = self.held.get(self.home, 0)
@@ -88,11 +95,11 @@ class WatchedPart(Struct):
         return {**self.held, self.home: sent & ~self.offloaded}
 
     def range_of(self, claim: ClaimId, first: int, blocks: int, copies: int) -> ClaimRange:
-        """Return the blocks of a claim as the home counts them."""
+        """Return a claim's range of blocks, with the offloading state that it has on the computer that stored it."""
         return self._kept_as(ClaimRange(claim, first, blocks, copies).bits, claim, first, blocks, copies)
 
     def groups(self, claimed: int, copies: int) -> Iterator[tuple[int, ClaimRange]]:
-        """Split `claimed` blocks by how the home keeps them; yield each group with a range that spans it."""
+        """Split a bit mask of blocks by their offloading state. Yield each group's mask, with a range that spans it."""
         for kept in (~self.offloaded, self.offloaded & ~self.without_local_copy, self.without_local_copy):
             if bits := claimed & kept:
                 yield bits, self._kept_as(bits, ClaimId(b""), 0, bits.bit_length(), copies)
