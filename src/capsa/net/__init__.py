@@ -1,8 +1,8 @@
 """A peer-to-peer library: peer discovery by gossip, encrypted messages and streams, and pluggable transports.
 
-Applications use `Peer` (package `mesh`). A storage node uses the same layers below it. From the bottom: a transport
-(`base`) carries bytes, a `channel` whole messages, encrypted by `secure`; a `session` carries calls (`rpc`), and the
-`pool` keeps one with each peer.
+Applications use `Peer`, from the package `mesh`. A storage node uses the same lower layers. From the bottom up, a
+transport (`base`) carries bytes, a `channel` carries whole messages, and `secure` encrypts them. A `session` carries
+requests and replies (`rpc`), and the `pool` keeps one session with each peer.
 """
 
 from __future__ import annotations
@@ -43,7 +43,7 @@ _MODULES = {
     "StreamConnection": "transports.stream",
     "TlsFiles": "tls",
 }
-"""Where the names are defined that are not in `base`."""
+"""The module of each public name, for importing it lazily. Names that are not listed here are in `base`."""
 
 
 def __getattr__(name: str) -> object:

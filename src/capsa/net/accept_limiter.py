@@ -1,4 +1,4 @@
-"""Limit the number of unfinished handshakes, and of sessions for admission, in all and for each host."""
+"""Limit the number of unfinished handshakes and of sessions with joining nodes, in total and for each host."""
 
 from __future__ import annotations
 
@@ -29,9 +29,9 @@ def _host(connection: PendingHandshake) -> str:
 
 
 class AcceptLimiter:
-    """Limits unfinished handshakes: beyond the limit, of all or of a host, the oldest is dropped.
+    """Limits the unfinished handshakes, in total and for each host, by aborting the oldest one.
 
-    So silent connections make room for others, and lock nobody out.
+    Connections that stay silent are therefore displaced by new ones, and cannot lock anybody out.
     """
 
     def __init__(self) -> None:
@@ -41,7 +41,10 @@ class AcceptLimiter:
         return len(self._waiting)
 
     def enter(self, connection: PendingHandshake) -> None:
-        """Count a connection whose handshake begins. Its host is known from the next call on."""
+        """Register a connection whose handshake begins, and abort the oldest one if a limit is exceeded.
+
+        The new connection's host is not known yet, so it only counts towards the limit per host from the next call on.
+        """
         hosts = Counter(host for host in map(_host, self._waiting) if host)
         crowded = next((host for host, count in hosts.items() if count > HANDSHAKES_A_HOST_MAX), None)
         if crowded is not None:

@@ -1,4 +1,4 @@
-"""Remember the addresses at which nodes answered while sessions are dialled (`capsa.core.peers.addresses`)."""
+"""Record which addresses of other nodes have worked or failed, in the address book of `capsa.core.peers.addresses`."""
 
 from __future__ import annotations
 
@@ -36,17 +36,24 @@ class AddressMemory:
         return next(iter(self.book.of(node)), None)
 
     def former(self, node: NodeId, addresses: Collection[str]) -> list[str]:
-        """Return the addresses at which a node answered, other than these."""
+        """Return the addresses at which a node has answered before, except for those in `addresses`."""
         return [address for address in self.book.of(node) if address not in addresses]
 
     def worked(self, node: NodeId, address: str) -> None:
-        """Note that a node answered at an address; not those of relays, which are found anew each time."""
+        """Record that a node has answered at an address.
+
+        Relay addresses are skipped, as they are looked up each time.
+        """
         if not is_relayed(address):
             self._note(changed=self.book.worked(node, address, self._now()))
 
     @contextmanager
     def trying(self, node: NodeId, address: str, *, online: bool) -> Iterator[None]:
-        """Note how a dial fails. It says nothing of the address if this computer is not `online`: it reaches nobody."""
+        """Record a failure of the dial in the body: count it if the address is silent, forget it if another node
+        answers.
+
+        If `online` is False, this computer reaches nobody, so silence is not held against the address.
+        """
         try:
             yield
         except (OtherNodeError, OwnAddressError):

@@ -1,9 +1,10 @@
-"""The `Transport` interface: ordered bytes, both ways, and nothing else.
+"""The `Transport` interface, which provides reliable, ordered byte streams in both directions.
 
-A connection pushes bytes: it asks its `Receiver` for a buffer, writes bytes into it, and says how many. Everything runs
-on the event loop's thread; no method blocks. `capsa.testing.transports` tests the contract.
+A connection delivers incoming data by asking its `Receiver` for a buffer, filling it, and reporting the number of
+bytes, as in `asyncio.BufferedProtocol`. Everything runs on the event loop's thread, and no method blocks.
+`capsa.testing.transports` tests this contract.
 
-`Server` is the base of what accepts connections over any transport.
+`Server` is the base class for accepting connections over any transport.
 """
 
 from __future__ import annotations
@@ -22,10 +23,10 @@ class NoTransportError(UsageError):
 
 
 class Receiver(Protocol):
-    """Takes a connection's bytes; made before the connection."""
+    """The callbacks through which a connection delivers its bytes and events. It is created before the connection."""
 
     def connected(self, connection: Connection) -> None:
-        """Take the connection; called once, before all other methods."""
+        """Receive the newly established connection. This is called once, before all other methods."""
         ...
 
     def get_buffer(self) -> memoryview:
@@ -33,15 +34,18 @@ class Receiver(Protocol):
         ...
 
     def buffer_updated(self, size: int) -> None:
-        """Take `size` bytes from the start of the last buffer."""
+        """Process `size` bytes that have arrived at the start of the buffer from the last `get_buffer`."""
         ...
 
     def writable(self) -> None:
-        """Continue writing: all bytes of the write that returned false have left."""
+        """Resume writing. This is called once the data of a `Connection.write` that returned False has been sent."""
         ...
 
     def disconnected(self, error: Exception | None) -> None:
-        """Take the end of the connection; called once, last. None: the other side ended in order, or we closed."""
+        """Handle the end of the connection. This is called once, after all other methods.
+
+        `error` is None if the other side has closed the connection normally, or if this side has ended it.
+        """
         ...
 
 
@@ -50,7 +54,7 @@ class Connection(Protocol):
 
     @property
     def remote(self) -> str:
-        """Return the other side's address as a URL, for people; may be empty."""
+        """Return the other side's address as a URL, for display. It may be empty."""
         ...
 
     @property
@@ -59,15 +63,16 @@ class Connection(Protocol):
         ...
 
     def write(self, data: memoryview) -> bool:
-        """Send bytes. True: `data` may be reused at once and more may be written.
+        """Send bytes, and return whether the caller may reuse `data` and write more at once.
 
-        False: the connection is clogged. It keeps `data`, which must stay untouched, and nothing may be written until
-        `writable` is called. After the connection ended, a write is dropped and returns true.
+        False means backpressure: the connection still uses `data`, which must stay unchanged, and nothing may be
+        written until `Receiver.writable` is called. After the connection has ended, a write is dropped and returns
+        True.
         """
         ...
 
     def pause_reading(self) -> None:
-        """Ask for no further buffers until `resume_reading`; a repeat does nothing."""
+        """Stop delivering incoming bytes until `resume_reading` is called. Calling it again does nothing."""
         ...
 
     def resume_reading(self) -> None:
@@ -75,11 +80,14 @@ class Connection(Protocol):
         ...
 
     def close(self) -> None:
-        """Send what was written, then end; `disconnected` follows. A repeat does nothing."""
+        """Send the remaining data and close the connection. `Receiver.disconnected` follows. A repeat does nothing."""
         ...
 
     def abort(self) -> None:
-        """End now; what was written may be lost. `disconnected` follows. A repeat does nothing."""
+        """Close the connection at once, dropping unsent data.
+
+        `Receiver.disconnected` follows. A repeat does nothing.
+        """
         ...
 
 
@@ -92,7 +100,7 @@ class Listener(Protocol):
         ...
 
     async def close(self) -> None:
-        """Accept no more; accepted connections stay open."""
+        """Stop accepting connections. Those that were already accepted stay open."""
         ...
 
 
@@ -122,7 +130,7 @@ class Transport(Protocol):
 
 
 class CallbackListener:
-    """A `Listener` that has nothing to close but what `on_close` does."""
+    """A simple `Listener` for transports, whose `close` calls `on_close` once."""
 
     def __init__(self, address: str, on_close: Callable[[], object]) -> None:
         self.address = address
@@ -136,7 +144,7 @@ class CallbackListener:
 
 
 class Refuser:
-    """A receiver that ends its connection at once: for a test of whether a connection is possible."""
+    """A receiver that aborts its connection at once. It is used to test whether an address can be reached."""
 
     def connected(self, connection: Connection) -> None:
         connection.abort()
@@ -152,14 +160,14 @@ class Refuser:
 
 
 class Server(TaskOwner):
-    """Owns listeners, and the tasks that serve their connections."""
+    """The base class of servers, which owns their listeners and the tasks that serve their connections."""
 
     def __init__(self) -> None:
         self._running = asyncio.Event()
         self._listeners: list[Listener] = []
 
     async def run(self) -> None:
-        """Own all tasks until cancelled; then stop listening, and end all sessions."""
+        """Serve until cancelled, and then close all listeners and end all sessions."""
         self._running.set()
         try:
             await super().run()
@@ -173,7 +181,7 @@ class Server(TaskOwner):
         await self._running.wait()
 
     async def _listen(self, transport: Transport, address: str, accept: ReceiverFactory) -> Listener:
-        """Listen at an address, once `run` runs, until that ends or the listener is closed."""
+        """Wait until `run` has started, and listen at an address. The listener is closed when `run` ends."""
         await self._running.wait()
         listener = await transport.listen(address, accept)
         self._listeners.append(listener)

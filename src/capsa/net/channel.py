@@ -1,7 +1,7 @@
-"""Channels: send and receive whole messages over a connection.
+"""Channels, which send and receive whole messages over a connection.
 
-`SecureChannel` (capsa.net.secure) encrypts them by Noise. `PlainChannel` does not: it is for the control socket of a
-home, which only its own user can open.
+`capsa.net.secure.SecureChannel` encrypts them with Noise. `PlainChannel` does not encrypt. It is for a node's control
+socket, which only the node's own user can open.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from capsa.net.identity import LOCAL, Peer
 from capsa.net.memory import BulkMemory
 
 CLOSE_GRACE_SECONDS: Final = 5.0
-"""How long an orderly end waits for the other side to take what was written."""
+"""How long closing a channel waits for the queued messages to be sent, before it aborts the connection."""
 _WRITES_A_TURN: Final = 4  # then other tasks of the loop run
 _DIRECT_READ_SIZE_MIN: Final = 16 * 1024
 
@@ -28,22 +28,22 @@ _log = logging.getLogger(__name__)
 
 
 class ChannelOwner(Protocol):
-    """Takes the messages and events of a channel."""
+    """The callbacks through which a channel delivers its messages and events."""
 
     def proven(self, peer: Peer) -> None:
-        """Take the proven identity of the other side; messages may follow."""
+        """Receive the other side's authenticated identity. Messages can only arrive after this call."""
         ...
 
     def received(self, message: memoryview) -> None:
-        """Take a message and its memory. A `ProtocolError` raised here ends the channel."""
+        """Handle an incoming message, whose buffer may be kept. Raising `ProtocolError` aborts the channel."""
         ...
 
     def worn(self) -> None:
-        """Replace the channel soon: its keys are nearly used up."""
+        """Handle the warning that the channel's encryption keys are near their usage limit, so it must be replaced."""
         ...
 
     def ended(self, error: CapsaError | None) -> None:
-        """Take the end of the channel; called once, last. None: one of the two sides closed it in order."""
+        """Handle the end of the channel. This is the last call. `error` is None if either side closed it normally."""
         ...
 
 
@@ -51,7 +51,7 @@ class Channel(ABC):
     """Turns a connection's bytes into messages, and messages into bytes."""
 
     secret: bytes = b""
-    """The network secret that opened it, where there is one."""
+    """The network secret that the handshake has used; empty for an unencrypted channel."""
 
     def __init__(self, owner: ChannelOwner, memory: BulkMemory) -> None:
         self._owner = owner
@@ -71,7 +71,7 @@ class Channel(ABC):
 
     @property
     def remote(self) -> str:
-        """Return the other side's address, for people; empty before the connection is made."""
+        """Return the other side's address, for display; empty before the connection is made."""
         return self._connection.remote if self._connection is not None else ""
 
     @property
@@ -80,21 +80,23 @@ class Channel(ABC):
         return self._connection.local if self._connection is not None else ""
 
     def moved_in(self) -> int:
-        """Return the bytes received so far."""
+        """Return the number of bytes received so far."""
         return self._bytes_in
 
     def moved_out(self) -> int:
-        """Return the bytes sent so far."""
+        """Return the number of bytes sent so far."""
         return self._bytes_out
 
     @abstractmethod
     def agree(self, *, large: bool) -> None:
-        """Note whether both sides said that they take large records and frames."""
+        """Apply the negotiated size limits. `large` says whether both sides support large records and frames."""
 
     def send(self, parts: Sequence[Buffer], on_sent: Callable[[], None] | None = None) -> Outgoing:
-        """Queue a message, whose bytes are those of `parts`; they stay untouched until `on_sent` is called.
+        """Queue the concatenation of `parts` as one message.
 
-        After the end the message is dropped.
+        The buffers must stay unchanged until `on_sent` is called.
+
+        If the channel has ended, the message is dropped.
         """
         message = Outgoing(parts, on_sent)
         if not self._over:
@@ -103,7 +105,7 @@ class Channel(ABC):
         return message
 
     def withdraw(self, message: Outgoing) -> bool:
-        """Take a message back. True: nothing of it was or will be sent; false: it had begun, and will go on."""
+        """Try to cancel a queued message. Returns False if its transmission has begun, and will be completed."""
         return self._over or self._writer.withdraw(message)
 
     def pause_reading(self) -> None:
@@ -115,7 +117,7 @@ class Channel(ABC):
             self._connection.resume_reading()
 
     def close(self) -> None:
-        """Send what is queued, then end; the other side gets `CLOSE_GRACE_SECONDS` for that."""
+        """Send the queued messages and close the channel. It is aborted if that takes over `CLOSE_GRACE_SECONDS`."""
         if self._over or self._closing:
             return
         self._closing = True
@@ -126,7 +128,7 @@ class Channel(ABC):
             self._connection.close()
 
     def abort(self, error: CapsaError | None = None) -> None:
-        """End now; the owner is told `error`."""
+        """Close the channel at once, and report `error` to its owner."""
         if self._error is None:
             self._error = error
         self._closing = True
@@ -167,15 +169,15 @@ class Channel(ABC):
 
     @abstractmethod
     def _begin(self) -> None:
-        """Begin, once the connection is made."""
+        """Start the channel's protocol, such as its handshake, once the connection is established."""
 
     @abstractmethod
     def _landed(self, size: int) -> None:
-        """Take `size` bytes of the buffer last given; a `CapsaError` ends the channel."""
+        """Process `size` bytes that have arrived in the buffer from `get_buffer`. A `CapsaError` aborts the channel."""
 
     @abstractmethod
     def _next_bytes(self) -> memoryview:
-        """Return what to write next, untouched until written; empty when nothing is pending."""
+        """Return the next bytes to write, which stay unchanged until they are written; empty if there are none."""
 
     def _drop_buffers(self) -> None:
         """Free the buffers at once: sessions are in reference cycles, and stay until the garbage collector comes.

@@ -1,6 +1,6 @@
-"""Which addresses a node dials for a member that asks whether it can be reached from outside.
+"""Choose the addresses for a dial-back test, with which a member learns whether it is reachable from outside.
 
-It dials none but the address from which the member is connected, so that a member cannot point it at other computers.
+Only the host from which the member is connected is dialled, so that a member cannot direct a node at other computers.
 """
 
 from __future__ import annotations
@@ -11,18 +11,21 @@ from typing import Final
 from urllib.parse import urlsplit
 
 DIALLED_BACK_MAX: Final = 4
-"""Addresses that are dialled for one question."""
+"""The maximum number of addresses that are dialled for one reachability test."""
 _NAMELESS: Final = ("tcp", "ws", "http", "grpc")
-"""Transports that work without the name in a certificate."""
+"""The schemes that can be dialled by IP address, because they check no host name in a certificate."""
 
 
 def is_telling(address: str) -> bool:
-    """Whether there is no web server between the two ends, which has an address of its own and wants a host's name."""
+    """Whether a connection's address reveals the peer's real host, which is only certain for plain TCP.
+
+    Other transports may pass through a web server, which has its own address and needs a host name.
+    """
     return address.startswith("tcp:")
 
 
 def addresses_back(remote: str, advertised: Iterable[str]) -> tuple[str, ...]:
-    """Return where to dial a member that is connected from `remote`: its schemes, ports and paths, but that host."""
+    """Return a member's advertised addresses, with their hosts replaced by the host from which it is connected."""
     source = urlsplit(remote)
     if source.hostname is None or not is_telling(remote):
         return ()
@@ -40,7 +43,7 @@ def addresses_back(remote: str, advertised: Iterable[str]) -> tuple[str, ...]:
 
 
 def is_outside(remote: str) -> bool:
-    """Whether this is an address on the internet, not in a network of one's own."""
+    """Whether a URL's host is a public IP address, rather than a private address or a name."""
     try:
         return ipaddress.ip_address(urlsplit(remote).hostname or "").is_global
     except ValueError:

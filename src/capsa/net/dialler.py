@@ -19,18 +19,23 @@ _log = logging.getLogger(__name__)
 STAGGER_SECONDS: Final = 0.25
 """How long an address is tried alone, before the next one is tried beside it."""
 AT_ONCE_MAX: Final = 4
-"""Addresses of one node that are tried at the same time: a record may name 16, and none of them need be its own."""
+"""The maximum number of a node's addresses that are dialled at once. It may advertise 16, even of other hosts."""
 RELAY_SECONDS: Final = 2.0
-"""How long after the start of the last attempt a relay is tried, too: addresses that are silent take 10 s to fail."""
+"""The delay after the start of the last attempt before a relay is tried, too. A silent address takes 10 s to fail."""
 
 Attempt: TypeAlias = Callable[[str, asyncio.Lock], Awaitable[T]]
-"""Dials an address. It must hold the lock before it does what only one attempt may do, and keep it if that worked."""
+"""A function that dials one address in a race.
+
+It must acquire the lock before any step that only the winner may take, and keep the lock if it succeeds.
+"""
 
 
 def order_addresses(addresses: Iterable[str], *, worked: str | None = None, former: Sequence[str] = ()) -> list[str]:
-    """Return each address once, in the order to try: the one that `worked` last, the cheapest, relays at the end.
+    """Return a node's addresses without duplicates, in the order in which to dial them.
 
-    Before relays come the `former` addresses, in the order given. So do relays: one that worked may have changed since.
+    The address that last succeeded (`worked`) comes first, and then the others by the cost of their transport. The
+    addresses in `former` follow in their given order. Relays come last, also in their given order, because a relay that
+    has worked may have changed since.
     """
 
     def turn(address: str) -> tuple[bool, int, bool, int]:
@@ -41,7 +46,7 @@ def order_addresses(addresses: Iterable[str], *, worked: str | None = None, form
 
 
 async def connect(transport: Transport, address: str, receiver: Receiver) -> None:
-    """Dial as `transport.dial`; other errors become an `UnreachableError`.
+    """Dial an address, and convert any unexpected exception of the transport into an `UnreachableError`.
 
     Addresses come from other members, and a library may raise anything for them: that must not end the node.
     """
@@ -101,7 +106,7 @@ async def race(addresses: Sequence[str], attempt: Attempt[T]) -> T:
 
 
 def _next(direct: deque[str], relays: deque[str], running: Collection[str]) -> deque[str] | None:
-    """Return those of which the next may be tried beside the ones that are running."""
+    """Return the queue from which another address may be dialled in parallel now; None if the limits allow none."""
     relayed = sum(map(is_relayed, running))
     if direct and len(running) - relayed < AT_ONCE_MAX:
         return direct
@@ -109,13 +114,13 @@ def _next(direct: deque[str], relays: deque[str], running: Collection[str]) -> d
 
 
 def resolve(dial: asyncio.Future[T], session: T) -> None:
-    """Give all who wait for a dial its session, unless they have one."""
+    """Complete a dial's future with its session, unless the future is already done."""
     if not dial.done():
         dial.set_result(session)
 
 
 def fail(dial: asyncio.Future[T], error: CapsaError) -> None:
-    """Raise an error in all who wait for a dial, unless it has ended."""
+    """Fail a dial's future with an error, unless the future is already done."""
     if not dial.done():
         dial.set_exception(error)
         dial.exception()  # marks it as retrieved, if no caller waits any longer

@@ -13,7 +13,7 @@ from capsa.core.keys import DeviceKey, Label, length_prefixed, verify
 from capsa.errors import NotMemberError, SignatureError
 
 PROOF_SIZE_MAX: Final = 48 * 1024
-"""Bytes of a side's proof at most: it must fit into one handshake message."""
+"""The maximum size in bytes of a proof of identity, which must fit into one handshake message."""
 
 
 class Role(StrEnum):
@@ -33,7 +33,7 @@ class Peer(Struct, frozen=True):
     node: NodeId
     owner: OwnerId | None
     admitted: bool
-    """False for a joiner, whose session serves admission only."""
+    """Whether the peer is a member. A node that is still joining may use its session only to ask for admission."""
 
 
 LOCAL: Final = Peer(NodeId(b""), None, admitted=True)
@@ -41,14 +41,14 @@ LOCAL: Final = Peer(NodeId(b""), None, admitted=True)
 
 
 class Standing(Enum):
-    """What a session is good for, by the network secret that opened it."""
+    """Whether a session may be used, depending on how current the network secret of its handshake is."""
 
     CURRENT = auto()
-    """Everything."""
+    """The session may be used without restriction."""
     OUTDATED = auto()
-    """The other side can take a newer secret, and is to begin anew with that."""
+    """The session uses an old secret. The peer is to be sent the newer secret, and to reconnect with it."""
     ENDED = auto()
-    """Nothing: the time of this secret is over, and the other side cannot take another."""
+    """The session must be closed, because its secret has expired and the peer cannot receive a newer one."""
 
 
 class Authenticator(Protocol):
@@ -75,23 +75,25 @@ class Authenticator(Protocol):
         ...
 
     def is_member(self, peer: Peer) -> bool:
-        """Whether a peer that proved to be a member's is that still: it may answer late, and be revoked meanwhile."""
+        """Whether an authenticated peer is still a member. It may have been revoked since its handshake."""
         ...
 
     def standing(self, secret: bytes, features: Collection[str]) -> Standing:
-        """Return what a session with a member is good for that this secret opened; the member has these features."""
+        """Decide whether a session may be used that a member with the given protocol features opened with `secret`."""
         ...
 
     def hear_secret(self, peer: Peer, secret: bytes) -> None:
-        """Remember a newer secret that a member told, to begin anew with it."""
+        """Remember a newer network secret that a member has sent, in order to reconnect with it."""
         ...
 
     def prove(self, role: Role, static_public: bytes) -> bytes:
-        """Return our proof for this process's static key: at most `PROOF_SIZE_MAX` bytes."""
+        """Return the handshake payload, of at most `PROOF_SIZE_MAX` bytes, that binds our identity to a Noise key."""
         ...
 
     def check(self, role: Role, static_public: bytes, payload: bytes) -> Peer:
-        """Return the identity of the other side, in `role` and with that static key; raises `NotMemberError`."""
+        """Verify the other side's proof for its role and static key, and return its identity, or raise
+        `NotMemberError`.
+        """
         ...
 
 

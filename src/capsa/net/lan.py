@@ -1,7 +1,7 @@
-"""Find nodes of one's own network in the local network, by multicast DNS.
+"""Discover other members' nodes on the LAN by multicast DNS, with the package `zeroconf`.
 
-What is announced says that a capsa node listens at an address, and to members that it is one of theirs
-(`capsa.core.peers.announcements`). The package `zeroconf` does the rest.
+An announcement shows everybody that a capsa node listens at an address. Only members can tell that it belongs to their
+network (`capsa.core.peers.announcements`).
 """
 
 from __future__ import annotations
@@ -26,12 +26,12 @@ if TYPE_CHECKING:
 
 SERVICE: Final = "_capsa._tcp.local."
 LOOK_SECONDS: Final = 10.0
-"""Between looks at this computer's own addresses."""
+"""The interval between checks for changes of this computer's network interfaces."""
 RENEW_SECONDS: Final = 3600.0
 """How long a name is announced, before another takes its place."""
 _RETRY_SECONDS: Final = 60.0
 _MAPPED: Final = b"\0" * 10 + b"\xff\xff"
-"""Before an IPv4 address that is written as an IPv6 one."""
+"""The prefix of an IPv4-mapped IPv6 address."""
 INTERFACES_MAX: Final = 8
 
 _log = logging.getLogger(__name__)
@@ -43,15 +43,15 @@ class Discovery(Protocol):
     async def run(
         self, listen: Sequence[str], found: Callable[[str], None], secrets: Callable[[], Sequence[bytes]]
     ) -> None:
-        """Announce the addresses listened on, and call `found` with those of others, until cancelled.
+        """Announce our listening addresses, and call `found` with each address of another node, until cancelled.
 
-        `secrets` returns those of the network now, the newest first.
+        `secrets` returns the network's current secrets, the newest first.
         """
         ...
 
 
 def check_installed() -> None:
-    """Raise `UsageError` if the package that this needs is missing."""
+    """Raise `UsageError` if `zeroconf`, which LAN discovery needs, is not installed."""
     try:
         import zeroconf  # noqa: F401 - here, so that only those wait for it who use it
     except ImportError:
@@ -92,7 +92,8 @@ class LanDiscovery:
                 there = own_interfaces()
                 if known != (now := tuple(secrets())):
                     known, announcers = now, tuple(map(Announcer, now))
-                    while spots:  # all begin anew
+                    # The announced names depend on the secrets, so every interface starts again.
+                    while spots:
                         await spots.popitem()[1].close()
                 for own in [own for own, spot in spots.items() if own not in there or spot.renew_at <= loop.time()]:
                     await spots.pop(own).close()
@@ -130,7 +131,7 @@ def own_interfaces() -> list[IPv4Interface]:
 
 
 class _Spot:
-    """Announces and listens on one interface."""
+    """The multicast DNS responder and browser of one network interface."""
 
     def __init__(
         self, announcers: Sequence[Announcer], own: IPv4Interface, clock: Clock, found: Callable[[str], None]
@@ -163,7 +164,7 @@ class _Spot:
             _log.warning("cannot look for nodes in the local network at %s: %s", self._own.ip, error)
 
     async def close(self) -> None:
-        """End, and withdraw the names, if the interface is still there."""
+        """Stop browsing, and withdraw the announced names if the interface still exists."""
         from zeroconf import Error
 
         with suppress(OSError, Error):
@@ -173,7 +174,7 @@ class _Spot:
                 await self._responder.async_close()
 
     def _changed(self, *, name: str, state_change: ServiceStateChange, **_: Any) -> None:
-        """Take a name that was announced or withdrawn. Of other networks' names nothing is kept here."""
+        """Handle a zeroconf event, and report the address if a new announcement comes from a member on this subnet."""
         name = name.removesuffix(f".{SERVICE}").lower()
         if name in self._names or state_change.name != "Added":
             return

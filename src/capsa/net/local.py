@@ -1,7 +1,7 @@
-"""Connect a home's commands to its node: sessions over a Unix socket, without Noise.
+"""Connect commands to the local node, by unencrypted sessions over its control socket.
 
-Whoever can open the socket is the home's own user; both ends are `LOCAL` to each other. The sessions are otherwise
-those between nodes: the same frames, calls and bounds.
+Only the data directory's owner can open the socket, so both ends trust each other as `LOCAL`. The sessions have the
+same frames, calls and limits as those between nodes.
 """
 
 from __future__ import annotations
@@ -22,12 +22,12 @@ from capsa.net.session import Handler, Session
 
 DIAL_TIMEOUT_SECONDS: Final = 10.0
 UNUSED_SECONDS: Final = 0.5
-"""After so long without a request, an open session is not in use: a program may keep one for days."""
+"""The time without a request after which an open session counts as unused. A program may keep one open for days."""
 _LOOK_SECONDS: Final = 0.05
 
 
 class CommandServer(Server):
-    """Serves the sessions of commands; `run` owns them. `on_close` is called with each that ended."""
+    """The server on a node's control socket. `on_close` is called with each session that has ended."""
 
     def __init__(
         self, handler: Handler, messages: Sequence[type[Message]], on_close: Callable[[Session], None] | None = None
@@ -38,10 +38,10 @@ class CommandServer(Server):
         self._on_close = on_close
         self._memory = BulkMemory()
         self.sessions: list[Session] = []
-        """The open ones, oldest first."""
+        """The open sessions, the oldest first."""
 
     async def listen(self, transport: Transport, address: str) -> Listener:
-        """Listen at an address, once `run` runs, until that ends or the listener is closed."""
+        """Wait until `run` has started, and listen at an address. The listener is closed when `run` ends."""
         return await self._listen(transport, address, self._accept)
 
     async def wait_unused(self) -> None:
@@ -82,9 +82,10 @@ async def _refuse(session: Session, message: Message, payload: memoryview) -> An
 async def connect(
     transport: Transport, address: str, messages: Sequence[type[Message]], handler: Handler = _refuse
 ) -> Session:
-    """Open a session with the home's process at `address`, which the caller closes.
+    """Open a session with the local node's control socket at `address`. The caller must close the session.
 
-    Give it a task for `run` if the other side may send requests. Raises `UnreachableError` if nobody serves there.
+    If the node may send requests, the caller must also run `Session.run` in a task. Raises `UnreachableError` if no
+    node is listening.
     """
     session = Session(lambda owner: PlainChannel(owner, BulkMemory()), Codec(messages, LocalFailure), handler)
     try:

@@ -11,10 +11,10 @@ import sys
 from typing import Final
 
 KEPT_SIZE_MAX: Final = 24 * 1024 * 1024
-"""Bytes of the buffers that are kept; further memory is new, and freed after use."""
+"""The maximum total size of the pooled buffers. Further buffers are allocated for a single use."""
 SIZE_MIN: Final = 256 * 1024
 SIZE_MAX: Final = 4 * 1024 * 1024
-"""For smaller and larger messages, keeping memory does not pay."""
+"""The largest message that gets a pooled buffer. Pooling only pays off between `SIZE_MIN` and this size."""
 _MISFITS_MAX: Final = 2
 """How many idle buffers of unsuitable sizes are kept when a new buffer is allocated."""
 _ROUNDING: Final = 64 * 1024
@@ -22,7 +22,7 @@ _FREE_REFERENCES: Final = 2  # the list's, and that of the call that counts them
 
 
 class BulkMemory:
-    """Lends buffers. One for all sessions of a process, to limit the memory of the process."""
+    """A pool of reusable message buffers. All sessions of a process share one pool, which bounds its memory."""
 
     def __init__(self) -> None:
         self._kept: list[bytearray] = []
@@ -39,7 +39,7 @@ class BulkMemory:
                 misfits.append(index)
         buffer = bytearray(-(-size // _ROUNDING) * _ROUNDING)
         room = KEPT_SIZE_MAX - sum(map(len, self._kept))
-        # Puts and gets, slow lines and fast ones, have different sizes. Their idle buffers must not pile up.
+        # Message sizes vary with the operation and the bandwidth, so idle buffers of other sizes must not pile up.
         while misfits and (room < len(buffer) or len(misfits) > _MISFITS_MAX):
             room += len(self._kept.pop(misfits.pop()))
         if room >= len(buffer):

@@ -1,9 +1,9 @@
-"""The Noise handshake: the only module that uses the `noiseprotocol` library.
+"""The Noise handshake. This is the only module that uses the `noiseprotocol` library.
 
-The library runs only the handshake. Records after it are encrypted by `capsa.core.wire.records`, under the keys of
-`Handshake.split`, since the library would copy every byte several times. All randomness is given.
+The library runs only the handshake. `capsa.core.wire.records` encrypts the later records with the keys from
+`Handshake.split`, because the library would copy every byte several times. The caller supplies all randomness.
 
-Noise and not TLS, because Python's `ssl` cannot accept an unknown self-signed certificate of a client.
+capsa uses Noise instead of TLS because Python's `ssl` cannot accept a client's unknown self-signed certificate.
 """
 
 from __future__ import annotations
@@ -60,7 +60,7 @@ def _hkdf(chaining: bytes, material: bytes) -> tuple[bytes, bytes]:
 
 
 class Handshake:
-    """One side of one handshake: three messages, written and read in turn, then two keys.
+    """One side of a Noise handshake, which exchanges three messages and results in two session keys.
 
     `static_private` and `ephemeral_private` are X25519 private keys, the second one never used twice;
     `secret` holds a pre-shared key of 32 bytes (more than one for patterns that take more).
@@ -112,7 +112,7 @@ class Handshake:
 
     @property
     def finished(self) -> bool:
-        """Whether all messages have passed."""
+        """Whether all three handshake messages have been exchanged."""
         return bool(self._noise.handshake_finished)
 
     @property
@@ -121,7 +121,7 @@ class Handshake:
         return bytes(self._state.rs.public_bytes)
 
     def split(self) -> tuple[bytes, bytes]:
-        """Return the keys (to send, to receive) of 32 bytes each, once finished (section 5.2)."""
+        """Return the 32-byte keys for sending and for receiving, after the handshake (Noise specification, 5.2)."""
         assert self.finished
         protocol = self._noise.noise_protocol
         return bytes(protocol.cipher_state_encrypt.k), bytes(protocol.cipher_state_decrypt.k)

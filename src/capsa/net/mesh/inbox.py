@@ -21,7 +21,7 @@ from capsa.runtime import Signal, loop_time
 MESSAGES_MAX: Final = 1024
 SIZE_MAX: Final = 64 * 1024 * 1024
 STALL_SECONDS: Final = 5.0
-"""If the application has not read its full inbox for so long, broadcasts no longer wait for it."""
+"""How long the application may leave its full inbox unread before broadcasts are refused instead of waiting."""
 
 _log = logging.getLogger(__name__)
 
@@ -42,7 +42,7 @@ class _Delivery(Struct, eq=False):
 
 
 class IncomingMessage:
-    """A message of another peer."""
+    """A message that another peer has sent to this peer."""
 
     def __init__(self, delivery: _Delivery) -> None:
         self.sender: RemotePeer = delivery.sender
@@ -87,7 +87,7 @@ class Inbox:
         """The deliveries that wait for space in the queue, in order. The sessions limit their number."""
         self._unsettled: dict[tuple[Session, int], _Delivery] = {}
         self._withdrawn: dict[Member, dict[int, None]] = {}
-        """The last numbers that each member has withdrawn: a withdrawal may overtake a large message."""
+        """The numbers of the messages that each member has recently cancelled. A cancellation may arrive first."""
         self._arrived = Signal()
         self._moved_at = 0.0
         """When a message last entered or left the queue."""
@@ -118,7 +118,7 @@ class Inbox:
         raise StopAsyncIteration
 
     def forget(self, member: Member) -> None:
-        """Drop what is kept for a member that has left, apart from its messages."""
+        """Discard the bookkeeping for a member that has left. Its queued messages stay."""
         self._withdrawn.pop(member, None)
 
     def close(self) -> None:

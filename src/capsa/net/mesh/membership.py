@@ -32,7 +32,7 @@ RECONNECT_SECONDS: Final = 4.0
 """How long a peer may be without a connection before it counts as having left."""
 _TICK_SECONDS: Final = 0.5
 _STALL_SECONDS: Final = 5.0
-"""After a longer gap between two ticks, this process was stopped itself, and the others' silence means nothing."""
+"""The gap between two ticks that shows that this process was suspended, so the others' silence is ignored."""
 _ANSWER_SECONDS: Final = 10.0
 _GOODBYE_SECONDS: Final = 2.0
 _REPORT_SECONDS: Final = 0.8
@@ -43,12 +43,12 @@ _log = logging.getLogger(__name__)
 
 
 class RemotePeer(Struct, frozen=True):
-    """Another peer."""
+    """Another participant of the network, to which messages can be sent."""
 
     id: str
-    """Its public key, which it has proved to own."""
+    """The peer's public key, which it has proved to own."""
     name: str
-    """The name that it has chosen. Several peers may choose the same name."""
+    """The name that the peer has chosen. Several peers may choose the same name."""
     addresses: tuple[str, ...]
 
 
@@ -58,9 +58,9 @@ class Member(Struct, eq=False):
     peer: RemotePeer
     record: PeerRecord
     connected_at: float
-    """When it was last seen to have an open session."""
+    """The event loop's time at which the member last had an open session."""
     received: int = 0
-    """The bytes that its session had brought at the last tick."""
+    """The number of bytes that the member's session had received at the last liveness check."""
 
 
 class _NoAddressMemory(AddressMemory):
@@ -71,7 +71,7 @@ class _NoAddressMemory(AddressMemory):
 
 
 class Membership(TaskOwner):
-    """The members, as one peer sees them. `run` owns all tasks of that peer."""
+    """Discovers the other peers, stays connected to them, and detects when they leave. `run` owns the peer's tasks."""
 
     def __init__(
         self, transports: Mapping[str, Transport], identity: Authenticator, handler: Handler, entropy: Entropy
@@ -126,7 +126,7 @@ class Membership(TaskOwner):
             self._tasks.create_task(work)
 
     async def begin(self, record: PeerRecord, bootstrap: Sequence[str]) -> None:
-        """Join the network under this record, once `run` runs."""
+        """Wait until `run` has started, and begin to dial the bootstrap addresses. `record` describes this peer."""
         await self.pool.wait_until_running()
         self._record = record
         for address in bootstrap:
@@ -162,7 +162,7 @@ class Membership(TaskOwner):
         raise UnreachableError("This peer has stopped." if self.is_stopped else f"{member.peer.name} has left.")
 
     async def wait_for_introduction(self, node: NodeId) -> Member:
-        """Return the member whose message has overtaken its introduction."""
+        """Wait until a node whose message arrived early has introduced itself, or raise `UnreachableError`."""
         with suppress(TimeoutError):
             async with asyncio.timeout(_ANSWER_SECONDS):
                 await self.changed.until(lambda: node in self.members or self.is_stopped)
@@ -300,7 +300,10 @@ class Membership(TaskOwner):
             self._dial_due()
 
     def _watch(self, member: Member, now: float, *, has_stalled: bool) -> None:
-        """Count any byte as a sign of life: on a slow connection, a pong may wait behind a large message."""
+        """Update a member's liveness, and redial or drop the member if its connection is lost.
+
+        Any received byte counts as a sign of life, because a pong may wait behind a large message on a slow connection.
+        """
         node = member.record.node
         session = self.pool.sessions.get(node)
         received = member.received if session is None else session.channel.moved_in()
@@ -327,7 +330,7 @@ class Membership(TaskOwner):
         return Accepted(), ()
 
     def _give_up(self, member: Member) -> None:
-        """Take a silent member for gone, and go on dialling it."""
+        """Remove an unresponsive member, but keep its record so that it is dialled again."""
         self._remove(member)
         self._directory.add(member.record, loop_time())
         if (session := self.pool.sessions.get(member.record.node)) is not None:

@@ -15,10 +15,11 @@ from capsa.net.rpc import RequestLimiter
 from capsa.net.session import Session
 
 DELIVERIES_MAX: Final = 48
+"""The maximum number of messages that may wait for one peer's application."""
 DELIVERIES_SIZE_MAX: Final = 2 * PAYLOAD_SIZE_MAX
-"""The messages, and their bytes, that may wait for one peer's application.
+"""The maximum total bytes of the messages that may wait for one peer's application.
 
-Both are below the limits of a session, so that pings, gossip and streams always get through.
+Like `DELIVERIES_MAX`, it is below a session's limit, so that pings, gossip and streams always get through.
 """
 
 
@@ -46,7 +47,7 @@ class Outbox:
             ) from None
 
     def forget(self, member: Member) -> None:
-        """Drop what is kept for a member that has left."""
+        """Discard the send limiter of a member that has left."""
         self._limiters.pop(member, None)
 
     async def _deliver(self, member: Member, message: Deliver, payload: bytes) -> memoryview:

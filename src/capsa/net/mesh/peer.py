@@ -198,14 +198,17 @@ class Peer:
         return self._inbox
 
     async def send(self, to: RemotePeer | str, data: object, *, timeout: float | None = TIMEOUT_SECONDS) -> None:
-        """Return once a message is in the inbox of a peer, which `to` may also name by its id.
+        """Send a message, and wait until it is in the receiver's inbox. `to` is a peer or its id.
 
         Raises `UnreachableError` if that is not confirmed. The message may have arrived nevertheless.
         """
         await self._outbox.deliver(self._find(to), Purpose.SEND, encode_value(data), timeout)
 
     async def request(self, to: RemotePeer | str, data: object, *, timeout: float | None = TIMEOUT_SECONDS) -> Any:
-        """Send a message, and return the receiver's reply. Raises as `send`, or `RefusedError` if it refuses."""
+        """Send a message, and return the receiver's reply.
+
+        Raises `RefusedError` if the receiver refuses the request, and `UnreachableError` if no reply arrives.
+        """
         return decode_value(await self._outbox.deliver(self._find(to), Purpose.REQUEST, encode_value(data), timeout))
 
     async def broadcast(self, data: object, *, timeout: float | None = TIMEOUT_SECONDS) -> list[RemotePeer]:
@@ -227,7 +230,10 @@ class Peer:
     async def open_stream(
         self, to: RemotePeer | str, data: object = None, *, timeout: float | None = TIMEOUT_SECONDS
     ) -> AsyncIterator[Stream]:
-        """Send a message that has a `stream`, and yield this end of it. `timeout` limits only the opening."""
+        """Open a byte stream to a peer, and yield this end of it.
+
+        The peer receives a message with `data`, whose `stream` is the other end. `timeout` limits only the opening.
+        """
         member, payload = self._find(to), encode_value(data)
         state = self._streams.add(member, self._entropy.take(_NONCE_SIZE))
         async with Stream(state) as stream:

@@ -23,9 +23,9 @@ from capsa.runtime import Signal
 
 PIECE_SIZE_MAX: Final = 512 * 1024
 WINDOW: Final = 8
-"""The pieces that may be sent but unread."""
+"""The flow-control window: the number of pieces that a writer may send before the reader has consumed them."""
 STREAMS_MAX: Final = 256
-"""The open streams of a peer, whichever side has opened them."""
+"""The maximum number of open streams of a peer, whichever side has opened them."""
 
 
 class Stream:
@@ -108,7 +108,7 @@ class Stream:
 
 
 class StreamState:
-    """The protocol behind a `Stream`."""
+    """The state of one end of a `Stream`: its buffered pieces, its flow control, and how far it is closed."""
 
     def __init__(self, table: StreamTable, member: Member, stream: bytes) -> None:
         self.member = member
@@ -119,24 +119,24 @@ class StreamState:
         self._changed = Signal()
         self._failure = ""
         self._is_aborted = False
-        """Whether either application has made it fail, as opposed to the connection."""
+        """Whether one of the applications has aborted the stream, as opposed to a failure of the connection."""
         self._calls = 0
-        """The messages that are under way."""
+        """The number of this stream's messages that were sent and not yet answered."""
 
         self._unsent: deque[Buffer] = deque()
         """The pieces that wait for credit. Small writes are appended to the last one."""
         self._written = 0
-        """The pieces with data so far, sent or not."""
+        """The number of pieces with data that were created so far, whether or not they were sent."""
         self._sent = 0
         self._read_there = 0
         self._has_written_end = False
         self._is_closed_there = False
 
         self._unread: dict[int, memoryview] = {}
-        """By their indexes: a small piece may overtake a large one."""
+        """The received pieces that were not read yet, by their indexes. A small piece may overtake a large one."""
         self._read = 0
         self._end: int | None = None
-        """The index of the other side's empty piece."""
+        """The index of the empty piece that ends the incoming data; None until it has arrived."""
         self._is_closed = False
 
     # --- writing
@@ -237,7 +237,7 @@ class StreamState:
         self._is_aborted = not self._is_closed  # after a close, a writer over there aborts for lack of a reader
 
     def fail(self, reason: str) -> None:
-        """End the stream at this side. A direction that was complete stays so."""
+        """Mark the stream as failed on this side, and drop its buffers. A completed direction is not affected."""
         self._failure = self._failure or reason
         self._unread.clear()
         self._unsent.clear()
@@ -319,7 +319,7 @@ class StreamTable:
         self._open.pop((state.member.record.node, state.id), None)
 
     def check_all(self, member: Member) -> None:
-        """Find out which streams a member still has after a lost connection. It may have taken this peer for gone."""
+        """Probe all streams with a member that has reconnected, because it may have dropped them in the meantime."""
         for state in self._of(member):
             if state.is_accepted:
                 state.send_credit()

@@ -151,14 +151,16 @@ async def _get_descriptor(bucket: Bucket, name: str) -> tuple[bytes, ObjectInfo]
         raise UnreadableError(f"The file {name} cannot be read.") from None
     except (DriveError, LoginError, OutOfReachError):
         raise
-    except BucketError:  # a service names its region, for one, only in a refusal
+    # The retry may succeed, because a service reports some settings, such as its region, only in a refusal.
+    except BucketError:
         return await bucket.get(name, 0, DESCRIPTOR_SIZE_MAX)
 
 
 async def create_target(requests: Requests, descriptor: Descriptor) -> None:
-    """Create a target among the objects at an address. It exists once its descriptor does, which comes last.
+    """Write the initial files of a new target. The descriptor comes last, because it makes the target exist.
 
-    If a bucket that may lag shows another target meanwhile, that one stays. So read the descriptor afterwards.
+    If an eventually consistent service shows another target meanwhile, that target stays. So read the descriptor
+    afterwards.
     """
     await requests.put(f"{descriptor.folder}/{README_NAME}", [README])
     for name in (DESCRIPTOR_COPY, DESCRIPTOR):
@@ -190,7 +192,7 @@ async def list_folder(requests: Requests, folder: str) -> AsyncIterator[str]:
 
 
 async def list_sizes(requests: Requests, folder: str) -> dict[str, int]:
-    """Return the sizes of those files in a folder that have names which capsa writes, by these names."""
+    """Return the names and sizes of the files in a folder, leaving out names that capsa never writes."""
     sizes, page = dict[str, int](), list[ObjectInfo]()
     while page := await requests.page(folder, page):
         sizes |= {one.name: one.size for one in page if prefix_of(one.name)}

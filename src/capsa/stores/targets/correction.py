@@ -1,4 +1,7 @@
-"""Read objects from a target, check them against their sidecars, and correct damage in memory. Nothing is written."""
+"""Read objects from a target, verify them with their sidecars, and correct damage in memory. Nothing is written.
+
+A sidecar is an object's parity file. It has a checksum for each fixed-size shard of the object, and parity shards.
+"""
 
 from __future__ import annotations
 
@@ -24,7 +27,7 @@ from capsa.stores.targets.directory import AbsentError
 V = TypeVar("V")
 Spawn: TypeAlias = Callable[[Coroutine[Any, Any, None]], asyncio.Task[None]]
 NoteCorrected: TypeAlias = Callable[[str, Collection[int]], Awaitable[None]]
-"""Is told the path of a damaged file that parity makes up for, and the numbers of its bad sectors."""
+"""A callback that receives the path of a damaged file that parity has corrected, and its bad sectors' numbers."""
 _Found: TypeAlias = tuple[bytes, ObjectInfo] | None
 
 _PIECE_SHARDS: Final = 16
@@ -34,16 +37,16 @@ _CACHE_SIZE: Final = 8 * 1024 * 1024
 _ENTRY_SIZE: Final = 1024
 _LOST_SHARD_SIZE: Final = 64
 _CACHE_SECONDS: Final = 600.0
-"""After so long, a reader notices a sidecar that another process has added, or that can be read again."""
+"""The lifetime of a cache entry. After it, a reader notices a sidecar that is new or has become readable again."""
 
 _log = logging.getLogger(__name__)
 
 
 class _Knowledge(Struct, frozen=True):
-    """What a reader has learned of one object."""
+    """The cached parity information of one object: its shard checksums, and its repaired and lost shards."""
 
     index: ShardIndex | None
-    """None if the object has no usable sidecar."""
+    """The shard checksums from the object's sidecar; None if it has no usable sidecar."""
     patches: Mapping[int, bytes] = {}
     """The shards that were recovered. They are not read from the disk again."""
     lost: frozenset[int] = frozenset()
@@ -57,16 +60,16 @@ class _Knowledge(Struct, frozen=True):
 
 
 class Examined(Struct, frozen=True):
-    """An object that was read whole and decoded."""
+    """The result of reading a whole object, and repairing it in memory with its parity."""
 
     knowledge: _Knowledge
     data: bytes | None
-    """Its right bytes, which have passed its own hashes; None if it is damaged beyond its parity, or is gone."""
+    """The object's verified content; None if the object is gone, or too damaged for its parity."""
     info: ObjectInfo
 
 
 class CorrectingReader:
-    """Reads the objects of one target. Paths are relative to the folder of the target's id."""
+    """Reads a target's objects, and corrects bad sectors with parity. Paths are relative to the target's id folder."""
 
     def __init__(self, requests: Requests, workers: Workers, spawn: Spawn, note_corrected: NoteCorrected) -> None:
         self._requests = requests
@@ -83,7 +86,7 @@ class CorrectingReader:
         self._cache.drop(path)
 
     async def get(self, path: str, name: ObjectName, start: int, stop: int) -> _Found:
-        """As `Bucket.get`, for a range that begins within the object.
+        """Read a byte range that begins within an object, and correct it with parity; None if the object is gone.
 
         Bytes that parity cannot recover behave as they would without it. In particular, unreadable ones raise
         `UnreadableError`: the store keeps an object whose records such an error hides, and tries it again later.
@@ -185,7 +188,7 @@ def _cut(found: _Found, start: int, stop: int) -> _Found:
 
 
 class _Survey:
-    """One reading of the shards that decoding an object needs, with few tries of bad sectors."""
+    """Reads the data and parity shards that repairing one object needs, and touches bad sectors as rarely as it can."""
 
     def __init__(self, requests: Requests, path: str, name: ObjectName, index: ShardIndex | None) -> None:
         self._requests = requests
@@ -249,7 +252,10 @@ class _Survey:
         return found[0] if found else b""
 
     def bad_sectors(self, recovered: Collection[int]) -> list[int]:
-        """Return which recovered shards count as bad sectors. An unreadable piece proves no more than one."""
+        """Return the recovered shards that are to be reported as bad sectors.
+
+        A failed read of several shards counts as only one bad sector, unless its shards were also tried one by one.
+        """
         bad = list[int]()
         for _, group in groupby(sorted(recovered), lambda shard: shard // _PIECE_SHARDS):
             piece = list(group)
@@ -258,7 +264,7 @@ class _Survey:
 
 
 class _KnowledgeCache:
-    """A cache of bounded size, by the paths of objects. It drops the least recently used entries first."""
+    """A size-limited LRU cache of the parity information of objects, by their paths."""
 
     def __init__(self) -> None:
         self._entries = OrderedDict[str, tuple[_Knowledge, float]]()

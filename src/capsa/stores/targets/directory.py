@@ -50,12 +50,15 @@ _REMOTE_ABSENT_HINT: Final = "Check that its server can be reached, and that its
 _OUT_OF_REACH_HINT: Final = "Check the address, the network, and that the server is switched on."
 _THREADS_MAX: Final = 64
 _SLOW_SECONDS: Final = 5.0
-"""A read that fails after so long is not repeated: the drive has tried it many times already."""
+"""The duration from which a failed read is not retried, because the drive has already retried it many times."""
 _PROBE_SIZE: Final = 4096
-"""One sector. No file system keeps a file that is larger among its metadata."""
+"""The size of a test read: one sector. Smaller files may be stored within the file system's cached metadata."""
 _PROBES_MAX: Final = 4
 _AMPLE_SPACE: Final = 256 * 1024 * 1024
-"""More free bytes than the files that have just failed to fit can have given back."""
+"""The free space above which `ENOSPC` on FAT means that a folder is full, and not the disk.
+
+It is more than removing the files that have just failed to fit can have freed.
+"""
 _UNFINISHED_TRIES: Final = 100
 """How many names are tried for an unfinished file. An earlier process with the same id may have left some."""
 
@@ -78,7 +81,7 @@ class RemoteAbsentError(AbsentError):
 
 
 class OutOfReachError(AbsentError):
-    """No connection to the target's server can be made. That is normal for a NAS at home while a laptop travels.
+    """No connection to the target's server can be made. That is normal for a household's NAS while a laptop travels.
 
     A server that answers and then refuses the user, or whose identity is wrong, is never reported with this class.
     """
@@ -111,8 +114,9 @@ def is_missing_folder(error: CapsaError) -> bool:
 
 
 class DirectoryBucket:
-    """The files below a `folder` of the path `place`. That folder is never created: without it, all methods raise
-    `AbsentError`.
+    """A `Bucket` whose objects are the files below `place / folder`.
+
+    That folder is never created. If it is missing, all methods raise `AbsentError`.
 
     `place` and its entry `capsa-target` may be links, since the owner chooses where a target is. A link further down
     raises `BucketRefusedError` if it stands for a folder, and counts as missing if it stands for a file.
@@ -121,13 +125,13 @@ class DirectoryBucket:
     page_size = 100_000
     billed_days_min = 0
     drive_seconds = 150.0
-    """A drive takes up to a minute to give up a sector, and the system may ask twice if it has read ahead."""
+    """The timeout for a read. A drive can retry a bad sector for a minute, and read-ahead may ask for it twice."""
 
     def __init__(self, place: Path, folder: str = "") -> None:
         self.location = os.fsencode(place / folder).hex()
         self._place = long_path(place)
         self._root = folder.split("/") if folder else []
-        """The names of the folders that lead from the place to the objects."""
+        """The path components from the target's location to the folder with the objects."""
         self._threads = BoundedSemaphore(_THREADS_MAX)
         self._numbers = count()
         self._good_sectors: tuple[tuple[Sequence[str], int], ...] = ()
@@ -138,7 +142,10 @@ class DirectoryBucket:
 
     @contextmanager
     def _opened(self, path: Sequence[str], *, create: bool = False) -> Iterator[int]:
-        """Yield the open folder at a path below the place. With `create`, those below the root are made if needed."""
+        """Open a folder of the target without following links, and yield its descriptor.
+
+        If `create` is set, missing folders below the bucket's root are created.
+        """
         is_in_target = bool(path) and path[0] == FOLDER
         start = self._place / FOLDER if is_in_target else self._place
         if create and is_in_target and not self._root and not os.path.lexists(start):
@@ -225,11 +232,14 @@ class DirectoryBucket:
             return read_at(descriptor, start, min(stop, size) - start) if start < min(stop, size) else b"", size
 
     def _is_media_error(self, error: OSError, failed: Sequence[str] = ()) -> bool:
-        """Whether an error, of the file at the path `failed` if that is given, concerns only the bytes that were read.
+        """Whether an I/O error is a bad sector, rather than a failure of the whole disk.
 
-        An unplugged disk and a share that has timed out report the same errors as a bad sector. So it is a media error
-        only if the disk still delivers another file, and not from the system's cache. Sectors that were read a moment
-        ago decide that. Without any, the small files of every target do, which some file systems serve from memory.
+        `failed` is the file's path.
+
+        An unplugged disk and a share that has timed out report the same errors as a bad sector. So it is only a media
+        error if another file can still be read, bypassing the system's cache. The test uses sectors that were read a
+        moment ago. If there are none, it uses the small files that every target has, although some file systems serve
+        those from memory.
         """
         if not may_be_media_error(error):
             return False
@@ -283,7 +293,7 @@ class DirectoryBucket:
         await self._run(lambda: self._unless_missing(delete))
 
     def _unless_missing(self, job: Callable[[], R]) -> R | None:
-        """Return None if a file or folder does not exist, although the target is there."""
+        """Run a job, and return None if its file or folder does not exist. Raises if the whole target is missing."""
         try:
             return job()
         except (FileNotFoundError, NotADirectoryError):
@@ -314,7 +324,7 @@ class DirectoryBucket:
 
 
 def _open_subfolder(path: Sequence[str], parent: int, *, create: bool) -> int:
-    """Open the last name of a path in its open parent, unless it is a link."""
+    """Open the folder `path[-1]` relative to the descriptor `parent`, and return its descriptor. Links are refused."""
     try:
         return open_folder(path[-1], follow=False, folder=parent)
     except OSError as error:
@@ -329,7 +339,7 @@ def _open_subfolder(path: Sequence[str], parent: int, *, create: bool) -> int:
 
 
 def in_the_way(path: Sequence[str], what: str) -> BucketRefusedError:
-    """Return the error for an entry of the wrong type, at a path below the place of a target."""
+    """Return the error for an entry of the wrong type inside a target, such as a link where a folder is needed."""
     return BucketRefusedError(
         f"The target cannot be used: {'/'.join(path)} is {what}.",
         f"Remove it, or put back what was there. capsa follows no links inside the folder {FOLDER}.",
@@ -337,7 +347,7 @@ def in_the_way(path: Sequence[str], what: str) -> BucketRefusedError:
 
 
 async def in_own_thread(job: Callable[[], R]) -> R:
-    """Run a job that may never return. A caller who is cancelled leaves it behind, and so does the process."""
+    """Run a blocking job that may hang in a new daemon thread. Neither a cancelled caller nor exit waits for it."""
     loop = asyncio.get_running_loop()
     done: asyncio.Future[R] = loop.create_future()
 

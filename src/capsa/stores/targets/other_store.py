@@ -17,7 +17,10 @@ from capsa.stores.targets.store import TargetStore
 async def open_other_store(
     disk: Disk, bucket: Bucket | None, *, owner: OwnerId, node: NodeId, workers: Workers, clock: Clock, entropy: Entropy
 ) -> AsyncIterator[SegmentStore]:
-    """Yield the store in a `bucket`, or else the one on the `disk`. `owner` and `node` are the reader's."""
+    """Open another node's store for reading: from `bucket`, or from `disk` if `bucket` is None.
+
+    `owner` and `node` identify the reader, not the node that wrote the store.
+    """
     if bucket is None:
         store = SegmentStore(disk, workers=workers, clock=clock, entropy=entropy, preallocation=0)
     else:

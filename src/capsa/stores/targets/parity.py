@@ -1,4 +1,4 @@
-"""A `Bucket` that protects a target against bad sectors: with a sidecar for each object, and a spare for each state.
+"""A `Bucket` that protects a target against bad sectors, with a parity sidecar per object and a spare copy per state.
 
 Sidecars and spare states are together called parity files. They never fail a write, and they are deleted when the
 target needs their space. `correction` reads with sidecars, and `states` with spare states.
@@ -34,13 +34,13 @@ from capsa.stores.targets.directory import FolderFullError
 from capsa.stores.targets.states import list_unauthenticated_prefixes
 
 _PARITY_SECONDS: Final = 5.0
-"""How much longer than its original a parity file may take. `Requests` allows six seconds for a small request."""
+"""How much longer writing a parity file may take than its original. `Requests` gives small requests six seconds."""
 
 _log = logging.getLogger(__name__)
 
 
 class ParityContext(Struct):
-    """What all `ParityBucket`s of one target share."""
+    """The dependencies and the state that all `ParityBucket`s of one target share."""
 
     workers: Workers
     clock: Clock
@@ -51,18 +51,21 @@ class ParityContext(Struct):
     """Returns whether parity files are written. Existing ones are used and deleted in any case."""
     note_corrected: NoteCorrected
     unrepaired: Callable[[], Collection[str]]
-    """Returns the paths that `note_corrected` was given, as far as these files were not rewritten since."""
+    """Returns the paths of the damaged files that parity has corrected, and that were not rewritten yet."""
     lacks_space: bool = False
-    """Is set when a parity file does not fit, or has to give way."""
+    """Whether a parity file was left out or deleted because the target was full."""
     space: asyncio.Lock = field(default_factory=asyncio.Lock)
-    """Is held while parity takes or frees space, so that no parity file takes what was just freed for a backup."""
+    """The lock for writing or deleting parity files, so that none takes the space that was just freed for a backup."""
 
 
 class ParityBucket:
-    """Wraps the bucket for the folder of a target's id. Files that are neither objects nor states get no parity."""
+    """A `Bucket` wrapper that writes a parity file for each object and state of a target, and corrects reads.
+
+    It wraps the bucket for the folder that is named after the target's id.
+    """
 
     drive_seconds = 86400.0
-    """A read may consist of many slow requests. Each of these has its own time limit."""
+    """The timeout for a read. It is practically unlimited, since each of the underlying requests has its own."""
 
     def __init__(self, bucket: Bucket, context: ParityContext) -> None:
         self.location = bucket.location
@@ -70,7 +73,7 @@ class ParityBucket:
         self.billed_days_min = bucket.billed_days_min
         self.context = context
         self.plain = Requests(bucket, context.clock, context.entropy)
-        """The files as they are on the disk, without corrections."""
+        """Direct access to the files as they are on the disk, without error correction."""
         self.reader = CorrectingReader(self.plain, context.workers, context.spawn, context.note_corrected)
         self._bucket = bucket
         self._suspects = set[str]()
@@ -136,7 +139,10 @@ class ParityBucket:
             return await self._bucket.put(name, pieces)
 
     async def _dispensable(self, own: str | None) -> AsyncGenerator[ObjectInfo]:
-        """Yield the parity files that may give way: the writer's `own` sidecars, other computers', and spare states.
+        """Yield the parity files that may be deleted to free space, in the order in which to delete them.
+
+        The sidecars below the writer's prefix `own` come first, then those of other computers, and then the spare
+        states.
 
         The parity of a damaged file stays, because it has the only copy of the damaged bytes.
         """

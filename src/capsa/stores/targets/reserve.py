@@ -16,16 +16,16 @@ from capsa.stores.bucket.requests import Requests
 from capsa.stores.targets.contents import delete_files
 
 _PIECES: Final = 4
-"""The reserve grows once it lacks one of so many pieces."""
+"""The minimum number of files into which the reserve is divided. It is refilled once a whole file is missing."""
 _CLOUD_PIECES_AT_ONCE: Final = 5
-"""Each upload to a cloud drive takes several round trips, whatever its size."""
+"""The number of reserve files that are uploaded in parallel to a cloud drive, where each takes many round trips."""
 _PIECE_SIZE_MIN: Final = 512
 _PIECE_SIZE_MAX: Final = 4 * 1024 * 1024
 _UPLOAD_RATE_MIN: Final = 50_000
 
 
 async def fill_reserve(requests: Requests, prefix: str, size: int) -> None:
-    """Bring the reserve of a prefix to about `size` bytes, as far as the target takes them."""
+    """Write filler files below a computer's prefix until they reserve about `size` bytes, or the target is full."""
     folder, piece_size = f"{prefix}/{RESERVE}", min(_PIECE_SIZE_MAX, size // _PIECES)
     sizes = {one.name: one.size for one in await requests.page(folder) if prefix_of(one.name)}
     names = (name for number in count() if (name := f"{folder}/{number}") not in sizes)
@@ -49,5 +49,5 @@ async def fill_reserve(requests: Requests, prefix: str, size: int) -> None:
 
 
 async def free_reserve(requests: Requests, prefix: str) -> None:
-    """Delete the reserve of a prefix."""
+    """Delete the filler files below a computer's prefix, which frees the reserved space."""
     await delete_files(requests, f"{prefix}/{RESERVE}")

@@ -1,4 +1,4 @@
-"""List and read the states of a target.
+"""List, read and authenticate a target's states: the encrypted files that each record one update of the target.
 
 Anybody who has had the disk can create a file with the name of a state. Only a state that decrypts under its name
 shows that the owner wrote it, so this module hands out no name as a state before it has authenticated that state.
@@ -24,24 +24,24 @@ from capsa.stores.targets.directory import AbsentError, DriveError
 
 _STATES_MAX: Final = 1_000_000
 _ATTEMPTS_MAX: Final = 3
-"""How often thinning is decided again without a rejected name, before all states are read."""
+"""How often pruning is planned again after a state has failed authentication, before all states are checked."""
 _FIRST_READ_SIZE: Final = 1024 * 1024
 _CACHED_PREFIXES_MAX: Final = 16
 
 
 class AuthenticState(NamedTuple):
-    """A state that the owner has written under this name."""
+    """A target's state that has decrypted under its file name, which proves that the owner wrote it."""
 
     name: StateName
     state: TargetState
 
 
 class States:
-    """The states of one prefix, as they were listed. Older ones are read only when a decision depends on them.
+    """The listed state files of one computer's prefix on a target, which are read and authenticated on demand.
 
-    A file that the target refuses to deliver, while it delivers others, counts like one with a bad sector. After any
-    other failed request, the methods that read raise `BucketError`, because that says nothing about a state. A reader
-    who is `salvaging` also does without a file whose requests time out.
+    A file that the target refuses to deliver, while it delivers others, is treated like one with a bad sector. Any
+    other failed request raises `BucketError`, because it says nothing about a state. If `salvaging` is set, a file
+    whose requests time out is skipped, too.
     """
 
     def __init__(
@@ -68,7 +68,7 @@ class States:
 
     @property
     def rejected_newer(self) -> list[StateName]:
-        """Return the rejected names that follow the newest state. Each may stand for a later update."""
+        """Return the names that failed authentication and follow the newest valid state. Each may be a lost update."""
         return [name for name in self.rejected if self.newest is None or name > self.newest.name]
 
     @property
@@ -77,7 +77,10 @@ class States:
         return not self._unreadable.isdisjoint(self.rejected_newer)
 
     async def find_newest(self, cached: AuthenticState | None = None) -> None:
-        """Set `newest`. `list_states` has done this."""
+        """Find the last authentic state, and store it in `newest`. `cached` is a state that need not be read again.
+
+        `list_states` has already called this for the objects that it returns.
+        """
         for name in reversed(self._names):
             if cached and name == cached.name:
                 self.newest = cached
@@ -155,7 +158,10 @@ class States:
         return found[1] if found else None
 
     async def _fetch(self, name: StateName) -> tuple[TargetState, bytes] | None:
-        """Return a state and its sealed bytes. Its spare counts only while its own file exists and is damaged."""
+        """Download and authenticate a state, and return it with its encrypted bytes; None if that fails.
+
+        The spare copy is only used if the state's own file exists and is damaged.
+        """
         sealed = None
         self.corrected.discard(name)
         try:
@@ -180,7 +186,7 @@ class States:
         return None
 
     async def _read_spare(self, name: StateName, damaged: bytes | None) -> bytes | None:
-        """Return the spare of a state whose file has these `damaged` bytes, or is unreadable.
+        """Return the spare copy of a damaged state, or None. `damaged` is the file's content, or None if unreadable.
 
         A writer without parity may have used the name again, and left the spare of a deleted state. So a spare must
         have the size of the file, or begin with what is left of a truncated file.
@@ -258,7 +264,7 @@ class StateListing(Struct, frozen=True):
 
     @property
     def rejected_newer(self) -> list[StateName]:
-        """Return `States.rejected_newer` of all prefixes."""
+        """Return, for all prefixes, the names that failed authentication and follow the newest valid state."""
         return [name for states in (self.authentic | self.doubtful).values() for name in states.rejected_newer]
 
 
@@ -272,13 +278,14 @@ async def list_states(
     use_cache: bool = False,
     known: Collection[str] = (),
 ) -> StateListing:
-    """Return the states of all prefixes, or of those `among` some. This reads the newest state of each of them.
+    """List a target's state files by prefix, and read and authenticate the newest state of each prefix.
 
-    These states are noted in the `cache`. With `use_cache`, one that is there is not read again if its name is still
-    listed, so new damage to it is not noticed. `salvaging` is as for `States`.
+    `among` restricts the result to some prefixes. The newest states are stored in `cache`. If `use_cache` is set, a
+    cached state is not read again while its name is listed, so new damage to it goes unnoticed. If `salvaging` is set,
+    files whose requests time out are skipped.
 
-    `known` has the names of states that were there before. If a bucket that may lag does not list one of them, a read
-    decides whether it is gone.
+    `known` contains the names of states that existed before. If an eventually consistent service does not list one of
+    them, a read decides whether it is gone.
     """
     listing, listed = StateListing({}, {}), await _list_names(requests)
     unlisted = set(known if requests.may_lag else ()).difference(listed)

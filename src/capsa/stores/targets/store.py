@@ -1,7 +1,7 @@
-"""One computer's store on a target: the store in a bucket, for a bucket that is absent most of the time.
+"""One computer's block store on a target: a bucket store that is adapted to being disconnected most of the time.
 
-It does nothing by itself, so that a disk can sleep or be unplugged. Its user calls `compare` before it relies on it,
-and `flush` before it counts on what it wrote. Index, table and spool are in a folder of the home, and can be rebuilt.
+It has no periodic activity, so that a disk can sleep or be unplugged. Call `compare` before relying on its content, and
+`flush` before relying on a write. Its index, object table and spool are in the data directory, and can be rebuilt.
 """
 
 from __future__ import annotations
@@ -34,11 +34,11 @@ from capsa.stores.reserve import Reserve
 from capsa.stores.segments import SegmentStore
 
 _RESERVE_SIZE: Final = 64 * 1024
-"""The home's own store has a reserve already."""
+"""The local disk space that a target's store reserves. It is small, because the node's main store has a reserve."""
 _INDEX_CACHE_KIB: Final = 4096
 """The size of SQLite's cache for one index. It is small, because a process may have many target stores open."""
 _NO_BUDGET: Final = Budget(2**62, 2**62)
-"""Nothing is read or rewritten unasked, except to free space."""
+"""An unlimited maintenance budget. A target is only read or rewritten on request, or to free space."""
 
 
 class DiskFolder:
@@ -80,7 +80,7 @@ class DiskFolder:
 
 
 def remove_local_files(disk: Disk) -> None:
-    """Delete what a `TargetStore` that is not open keeps on a disk. On a lane."""
+    """Delete the local index, object table, spool and reserve of a closed `TargetStore`. This blocks."""
     for name in (TABLE_NAME, f"{FOLDER}/{INDEX_NAME}"):
         remove_index(disk, name)
     for name in (*(f"{SPOOL}/{segment}" for segment in disk.names(SPOOL)), f"{FOLDER}/reserve"):
@@ -89,18 +89,18 @@ def remove_local_files(disk: Disk) -> None:
 
 
 class TargetStore(BucketStore):
-    """Without `predecessors`, it only reads, and so may be the store of any computer.
+    """One computer's `BlockStore` on a backup target.
 
-    A block counts as damaged, and as missing, as soon as a read finds its bytes wrong, cut off, deleted or unreadable,
-    and until it is written again or reads well. A failed request never makes a block count as damaged.
+    A block counts as damaged and missing as soon as a read finds its bytes wrong, cut off, deleted or unreadable, and
+    until it is written again or reads correctly. A failed request never makes a block count as damaged.
 
-    An index that is rebuilt begins the bin's period again (`capsa.stores.tables.doubts`). If the last index was sound,
-    `doubted_at` is its `StoreStats.recovered`, and the period goes on as it did there.
-
-    A store that only reads ignores the markers of writers. With `checks_format`, it lists them all the same, and
-    refuses those of a newer capsa. That is for a store without a target's descriptor, which has the version.
-
-    `has_slow_requests` is that property of the target's `TargetKind`.
+    - `predecessors` are the lost nodes whose prefix this node may take over. If it is None, the store is read-only, and
+      may be that of any computer.
+    - `doubted_at` is the `StoreStats.recovered` of the previous index, if that was intact. It keeps a rebuild of the
+      index from restarting the bin's period (`capsa.stores.tables.doubts`).
+    - `checks_format` makes a read-only store list the writers' markers, and refuse those of a newer capsa. Use it where
+      no target descriptor gives the format version.
+    - `has_slow_requests` comes from the target's `TargetKind`, and gives read-ahead more memory.
     """
 
     def __init__(
@@ -135,7 +135,8 @@ class TargetStore(BucketStore):
             segment_size=segment_size,
             serving=False,
             read_only=predecessors is None,
-            settle_s=0.0,  # a second process of this home is found out by the states, before anything is deleted
+            # The target's states reveal a second process of this node before anything is deleted.
+            settle_s=0.0,
         )
         self.reserve = Reserve(disk, f"{FOLDER}/reserve", _RESERVE_SIZE)
         self._ranges = RangeReader(self.requests, segment_size, is_wide=has_slow_requests)
@@ -172,7 +173,10 @@ class TargetStore(BucketStore):
         self._unlisted_objects, self._listing_error = listing.unreadable, listing.error
 
     async def compare(self) -> None:
-        """As `BucketStore.compare`. A writer raises if an object was left out: it would take its blocks for lost."""
+        """List the target, add unknown objects to the store, and mark the blocks of lost objects as damaged.
+
+        A writable store raises if a new object could not be read, because it would otherwise treat its blocks as lost.
+        """
         await super().compare()
         if not self._read_only:
             self.check_fully_listed()
@@ -183,7 +187,7 @@ class TargetStore(BucketStore):
             raise fresh(self._listing_error)
 
     async def get(self, block: BlockId) -> Buffer:
-        """As `BlockStore.get`. A damaged block is read again, because this may be its only copy."""
+        """Return a block's bytes. A block that is marked as damaged is tried again, since this may be its only copy."""
         is_damaged = await self._read(self._reading.index.damaged_among, [block])
         if is_damaged and (data := await self._inspection.reread(block)) is not None:
             return data
@@ -213,7 +217,9 @@ class TargetStore(BucketStore):
         return await SegmentStore._confirmed(self, find)
 
     async def spent_parts(self, digests: Sequence[bytes]) -> list[bytes]:
-        """Return those of some claim parts that compaction may drop: they keep nothing, and have no block here."""
+        """Return the digests of the given claim parts that compaction may drop, because they protect nothing any
+        more.
+        """
         return await self._read(self._reading.index.spent_parts, digests, 0)
 
     async def flush(self) -> None:
@@ -235,7 +241,9 @@ class TargetStore(BucketStore):
         await self._inspection.check_again(with_damaged=False)
 
     async def salvage_again(self) -> None:
-        """Try again to read all that was unreadable or damaged before the store was opened, as over a bad cable."""
+        """Retry all data that was marked as unreadable or damaged before the store was opened, such as by a bad
+        cable.
+        """
         await self._inspection.check_again(with_damaged=True, skipping=self.skipped_objects)
         self._context.damaged_objects.update(await self.partial_objects())
 
@@ -248,13 +256,16 @@ class TargetStore(BucketStore):
         return await self._context.run(Lane.CARE, find)
 
     async def object_names(self, position: int = 0, following: int = 0) -> list[ObjectName]:
-        """Return the objects from one position of a scrub up to the `following` one. As there, 0 is either end."""
+        """Return the names of the objects between two scrub positions. 0 stands for the start or the end."""
         count = following - position if following else sys.maxsize
         objects = await self._context.run(Lane.CARE, self._table.starting_at, position, count)
         return [one.name for one in objects if not following or one.number < following]
 
     async def check_object(self, name: ObjectName, must_move: Callable[[Record], bool]) -> None:
-        """Give up the damaged blocks of an object, and write its claims and the blocks that `must_move` again."""
+        """Verify an object, mark its damaged blocks, and copy its claims and selected blocks into a new object.
+
+        `must_move` selects the intact blocks to copy.
+        """
         for stored in await self._context.run(Lane.CARE, self._table.between, str(name)[:-1], str(name)):
             await self._inspection.check(stored, must_move=must_move)
         await self.flush()

@@ -1,4 +1,4 @@
-"""Let the home's store count the blocks that are only on a target as its own, and read them from there.
+"""Let the local store treat blocks that exist only on a target as its own, and read them from there.
 
 So a backup without a local copy, and a computer that was recovered from a target, work as any other: files are
 deduplicated, counted, restored and sent to new members. Only reading needs the disk to be plugged in.
@@ -24,7 +24,7 @@ R = TypeVar("R")
 
 TABLE_NAME: Final = "targets.db"
 NOWHERE: Final = ""
-"""In place of a target's id: the block is to leave this disk, but no target has it yet."""
+"""The placeholder target id of a block whose local copy is to be dropped, but that no target has yet."""
 _AT_ONCE: Final = 4096
 _SCHEMA: Final = """
 CREATE TABLE IF NOT EXISTS places(block BLOB, target TEXT, size INTEGER NOT NULL, PRIMARY KEY(block, target))
@@ -45,7 +45,7 @@ class PlaceTable:
         self._workers = workers
         self._connection: apsw.Connection | None = None
         self.has_changed = False
-        """Whether rows were written since this was cleared."""
+        """Whether rows were written since a caller last reset this flag."""
 
     @property
     def exists(self) -> bool:
@@ -70,7 +70,7 @@ class PlaceTable:
         return self._connection
 
     async def find(self, blocks: Sequence[BlockId]) -> dict[BlockId, set[str]]:
-        """Return the ids of the targets of those blocks that are on any."""
+        """Map each of the given blocks that is on a target to the ids of its targets."""
         found: dict[BlockId, set[str]] = {}
         for block, target in await self._select(_FIND, apsw.carray(tuple(blocks))) if blocks else ():
             if target != NOWHERE:
@@ -78,11 +78,14 @@ class PlaceTable:
         return found
 
     async def absent_from(self, target: str, after: bytes, limit: int) -> dict[BlockId, int]:
-        """Return the next blocks, with their sizes, that are not known to be on a target."""
+        """Return up to `limit` recorded blocks after the id `after` that the given target lacks, with their sizes."""
         return dict(await self._select(_BY_BLOCK.format("NOT total(target = ?1)"), target, after, limit))
 
     async def only_on(self, target: str, after: bytes, limit: int, doubted: Collection[str] = ()) -> dict[BlockId, int]:
-        """Return the next blocks, with their sizes, that are on a target and on no other one but the `doubted`."""
+        """Return up to `limit` blocks after the id `after` that only the given target has, with their sizes.
+
+        Copies on the targets in `doubted` are disregarded.
+        """
         disregarded = apsw.carray((NOWHERE, *doubted))
         return dict(await self._select(_BY_BLOCK.format(_ONLY_ON), target, after, limit, disregarded))
 
@@ -136,17 +139,17 @@ class TargetTier(StoreWrapper):
         self._owner = owner
         self.places = places
         self.read: Callable[[BlockId, Collection[str]], Awaitable[Buffer]] | None = None
-        """Returns a block from one of these targets."""
+        """The callback that reads a block from any of the targets with the given ids."""
         self._only = ""
         self._disregarded = list[BlockId]()
 
     @property
     def sole_target(self) -> str:
-        """Return the id that `rely_only_on` was given; empty while all targets are relied on."""
+        """Return the id of the only target whose blocks count as present; empty while all targets count."""
         return self._only
 
     async def stop_relying(self, target: str, blocks: Sequence[BlockId]) -> bool:
-        """Note that a target lacks these blocks; return whether it took the place of the local copy of any.
+        """Record that a target has lost blocks, and return whether it had replaced the local copy of any of them.
 
         Such a block counts as damaged from now on, unless another target has it.
         """
@@ -168,7 +171,10 @@ class TargetTier(StoreWrapper):
         self._only, self._disregarded = "", []
 
     async def known_damaged(self) -> list[BlockId]:
-        """As `SegmentStore.known_damaged`."""
+        """Return the claimed blocks that the index lists as damaged, and that no target can supply.
+
+        After `rely_only_on`, the blocks that exist only on other targets are included.
+        """
         self._disregarded = await self.missing(self._disregarded) if self._disregarded else []
         return [*await self._on_no_target(await self._segments.known_damaged()), *self._disregarded]
 
@@ -202,7 +208,7 @@ class TargetTier(StoreWrapper):
         await self._segments.quarantine([block for block in blocks if block not in on_targets])
 
     async def present(self, blocks: Sequence[BlockId]) -> list[BlockId]:
-        """As `SegmentStore.present`."""
+        """Return the given blocks that are stored locally, or on a target."""
         here = set(await self._segments.present(blocks))
         here |= (await self._find([block for block in blocks if block not in here])).keys()
         return [block for block in blocks if block in here]
@@ -214,7 +220,7 @@ class TargetTier(StoreWrapper):
         return [block for block in blocks if block in here]
 
     async def only_on_targets(self, blocks: Sequence[BlockId]) -> dict[BlockId, set[str]]:
-        """Return the ids of the targets of those blocks that have no local copy."""
+        """Map each of the given blocks that is on a target, and has no local copy, to the ids of its targets."""
         found = await self.places.find(blocks)
         return {block: found[block] for block in await self._segments.missing(list(found))} if found else {}
 

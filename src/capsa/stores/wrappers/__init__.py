@@ -1,1 +1,1 @@
-"""Wrappers around a store: they pass on what they do not change."""
+"""Wrappers that each add one feature to any `BlockStore`: verification, space limits, or cancelling puts."""

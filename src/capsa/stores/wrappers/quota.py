@@ -1,6 +1,6 @@
-"""Limits on what a store accepts: a full disk refuses all blocks, a full capacity those of others.
+"""Store wrappers that refuse writes when the disk is full, or when the quota for other members is used up.
 
-A home stacks them: its own blocks go through a `SpaceGuard`, those of others through a `QuotaStore` around it.
+A node writes its own blocks through a `SpaceGuard`, and those of other members through a `QuotaStore` around it.
 """
 
 from __future__ import annotations
@@ -23,11 +23,11 @@ from capsa.stores.wrappers.base import StoreWrapper
 _LOOK_AGAIN_SECONDS: Final = 5.0
 _LOOK_AGAIN_SIZE: Final = 64 * 1024 * 1024
 _LOOK_AGAIN_SHARE: Final = 64
-"""A small disk is looked at whenever this part of it was taken: what the databases take is not counted meanwhile."""
+"""Free space is measured again after writing the disk's size divided by this, as database growth is not counted."""
 
 
 class Space(Protocol):
-    """A disk, or a store that speaks for its own."""
+    """A disk or a store that can report its free space."""
 
     def space(self) -> tuple[int, int]:
         """Return free and total bytes."""
@@ -35,11 +35,13 @@ class Space(Protocol):
 
 
 class SpaceGuard(StoreWrapper):
-    """Refuses puts with `NoSpaceError` once only `Margin.FULL` is free, and at `Margin.LAST` the claims and releases
-    of owners other than `own`; everything else goes on in what is left.
+    """A store wrapper that keeps a margin of disk space free, by refusing writes with `NoSpaceError`.
 
-    The disk is looked at every 5 s or 64 MiB (small disks: a 64th), so the bound is overrun by about that. What
-    `spare` says, bytes that the store has taken and not written to yet, counts as free.
+    Puts are refused once only `Margin.FULL` is free. At `Margin.LAST`, the claims and releases of owners other than
+    `own` are refused, too. All other operations may use the remaining space.
+
+    Free space is measured every 5 s or 64 MiB (a 64th of a small disk), so the margin can be overrun by about that
+    much. `spare` returns the store's unused preallocated bytes, which count as free.
     """
 
     def __init__(
@@ -58,12 +60,12 @@ class SpaceGuard(StoreWrapper):
 
     @property
     def full(self) -> bool:
-        """Whether nodes should choose others for new blocks: set at `Margin.FULL`, and cleared at `Margin.TIGHT`."""
+        """Whether the disk is too full to be offered new blocks. It is set at `Margin.FULL`, until `Margin.TIGHT`."""
         return self._full
 
     @property
     def free(self) -> int:
-        """Bytes free on the disk, as last looked."""
+        """Return the disk's free bytes at the last measurement."""
         return self._free
 
     async def room_to_spare(self, margin: Margin = Margin.TIGHT) -> int:
@@ -100,7 +102,7 @@ class SpaceGuard(StoreWrapper):
         await self._inner.release(note)
 
     async def _take(self, size: int, margin: Margin) -> None:
-        """Count what is about to be written; `NoSpaceError` if no more than `margin` would stay free."""
+        """Account for a write of `size` bytes, or raise `NoSpaceError` if no more than `margin` would stay free."""
         now = asyncio.get_running_loop().time()
         look_again = min(_LOOK_AGAIN_SIZE, self._total // _LOOK_AGAIN_SHARE)
         if self._looked is None or now - self._looked > _LOOK_AGAIN_SECONDS or self._taken > look_again:
@@ -119,7 +121,7 @@ class SpaceGuard(StoreWrapper):
         return self._free - self._taken - size > margin.size_on(self._total)
 
     async def look(self) -> None:
-        """Look at the disk now; `DiskError` if it does not say."""
+        """Measure the disk's free space now. Raises `DiskError` if that fails."""
         try:
             free, self._total = await self._workers.run(Lane.READ, self._disk.space)
         except OSError as error:
@@ -134,10 +136,10 @@ class SpaceGuard(StoreWrapper):
 
 
 class QuotaStore(StoreWrapper):
-    """Refuses puts and claims with `NoSpaceError` beyond `capacity` bytes of what is kept for others than `own`.
+    """A store wrapper that limits the data of owners other than `own` to `capacity` bytes, with `NoSpaceError`.
 
-    That is their blocks and their claim parts. A block that `own` has not claimed yet counts as others'. Usage grows by
-    what is put and claimed, as if it were new, and is measured again before anything is refused.
+    Both blocks and claim parts count, and so does a block that the local owner has not claimed yet. Each write is added
+    to the usage as if it were new, and the real usage is measured before anything is refused.
     """
 
     def __init__(self, inner: BlockStore, *, own: OwnerId, capacity: int) -> None:
@@ -150,7 +152,7 @@ class QuotaStore(StoreWrapper):
 
     @property
     def used(self) -> int:
-        """Bytes kept for others, or a little more."""
+        """Return the bytes that are stored for other members. This may be a slight overestimate."""
         return self._used
 
     async def open(self) -> None:
@@ -180,7 +182,10 @@ class QuotaStore(StoreWrapper):
 
     @contextmanager
     def _reserved(self, size: int) -> Iterator[None]:
-        """Count what is written inside, while it is on its way and once it is there; `NoSpaceError` beyond capacity."""
+        """Charge `size` bytes to the quota for the write in the body, or raise `NoSpaceError`.
+
+        A failure is refunded.
+        """
         if not self._fits(size):
             raise NoSpaceError("This node has reached its capacity for others.", "Store it on another node.")
         self._used += size
@@ -195,7 +200,7 @@ class QuotaStore(StoreWrapper):
             self._coming -= size
 
     async def measure(self) -> None:
-        """Ask the store, and add what is on its way there, which the store may not know of yet."""
+        """Recompute the usage from the store's statistics, plus the writes that are still in progress."""
         coming, begun = self._coming, self._begun
         stats = await self._inner.stats(self._own)
         self._used = stats.size_bytes + stats.parts_size_bytes + coming + self._begun - begun

@@ -11,7 +11,7 @@ from capsa.stores.wrappers.base import StoreWrapper
 
 
 class VerifyingStore(StoreWrapper):
-    """Refuses wrong blocks, and never returns one.
+    """A store wrapper that checks each block's hash against its id, both when it is put and when it is read.
 
     `put` raises `IntegrityError` with the first wrong id, and stores nothing of the call. `get` raises it for a block
     whose stored bytes are wrong, and quarantines the block, so that it can be put again. It reads such a block twice
@@ -44,7 +44,7 @@ class VerifyingStore(StoreWrapper):
 
 
 def check(blocks: Sequence[tuple[BlockId, Buffer]]) -> None:
-    """Raise `IntegrityError` for the first block that is not what its id says."""
+    """Raise `IntegrityError` for the first block whose hash does not match its id."""
     for block, data in blocks:
         if block_id(data) != block:
             raise IntegrityError(f"Block {format_block_id(block)} is damaged.", "Fetch it from another holder.")

@@ -68,7 +68,7 @@ class Exchange:
 
 
 class Http2Client:
-    """One connection, which works while `run` runs. A failure is never raised: it ends exchanges as incomplete.
+    """The client side of one HTTP/2 connection, driven by `run`. Failures are not raised, but end the exchanges.
 
     `write` need not wait for the server, because flow control limits the bytes that are under way.
     """
@@ -85,7 +85,7 @@ class Http2Client:
         """The bytes of bodies that have arrived since the last window update."""
         self._changed = asyncio.Event()
         self._turn = asyncio.Lock()
-        """Makes uploads take turns. Otherwise the first one would take the whole window each time that it opens."""
+        """The lock that makes uploads alternate. Otherwise, the first upload would always take the whole window."""
         self.is_closed = False
         self.heard_at: float | None = None
         """The loop's time when the server last sent anything; None until it has."""
@@ -152,7 +152,10 @@ class Http2Client:
         await self._wait_until(exchange, lambda: exchange.wants_body)
 
     def end(self, exchange: Exchange, *, is_reset: bool = False) -> None:
-        """End an exchange, and cancel its request unless that is finished or the stream `is_reset` by the server."""
+        """End an exchange, and cancel its request if that is unfinished.
+
+        `is_reset` says that the server has reset it.
+        """
         if self._exchanges.pop(exchange.stream, None):
             if not (is_reset or (exchange.is_sent and exchange.is_complete)):
                 self._send(_RST_STREAM, 0, exchange.stream, _NUMBER.pack(_CANCEL))

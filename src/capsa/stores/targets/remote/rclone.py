@@ -25,7 +25,7 @@ from capsa.stores.targets.remote.rclone_log import CHECK_HINT
 from capsa.stores.targets.remote.rclone_process import RcloneProcess, Request, Response, StartChild
 
 _AT_ONCE: Final = 16
-"""The most requests that are under way. For many backends, rclone opens a connection for each of them."""
+"""The maximum number of concurrent requests. For many backends, rclone opens a connection for each of them."""
 _LISTING_HEADERS: Final = {"accept": "application/vnd.x.restic.rest.v2"}
 _LISTING_SIZE_MAX: Final = 128 * 1024 * 1024
 _SIZE: Final = re.compile(rb"\d{1,18}")
@@ -87,13 +87,13 @@ class RcloneRemote:
 
 
 class RcloneBucket:
-    """The files below a `folder` of a remote. If that folder is gone, the methods raise `RemoteAbsentError`."""
+    """A `Bucket` for a folder of an rclone remote. If the folder is gone, the methods raise `RemoteAbsentError`."""
 
     page_size = 1_000_000
-    """rclone always lists a whole folder, so each further page would repeat the listing."""
+    """The number of objects per listing page. It is huge, because rclone lists the whole folder for each page."""
     billed_days_min = 0
     may_lag = True
-    """This makes `Requests` read each upload back. rclone itself checks nothing after an upload."""
+    """Marks the bucket as eventually consistent, so that `Requests` reads each upload back, which rclone does not."""
 
     def __init__(self, remote: RcloneRemote, folder: str) -> None:
         self.location = f"{remote.location}/{folder}"

@@ -102,7 +102,7 @@ class RcloneLog:
         self._last_messages = deque[str](maxlen=_LAST_MESSAGES)
 
     def add_line(self, data: bytes) -> None:
-        """Take one line of rclone's stderr."""
+        """Parse one line of rclone's stderr, and pass the cause of a failure to the request that waits for it."""
         try:
             line = msgspec.json.decode(data, type=_Line)
         except (ValueError, RecursionError):  # the first lines, and fatal errors of older versions, are plain text

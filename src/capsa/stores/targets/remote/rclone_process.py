@@ -218,7 +218,10 @@ class RcloneProcess:
                 self._kill()
 
     def _seems_hung(self, began: float) -> bool:
-        """Whether to replace the process, now that the caller has given up a request that `began` at that time."""
+        """Whether rclone has been silent for too long.
+
+        `began` is the start time of a request that was just cancelled.
+        """
         if self._client.heard_at is None:
             return loop_time() - self._started_at >= _START_SECONDS
         # rclone is also silent while it sends a large buffered chunk over a slow connection.

@@ -47,9 +47,9 @@ from capsa.stores.targets.remote.sftp.session import SERVER_HINT, Session, Start
 from capsa.stores.targets.remote.sftp.ssh import start_ssh
 
 _CALLS_AT_ONCE: Final = 32
-"""Each call holds a handle or two, of which a server has a limited number."""
+"""The maximum number of concurrent bucket calls. Each holds one or two of the server's limited file handles."""
 _SPARE_SIZE: Final = 1 << 20
-"""A file system can refuse a write while it still reports about this much free space."""
+"""The free space that still counts as a full disk, since a file system may refuse writes before it reports 0."""
 _FULL: Final = re.compile(r"no space|quota|disk (is )?full|space limit", re.IGNORECASE)
 
 
@@ -74,7 +74,7 @@ class SftpRemote:
 
     @asynccontextmanager
     async def connected(self) -> AsyncIterator[Session]:
-        """Yield the session, after a login if there is none. A `StatusError` leaves the context as a `BucketError`."""
+        """Yield the SFTP session, logging in first if needed. A `StatusError` in the body becomes a `BucketError`."""
         if self._session and self._session.has_ended:
             await self.close()
         session = self._session = self._session or Session(self.location, self._start)
@@ -87,8 +87,9 @@ class SftpRemote:
 
 
 class SftpBucket:
-    """The files below a `folder` of a location. That folder is never created: without it, all methods raise
-    `RemoteAbsentError`.
+    """A `Bucket` whose objects are the files below a folder on an SFTP server.
+
+    That folder is never created. If it is missing, all methods raise `RemoteAbsentError`.
     """
 
     page_size = 100_000

@@ -78,7 +78,10 @@ def _closing(session: Session, opening: Pending) -> Iterator[Pending]:
 
 
 def _when_done(pending: Pending, action: Callable[[Pending], None]) -> None:
-    """Act at once if possible, so that the action's requests are sent before the caller's next ones."""
+    """Call `action` once a reply has arrived.
+
+    If it is already there, the call is immediate, so that the action's requests are sent before the caller's next ones.
+    """
     if pending.done():
         action(pending)
     else:

@@ -93,7 +93,7 @@ class Handle(Struct, frozen=True):
 
 
 class Attributes(Struct, frozen=True):
-    """What the server tells about a file."""
+    """The size and type of a file, as the SFTP server reports them."""
 
     size: int | None
     """The size in bytes; None if the server has left it out."""
@@ -110,13 +110,13 @@ class Attributes(Struct, frozen=True):
 
 
 class Names(Struct, frozen=True):
-    """Some entries of a folder."""
+    """The reply to a READDIR request: the next entries of a folder, with their attributes."""
 
     entries: list[tuple[str, Attributes]]
 
 
 class Space(Struct, frozen=True):
-    """The reply to `STATVFS`."""
+    """The state of the server's file system, from the reply to a `STATVFS` request."""
 
     free_bytes: int | None
     """The space that the account may use; 0 if no inode is left, and None if the file system reports no size."""
@@ -124,7 +124,7 @@ class Space(Struct, frozen=True):
 
 
 class Limits(Struct, frozen=True):
-    """The reply to `LIMITS`."""
+    """The largest reads and writes that the server accepts, from the reply to a `LIMITS` request."""
 
     read_size: int
     """The most data in one read; 0 if the server does not say."""
@@ -199,7 +199,7 @@ class Decoder:
 
 
 class _Fields:
-    """The part of a packet that has not been read yet."""
+    """A cursor that reads the fields of one SFTP packet in order."""
 
     def __init__(self, packet: bytearray) -> None:
         self.rest = memoryview(packet)

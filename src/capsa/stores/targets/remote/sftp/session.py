@@ -34,8 +34,10 @@ Pending: TypeAlias = asyncio.Future[Reply | None]
 Starter: TypeAlias = Callable[[SftpLocation], Awaitable[Child]]
 
 SILENCE_SECONDS: Final = 40.0
-"""A session counts as hung if the server owes a reply, and sends nothing for so long. That is long enough for disks to
-spin up, and short enough for the last attempt of `Requests` to get a new session."""
+"""How long the server may stay silent while a reply is outstanding, before the session counts as hung.
+
+That is long enough for disks to spin up, and short enough for the last attempt of `Requests` to get a new session.
+"""
 SERVER_HINT: Final = "Check the server's log, and that the program sftp works with this account."
 _CLOSE_SECONDS: Final = 2.0
 _READ_SIZE: Final = 1 << 20
@@ -50,7 +52,7 @@ class StatusError(Exception):
 
 
 class Session:
-    """Logs in at once, and serves until it is closed, or its connection is lost or hangs.
+    """An SFTP session over one ssh process. It logs in at once, and lasts until it is closed, lost or hung.
 
     Sending never waits. So a cancelled caller cannot leave half a packet behind, and can still send the requests that
     clean up after it. Callers limit their data with `uploads` and `downloads`.
@@ -99,7 +101,7 @@ class Session:
         _ = self.send(kind, *fields)
 
     async def reply(self, pending: Pending) -> Reply:
-        """Wait for any reply. Raises `BucketError` if the session ends first."""
+        """Wait for a request's reply, even an error status. Raises `BucketError` if the session ends first."""
         if (reply := await shielded(pending)) is None:
             raise fresh(self._failure)
         return reply

@@ -39,7 +39,7 @@ _OPTIONS: Final = (
 )
 """The settings that override the user's configuration."""
 _NO_DIALOGS: Final = {"SSH_ASKPASS_REQUIRE": "never", "SSH_ASKPASS": None, "DISPLAY": None}
-"""The second ssh that ProxyJump starts does not get `_OPTIONS`, and would ask for a password in a window."""
+"""Environment changes that prevent password dialogs. The ssh that ProxyJump starts does not get `_OPTIONS`."""
 _UNREACHABLE: Final = re.compile(
     r"(?:connect to host \S+ port \d+: |Could not resolve hostname \S+: |open failed: connect failed: "
     r"|(?=Connection timed out during banner exchange))(.+)"

@@ -12,11 +12,11 @@ _DELAY_SECONDS: Final = 1.0
 _CHUNKS_IN_WINDOW: Final = 16
 _SIZE_MIN: Final = 128 * 1024
 _SIZE_MAX: Final = 4 * 1024 * 1024
-"""Twice the window of an OpenSSH channel, so that ssh never waits for capsa."""
+"""The largest window in bytes. It is twice that of an OpenSSH channel, so that ssh never waits for capsa."""
 
 
 class Window:
-    """Admits as much data as the connection carries in about a second.
+    """An adaptive flow-control window that limits the data in flight to about one second's worth.
 
     All requests share one stream. With a fixed window that is large enough for a fast connection, a small request on a
     slow connection would wait behind megabytes of an upload, and exceed its time limit.
@@ -35,11 +35,11 @@ class Window:
         return min(self.chunk_size_max, max(CHUNK_SIZE, int(self._size) // _CHUNKS_IN_WINDOW))
 
     async def wait_for_room(self, previous: asyncio.Future[Any]) -> None:
-        """Wait for room, or for the reply to the caller's `previous` request, so that no transfer starves."""
+        """Wait until the window has space or the caller's previous request is answered, so that no transfer starves."""
         await self._freed.until(lambda: self._used < self._size or previous.done())
 
     def occupy(self, size: int, reply: asyncio.Future[Any]) -> None:
-        """Count `size` bytes until the reply to their request has come, and learn from how long that takes."""
+        """Count `size` bytes as in flight until `reply` arrives, and then adapt the window to the measured delay."""
         self._used += size
         queued, sent_at = self._used, loop_time()
 
