@@ -28,7 +28,7 @@ from capsa.runtime import concurrently, loop_time
 COMMAND_SECONDS: Final = 10.0
 """The longest time by which maintenance delays the end of a command. The next command continues the work."""
 _SCRUB_SECONDS: Final = 2.0
-"""How long a command reads the store again, once a day."""
+"""The time that a command spends on scrubbing the block store once a day, if no node is running."""
 _MAINTAINED: Final = "maintained"
 _MAINTAINED_SIZE_MAX: Final = 256
 
@@ -41,11 +41,13 @@ class _Maintained(Struct, frozen=True, array_like=True):
     collected: int = 0
     """When the expired blocks were deleted from the bin, and the store was compacted."""
     scrubbed: int = 0
-    """When a part of the store was read again."""
+    """When a part of the block store was last scrubbed."""
 
 
 class Maintenance(Component):
-    """The components that bound what the store takes, and keep what it has intact."""
+    """Creates and runs the components that maintain the block store: quotas, garbage collection, scrubbing and
+    repair.
+    """
 
     def __init__(self, context: NodeContext, peers: PeerStack, replication: ReplicationStack) -> None:
         super().__init__(context)
@@ -105,11 +107,11 @@ class Maintenance(Component):
             await self._repairer.mend()
 
     async def _may_collect(self) -> bool:
-        """Whether the store knows all claims. Only a running node fetches the lost ones from other nodes."""
+        """Whether garbage collection is safe, because no lost claims still have to be fetched by a running node."""
         return not (self._peers.members.others() and await self.refiller.is_due())
 
     async def _tell_of_losses(self) -> None:
-        """End all sessions when files of the store are lost: with the next one, a home asks for proof of its copies."""
+        """Reconnect to all peers whenever files of the block store are lost, which makes owners audit their copies."""
         while True:
             await self._segments.lost_files.wait()
             self._segments.lost_files.clear()

@@ -17,7 +17,7 @@ _OWN = "this home"
 
 
 class NodeObserver(Component):
-    """Looks at the node's components; it asks no other node, and reads next to nothing from the disk."""
+    """Collects the node's state for the event log, without network requests and with almost no disk reads."""
 
     def __init__(
         self,
@@ -34,7 +34,7 @@ class NodeObserver(Component):
         self._targets = targets
 
     async def look(self) -> Observation:
-        """Return how things are now."""
+        """Return the current state of the peers, the block store, the repairs and the removable target disks."""
         scrub = await self._maintenance.scrubber.progress()
         finished = 0 if scrub.under_way else scrub.finished
         failure, members = self._storage.segments.failure, self._peers.members

@@ -250,14 +250,14 @@ class PeerHandlers(Component):
         return HeldWhole(tuple(proofs[block] for block in read), indexes), ()
 
     async def _held(self, blocks: Sequence[BlockId]) -> set[BlockId]:
-        """Return those of the blocks that stay here: their claims are not released, or still retained."""
+        """Return the given blocks that this node will keep: claimed or retained, and not about to be moved away."""
         held = set(await self._store.claimed(blocks))
         if others := [block for block in blocks if block not in held]:
             held.update(await self._storage.segments.retained(others))
         return {block for block in held - self._offloader.in_doubt if not self._rebalancer.is_leaving(block)}
 
     async def _prove(self, block: BlockId, nonce: bytes) -> bytes:
-        """Return a proof; empty if the block turns out to be lost, so that the request's other blocks still count."""
+        """Return a block's proof of storage, or empty bytes if it is lost, so that the rest of the request succeeds."""
         try:
             sample, length = await self._store.sample(block, sample_offset(nonce, block), SAMPLE_SIZE)
         except (IntegrityError, NotFoundError):
@@ -275,7 +275,8 @@ class PeerHandlers(Component):
             raise ProtocolError("A claim names blocks that its part does not have.")
         asked = [part.ids[index] for index in message.indexes]
         if self._pause.reason is not None and await self._store.missing(asked):
-            self._pause.check_accepts()  # here already, so that the blocks are not sent in vain
+            # Refuse at this early point, so that the blocks are not uploaded in vain.
+            self._pause.check_accepts()
         try:
             await self._limits.check_claim(part, asked)
             await self._guests.claim(part)

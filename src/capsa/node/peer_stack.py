@@ -1,4 +1,4 @@
-"""Put together what talks to other members: sessions, lists of members, clocks, and the way into the network."""
+"""Assemble the components that communicate with other nodes: sessions, membership, gossip, clocks and admission."""
 
 from __future__ import annotations
 

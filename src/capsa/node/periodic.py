@@ -50,7 +50,7 @@ class PeriodicWorker:
     def __init__(
         self, job: Callable[[], Awaitable[None]], *, pause: float | None, log: logging.Logger, failure: str
     ) -> None:
-        """`failure` begins the line that `log` gets when the job raises a `CapsaError`."""
+        """Create a worker for a job. `failure` is the prefix of the warning that is logged if the job fails."""
         self.pause = pause
         """Seconds from the end of one run to the next, or None to run only when woken; the job may change it."""
         self._job = job

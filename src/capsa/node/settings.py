@@ -29,48 +29,50 @@ RELAY = 32
 
 
 class Timing(Struct, frozen=True):
-    """Seconds."""
+    """The intervals and timeouts of a node, all in seconds."""
 
     tick: float = 0.5
-    """Between looks at the membership table."""
+    """The interval at which the failure detector and the jobs that watch other nodes run."""
     sync: float = 5.0
-    """Between exchanges of peer lists with a random connected peer."""
+    """The interval between gossip exchanges with a random connected peer."""
     dial_retry: float = 1.0
-    """Before an address that did not answer is tried again; doubles up to `dial_retry_max`."""
+    """The initial delay before an unanswered address is dialled again. It doubles up to `dial_retry_max`."""
     dial_retry_max: float = 30.0
     replicate: float = 10.0
-    """Between attempts to make missing copies and to hand on releases, when no event brings one about."""
+    """The interval between attempts to make missing copies and deliver releases, unless an event triggers one
+    sooner.
+    """
     cheaper: float = 60.0
-    """Before a node on a costly route is tried at cheaper addresses of its own; doubles up to `cheaper_max`."""
+    """The initial delay before a cheaper route to a connected node is tried. It doubles up to `cheaper_max`."""
     cheaper_max: float = 3600.0
     transfer: float = 30.0
-    """For one request that carries blocks."""
+    """The timeout for a request that transfers blocks."""
     ask: float = 10.0
-    """For one small request."""
+    """The timeout for a small request."""
     hedge: float = 2.0
-    """Before a holder that stays silent is joined by the next."""
+    """How long a download waits for a holder before it also asks the next holder."""
     announce: float = 60.0
-    """Between looks at whether this node's record is still true."""
+    """The interval between checks whether this node's announced addresses and free space have changed."""
     pending: float = 7 * 24 * 3600.0
-    """After which a put that was never finished is released."""
+    """The age at which the claims of an unfinished put are released."""
     collect: float = 3600.0
-    """Between looks at what nothing keeps any more."""
+    """The interval between garbage collections."""
     bin: float = BIN_SECONDS
-    """How long that lies in the bin before it is discarded."""
+    """How long unclaimed blocks stay in the bin before they are deleted."""
     former: float = KEPT_SECONDS
     """How long the claims of an owner who is no longer a member are kept."""
     scrub: float = PERIOD_SECONDS
-    """Within which every block is read again."""
+    """The period within which the scrubber reads and verifies every stored block once."""
     repair_after: float = REPAIR_AFTER_SECONDS
-    """After which the copies on a node that does not answer count no more, and are made on others."""
+    """How long a node may be offline before its copies stop counting, and are replaced on other nodes."""
     confirm: float = 3600.0
-    """Between questions to each holder whether it still has this home's blocks, when nothing else brings one about."""
+    """The interval between audits of each holder, unless an event triggers one sooner."""
     confirm_returned: float = 30.0
-    """Between such questions to one that comes and goes."""
+    """The minimum interval between audits of a holder that keeps reconnecting."""
     mend: float = 60.0
-    """Between looks at what is damaged, when no event brings one about."""
+    """The interval between attempts to repair damaged local blocks, unless an event triggers one sooner."""
     probe: float = 15.0
-    """Between looks at the battery, and at whether the connection is metered."""
+    """The interval between checks of the battery, and of whether the connection is metered."""
 
     @property
     def bin_days(self) -> int:
@@ -79,7 +81,7 @@ class Timing(Struct, frozen=True):
 
 @dataclass(frozen=True, slots=True, repr=False)
 class NodeConfig:
-    """What one node is told at start. `serving` is false for a command that runs without `up`."""
+    """The identity and settings with which a node is started."""
 
     network: NetworkId
     secret: bytes
@@ -88,29 +90,30 @@ class NodeConfig:
     name: str = ""
     listen: tuple[str, ...] = ()
     hosts: Callable[[], tuple[str, ...]] = lambda: ("127.0.0.1",)
-    """Returns what to tell others now where an address to listen on names all interfaces."""
+    """Returns the current IP addresses to announce in place of a wildcard listening address."""
     advertise: tuple[str, ...] | None = None
-    """What to tell others in place of all addresses listened on: a router's port, a public name; empty for none."""
+    """The addresses to announce instead of the listening addresses, such as a public name. Empty announces none."""
     router: str | None = None
-    """The identity of the router that may forward the port, empty if there was none to allow; None asks no router."""
+    """The identity of the router on which the port may be mapped; empty if none was found, None to disable mapping."""
     public_host: str = ""
     """A name that follows the router's address (dynamic DNS), to tell others besides the addresses."""
     bootstrap: tuple[str, ...] = ()
-    """Addresses of members: those given now, and those that the home was made with."""
+    """The addresses for finding the network: those given for this run, and those saved in the data directory."""
     named: tuple[str, ...] = ()
-    """Those of them that were given now: they are dialled even while others are connected."""
+    """The bootstrap addresses that were given for this run. They are dialled even while other nodes are connected."""
     capacity: int = 0
-    """At the start; `Storage.capacity` is the present one."""
+    """The bytes offered to other owners at startup. `Storage.capacity` has the current value."""
     owner_limit: int | str | None = None
     """Most bytes kept for one other owner, or a share as `parse_limit` returns it; None for a fair share."""
     zone: str = ""
     relay: int = 0
     """Most connections between others that this node passes on at once."""
     version: str = ""
-    """The build of capsa that runs, for its owner."""
+    """The version of capsa that is running, as reported to local commands."""
     serving: bool = True
+    """True for a node that `capsa up` started; False for a temporary node that runs inside a command."""
     read_only: bool = False
-    """Whether commands that would change something are refused: the home's disk cannot be written."""
+    """Whether the data directory's disk is read-only, so that modifying commands are refused."""
     control: str | None = None
     credentials: tuple[bytes, ...] = ()
     segment_size: int = SEGMENT_SIZE
@@ -120,13 +123,13 @@ class NodeConfig:
     uplink_period: int = PERIOD_SIZE
     batch_rate: int = BATCH_RATE
     page_size: int = PAGE_BLOCK_SIZE_MAX
-    """Bytes of the largest page of a file, as a block: offloading leaves those at home."""
+    """The maximum size in bytes of a block with a file's tree page. Offloading keeps blocks up to this size locally."""
     has_page_allowance: bool = True
     """Whether catalog pages are taken beyond the limits. Without that, a simulated node acts like one of 0.2.0."""
     repair_share: float = REPAIR_PERCENT / 100
-    """The part of the time in which the line may be used to make lost copies again."""
+    """The fraction of the time during which background repairs may use the network."""
     packs: bool | None = None
-    """Whether commands write packs; None: once all who are to read them can."""
+    """Whether commands write packs. None enables packs once all nodes that must read them support them."""
     pause_rules: PauseRules = field(default_factory=PauseRules)
     timing: Timing = field(default_factory=Timing)
 

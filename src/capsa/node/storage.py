@@ -30,7 +30,7 @@ if TYPE_CHECKING:
 
 
 class Storage:
-    """The views of one store, each with more bounds than the one before."""
+    """A node's open databases and block store, with wrappers of that store that enforce increasingly strict limits."""
 
     def __init__(
         self, config: NodeConfig, *, state: State, segments: SegmentStore, disk: Disk, workers: Workers
@@ -39,29 +39,29 @@ class Storage:
         self.capacity = config.capacity
         """Most bytes kept for other owners; see `resize`."""
         self.copy_rule: Callable[[bytes], CopyRule] = lambda owner: CopyRule()
-        """Returns an owner's rule, once the members are known."""
+        """Returns an owner's setting for the number of copies; the default until the membership has been loaded."""
         self.state = state
         self.pieces = PieceTable(disk)
         self.segments = segments
         self.bucket: BucketStore | None = None
-        """The same, if they lie in a bucket."""
+        """The same store as `segments` if the blocks are kept in a bucket, and None otherwise."""
         self.disk = disk
         self.tier = TargetTier(segments, PlaceTable(disk, workers), config.owner)
-        """Also has the owner's blocks that are only on targets."""
+        """The view of the block store that also includes the owner's blocks that are stored only on targets."""
         self.records = VerifyingStore(self.tier)
-        """Bounded by the disk alone: for what must not be lost."""
+        """The view of the block store that is limited only by the disk, for metadata that must not be lost."""
         self.store = SpaceGuard(
             self.records, own=config.owner, disk=segments, workers=workers, spare=lambda: segments.spare
         )
-        """Refuses blocks when the disk is nearly full."""
+        """The view of the block store that refuses blocks when the disk is nearly full."""
         self.puts = AbandoningStore(self.store)
-        """Refuses blocks of cancelled puts, too."""
+        """The view of the block store that also refuses the blocks of cancelled puts."""
         self.guests = QuotaStore(self.puts, own=config.owner, capacity=config.capacity)
-        """Refuses other owners' blocks beyond the capacity, too."""
+        """The view of the block store that also refuses other owners' blocks beyond the offered capacity."""
         self.was_empty = False
         """Whether the store had no block when it was opened."""
         self.released = asyncio.Event()
-        """Set when the store keeps a release: there may be something to collect."""
+        """Set when a claim has been released, to wake the garbage collector."""
         self.offloading = asyncio.Lock()
         """Held while offloaded blocks are deleted, and while a claim begins to count the copy in this store."""
 
@@ -78,9 +78,10 @@ class Storage:
         bucket: Bucket | None = None,
         rebuilding: bool = False,
     ) -> AsyncIterator[Storage]:
-        """Open a home's storage, and close it with the context; raises as `State.open`, and as the store does.
+        """Open a data directory's databases and block store for the duration of the context.
 
-        With a `bucket`, the store lies there; `rebuilding` makes its index anew.
+        If `bucket` is given, the blocks are stored there, and `rebuilding` rebuilds their index. Raises the errors of
+        `State.open` and of the store.
         """
 
         async def predecessors() -> frozenset[NodeId]:
@@ -119,7 +120,8 @@ class Storage:
 
         def open_state() -> State:
             state = segments.reserve.retrying(State.open, disk)
-            segments.pins.pin_database(STATE_NAME)  # a home without it does not start, whatever its store holds
+            # The node cannot start without this database, whatever its block store holds.
+            segments.pins.pin_database(STATE_NAME)
             return state
 
         state = await workers.run(Lane.DISK, open_state)
@@ -155,7 +157,7 @@ class Storage:
 
     @property
     def own_rule(self) -> CopyRule:
-        """Return the rule of this node's owner."""
+        """Return the setting for the number of copies that this node's owner has chosen."""
         return self.copy_rule(self._config.owner)
 
     def parse_part(self, signed: Buffer) -> ClaimPart:

@@ -252,7 +252,7 @@ class Census(Component):
         ranges.write(rewrite)
 
     def holders(self) -> set[NodeId]:
-        """Return the nodes that have some of the blocks."""
+        """Return the nodes that hold any block of the monitored claims."""
         return {node for part in self._parts.values() for node, bits in part.held.items() if bits and part.claimed}
 
     def count_offline(self) -> Counter[NodeId]:
@@ -265,7 +265,7 @@ class Census(Component):
         return blocks
 
     async def grade(self, claims: Sequence[bytes]) -> dict[bytes, tuple[Replication, int]]:
-        """Return how those of these claims that are watched are replicated, and the number of their known blocks."""
+        """Return the replication state and the number of known blocks of each given claim that is monitored."""
         ranges, me = await self._ranges_of(claims), self._config.node
         statuses, found = self._peers.liveness.holders(), dict[bytes, tuple[Replication, int]]()
         members = dict.fromkeys((me, *self._peers.members.others()), HolderStatus.OFFLINE)

@@ -321,7 +321,10 @@ class Offloader(Component):
         return short
 
     async def _drop_local_copies(self, part: ClaimPart) -> dict[int, int]:
-        """Note those waiting claims of a part as shed whose copies are proven; return as `_spread` does."""
+        """Mark the claims that wait to lose their local copy as having none, if their remote copies are proven.
+
+        Returns the number of proven copies of each block that still has too few, by index.
+        """
         if not (waiting := await self._on_disk(self._offloaded.waiting, part.digest)):
             return {}
         goals = {index: item.copies for index, (_, _, item) in enumerate(part.blocks) if item.claim in waiting}
@@ -398,7 +401,7 @@ class Offloader(Component):
         return await self._on_disk(self._offloaded.dropping, claims) if self._offloaded.drops_local_copies else {}
 
     async def blocks_without_local_copy(self, blocks: Sequence[BlockId]) -> set[BlockId]:
-        """Return those blocks that belong to claims that are shed, or wait for that."""
+        """Return the given blocks whose claims have no local copy by design, or are waiting to drop it."""
         if not blocks or not self._offloaded.drops_local_copies:
             return set()
         covering = await self._segments.covering(blocks, self._config.owner)
@@ -490,8 +493,8 @@ class Offloader(Component):
     ) -> dict[int, int]:
         """Ask the online holders for proofs of storage, and return the number of proven copies by block index.
 
-        The node `without` is left out. The last argument gives the wanted copies of blocks that keep no local copy. If
-        one holder proves such a block now, recent proofs by other holders count too.
+        `without` is a node to leave out. `drop_goals` gives the wanted copies of blocks that keep no local copy. If one
+        holder proves such a block now, recent proofs by other holders count too.
         """
         held, answering = await self._on_disk(self._copies.held, part.digest), self._liveness.present()
         present = [node for node in held if node != without and node in answering]

@@ -161,7 +161,7 @@ class Replicator(Component):
         return part in self._asked and part not in self._replicating and not self._can_gain(part)
 
     async def claims_without_local_copy(self, digest: bytes) -> set[ClaimId]:
-        """Return the offloaded claims of a part that want no copy in place of the home's."""
+        """Return the claims of a claim part that have no local copy, and need no extra remote copy in its place."""
         return (
             await self._on_disk(self._offloaded.without_local_copy, digest)
             if self._offloaded.drops_local_copies

@@ -65,7 +65,7 @@ class Layout:
     ) -> None:
         """Create the layout from the nodes' statuses and a function that ranks the holders of a block.
 
-        The last argument names the computers that took over the claim part from a revoked computer. They may hold its
+        `remaining_computers` are the computers that took over the claim part from a revoked computer. They may hold its
         blocks regardless of placement.
         """
         self.home = statuses.get(part.home, HolderStatus.LOST)

@@ -363,7 +363,7 @@ class Gossiper(Component):
             self._late.discard(node)
 
     async def _tell(self, news: Sync, node: NodeId) -> bool:
-        """Send news to a node; return whether it took them."""
+        """Send a gossip update to one node, and return whether the node acknowledged it."""
         try:
             if isinstance(reply := await self._links.ask(node, news), Sync):
                 await self._members.absorb(reply)
@@ -373,7 +373,7 @@ class Gossiper(Component):
             return False
 
     async def _dial_bootstrap(self, group: asyncio.TaskGroup) -> None:
-        """Dial the addresses we were given, less and less often, for as long as they are needed."""
+        """Dial the bootstrap addresses with exponential backoff, for as long as they are needed."""
         while True:
             needed = self._needed_addresses() if self._members.admitted else ()
             for address in needed:
@@ -384,9 +384,10 @@ class Gossiper(Component):
             await self._members.ticks.wait(min((self._retry_at[address][0] for address in needed), default=math.inf))
 
     def _needed_addresses(self) -> Sequence[str]:
-        """Return all given addresses while no node is connected; members' own are pinged anyway.
+        """Return the bootstrap addresses that should be dialled now: all of them while no node is connected.
 
-        Those named for this run are needed until the node there is connected: it may be one that we are to admit.
+        Members' own addresses are pinged anyway. An address that was given for this run is dialled until its node is
+        connected, because that node may be waiting to be admitted.
         """
         sessions = self._pool.sessions
         if not sessions:
@@ -395,7 +396,7 @@ class Gossiper(Component):
         return [*missing, *sorted(self._leads)] if self._may_be_on_island() else missing
 
     def _may_be_on_island(self) -> bool:
-        """Return whether leads are left, and the connected nodes know of no member at any of them."""
+        """Whether the network may be partitioned: no known member has any of the unanswered bootstrap addresses."""
         if not self._leads or not self._heard_out >= self._pool.sessions.keys():
             return False
         return all(self._leads.isdisjoint(self._members.addresses(node)) for node in self._members.others())

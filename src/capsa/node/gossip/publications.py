@@ -1,6 +1,7 @@
-"""Keep what members publish, and hand it on: so it can be read while its owner's computers are off.
+"""Store and gossip members' publications, so that published folders can be read while their owner is offline.
 
-Only what the owner signed counts, whichever node brings it. `capsa.core.publications` decides what is kept.
+A publication counts only if its owner signed it, whichever node delivers it. `capsa.core.publications` decides which
+publications are kept.
 """
 
 from __future__ import annotations
@@ -42,13 +43,13 @@ from capsa.runtime import concurrently, wait_at_most
 
 _log = logging.getLogger(__name__)
 _KEY: Final = "publication "
-"""Before the digest of a value, in `state.db`."""
+"""The prefix of the `state.db` keys of publications. The publication's digest follows it."""
 _ROUNDS_MAX: Final = 64
-"""Messages within which another node's values have come: its limit allows for no more."""
+"""The maximum number of messages in one exchange of publications, which is enough for all that a node may store."""
 
 
 class PublicationKeeper(Component):
-    """Keeps the newest publications of all members in step with the other nodes'."""
+    """Stores each member's newest signed list of published folders, and synchronises these lists with other nodes."""
 
     def __init__(self, context: NodeContext, pool: Pool, members: Members) -> None:
         super().__init__(context)
@@ -56,21 +57,21 @@ class PublicationKeeper(Component):
         self._members = members
         self._kept: dict[bytes, SignedPublication] = {}
         self._stored: set[bytes] = set()
-        """Digests of those that are in `self._state.db`."""
+        """The digests of the publications that are saved in `state.db`."""
         self._declined: set[bytes] = set()
-        """Digests of values that are not wanted again until something changes."""
+        """The digests of rejected publications, which are not requested again until the membership changes."""
         self._known_statements = -1
         self._saving = asyncio.Lock()
         self._changed = asyncio.Event()
         self._opened: asyncio.Queue[Session] = asyncio.Queue()
         self._asking: set[Session] = set()
-        """New sessions over which the other node has not told yet what it keeps."""
+        """New sessions whose first exchange of publications has not finished yet."""
         self._heard = asyncio.Event()
         self._heard.set()
         self.handlers: Handlers = {ListPublications: self._list, Publish: self._publish}
 
     async def open(self) -> None:
-        """Recall what was kept; what is not valid any more is left out."""
+        """Load the saved publications, skipping invalid ones."""
         kept = await self._on_disk(self._state.values_under, _KEY)
         self._stored = {bytes.fromhex(digest) for digest in kept}
         for signed in kept.values():
@@ -92,12 +93,13 @@ class PublicationKeeper(Component):
                 group.create_task(self._ask_some())
                 group.create_task(self._pass_on())
         finally:
-            await self._save_or_warn()  # what came since the last time: no other node may be on at the next start
+            # Save the latest changes, because no other node may be online at the next start.
+            await self._save_or_warn()
 
     # --- what is kept
 
     def _current(self) -> dict[bytes, SignedPublication]:
-        """Return what is kept, without the values of owners who are no members any more."""
+        """Return the known publications by digest, after removing those of former members."""
         if self._known_statements != self._members.changes:
             self._known_statements = self._members.changes
             self._declined.clear()
@@ -109,7 +111,10 @@ class PublicationKeeper(Component):
         return self._kept
 
     def _take(self, signed: bytes) -> bool:
-        """Take in a value if it is news; return whether it was. Raises `FormatError` and `SignatureError`."""
+        """Verify a signed publication, and keep it if it is new; return whether it was kept.
+
+        Raises `FormatError` or `SignatureError` if it is invalid.
+        """
         value = SignedPublication.parse(signed, self._config.network)
         current = self._current()
         if value.digest in current:
@@ -127,7 +132,7 @@ class PublicationKeeper(Component):
         return True
 
     def _take_all(self, values: Iterable[bytes]) -> None:
-        """Take in what another node sent, but for what a later version wrote; `SignatureError` if one is forged."""
+        """Merge a peer's publications, skipping any in a newer format. Raises `SignatureError` if one is forged."""
         for signed in values:
             try:
                 news = self._take(signed)
@@ -143,7 +148,7 @@ class PublicationKeeper(Component):
         self._declined.add(digest)
 
     async def _save(self) -> None:
-        """Make what is kept durable; raises `NoSpaceError` or `DiskError`."""
+        """Write the changed publications to `state.db`. Raises `NoSpaceError` or `DiskError`."""
         async with self._saving:
             current = dict(self._current())
             new = {_KEY + digest.hex(): one.signed for digest, one in current.items() if digest not in self._stored}
@@ -173,14 +178,14 @@ class PublicationKeeper(Component):
                 self._heard.set()
 
     async def _ask_some(self) -> None:
-        """Ask a random node from time to time: news may have got lost on its way."""
+        """Periodically exchange publications with a random node, in case an update was lost."""
         while True:
             await asyncio.sleep(self._timing.announce)
             for session in self._some(1):
                 await self._exchange(session)
 
     async def _pass_on(self) -> None:
-        """Keep what changed, and tell others; seldom enough that no member can keep this node busy."""
+        """Save and forward changed publications, at a limited rate, so that no member can keep this node busy."""
         while True:
             await self._changed.wait()
             self._changed.clear()
@@ -189,7 +194,7 @@ class PublicationKeeper(Component):
             await asyncio.sleep(self._timing.sync)
 
     async def _tell(self) -> int:
-        """Exchange publications with connected nodes, in a large network with some; return how many have ours now."""
+        """Exchange publications with up to `FANOUT` connected nodes, and return how many answered."""
         return sum(await concurrently(map(self._exchange, self._some(FANOUT))))
 
     def _some(self, count: int) -> list[Session]:
@@ -225,7 +230,7 @@ class PublicationKeeper(Component):
             return False
 
     async def compare(self, session: Session, message: ComparePublications, payload: memoryview) -> Answer:
-        """Tell another node what is kept here, by name."""
+        """Answer a peer's checksum of its publications: confirm a match, or list the digests of those known here."""
         current = self._current()
         if message.sum == sum_of(current):
             return PublicationNames(same=True), ()
@@ -233,13 +238,13 @@ class PublicationKeeper(Component):
         return PublicationNames(False, names[:LIST_MAX]), ()
 
     async def trade(self, session: Session, message: TradePublications, payload: memoryview) -> Answer:
-        """Take in what the other node brings, and tell what it wants, in the order asked."""
+        """Merge the publications that a peer sends, and reply with those that it requests, in the requested order."""
         self._take_all(message.values)
         current = self._current()
         found = [current[digest] for digest in message.wanted if digest in current]
         return Publications(tuple(one.signed for one in fitting(found))), ()
 
-    # --- this home's commands
+    # --- local commands
 
     async def _list(self, session: Session, message: ListPublications, payload: memoryview) -> Answer:
         if not await wait_at_most(self._timing.ask, self._heard):  # for what the connected nodes keep

@@ -1,4 +1,4 @@
-"""Hand the network's secrets from member to member, and carry out a change that this home's owner signed."""
+"""Rotate the network secret: apply a change that this node's owner signed, and pass new secrets between members."""
 
 from __future__ import annotations
 
@@ -33,11 +33,11 @@ from capsa.runtime import concurrently
 
 _log = logging.getLogger(__name__)
 _PATIENCE = 64
-"""How many times as long as between exchanges of lists it takes at most until a missing secret is asked for again."""
+"""The longest backoff between requests for a missing network secret, as a multiple of the gossip interval."""
 
 
 class SecretExchange(Component):
-    """The exchange of secrets with other nodes."""
+    """Distributes new network secrets to other nodes, and fetches the secrets that this node has missed."""
 
     def __init__(
         self,
@@ -56,7 +56,7 @@ class SecretExchange(Component):
         self._features = features
 
     async def run(self) -> None:
-        """Ask for the secrets that are missing, and end sessions whose time is over, until cancelled."""
+        """Fetch missing network secrets, and close sessions that use expired ones, until cancelled."""
         pause, lacked = 1, tuple[bytes, ...]()
         while True:
             await self._keep_heard()
@@ -77,7 +77,7 @@ class SecretExchange(Component):
             _log.warning("cannot keep the network's new secret: %s", error.message)
 
     def _end_sessions(self) -> None:
-        """End those that an old secret opened, once its time is over and the other node cannot take another."""
+        """Close the sessions that use an expired network secret, if the peer's release cannot switch to a new one."""
         for session in list(self._pool.sessions.values()):
             features = session.hello.features if session.hello else ()
             if self._secrets.standing(session.channel.secret, features) is Standing.ENDED:
@@ -102,19 +102,21 @@ class SecretExchange(Component):
         return sorted(node for node in self._pool.sessions if self._features.can(node, SECRETS))
 
     async def tell(self, session: Session, message: GetSecrets, payload: memoryview) -> Answer:
-        """Tell a member what it asks for; over a session that an old secret opened, the newest and nothing else."""
+        """Answer a request for network secrets. A session that was opened with an old secret gets only the newest."""
         if message.commitments and not session.outdated:
             return Secrets(tuple(self._secrets.known(message.commitments))), ()
         return Secrets(tuple(self._secrets.known([commit(self._config.network, self._secrets.held[0])]))), ()
 
     async def take(self, session: Session, message: TakeSecret, payload: memoryview) -> Answer:
-        """Take the newest secret from a member."""
+        """Accept a new network secret that a member sends."""
         self._secrets.hear(session.peer, message.secret)
         await self._keep_heard()
         return Pong(), ()
 
     async def change(self, session: Session, message: ChangeSecret, payload: memoryview) -> Answer:
-        """Carry out a change for this home's command, or tell how things are."""
+        """Apply and distribute a command's signed change of the network secret, if any, and report the current
+        state.
+        """
         taken = 0
         if message.statement:
             change = read_change(decode_signed(message.statement))

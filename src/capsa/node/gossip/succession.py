@@ -1,4 +1,4 @@
-"""Confirm that an owner takes over as the network's leader, as a witness's node does by itself."""
+"""Automatically countersign a member's takeover of the network's leadership, if this node's owner is a witness."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ class TakeoverWitness(Component):
         self._said: dict[bytes, str] = {}
 
     async def run(self) -> None:
-        """Look at every takeover that is not confirmed yet, until cancelled."""
+        """Examine pending leadership takeovers, and countersign the valid ones, until cancelled."""
         failure = "could not confirm who leads the network"
         await PeriodicWorker(self._confirm, pause=None, log=_log, failure=failure).run_on(self._members.ticks)
 

@@ -1,4 +1,4 @@
-"""Admit joiners that bring a grant, and ask to be admitted."""
+"""Admit new members that present an invite, and get this node admitted to the network."""
 
 from __future__ import annotations
 
@@ -27,11 +27,11 @@ _log = logging.getLogger(__name__)
 _ASKED_AT_ONCE = 8
 _CALLERS_MAX = 16
 _ROUNDS = 16
-"""Exchanges within which a member tells all that makes an owner a member, however much else it knows."""
+"""The maximum number of gossip exchanges in which a recovered device must learn that its owner is a member."""
 
 
 class Admissions(Component):
-    """Both sides of an admission."""
+    """Admits invited nodes to the network, and requests this node's own admission."""
 
     def __init__(self, context: NodeContext, members: Members) -> None:
         super().__init__(context)
@@ -45,15 +45,15 @@ class Admissions(Component):
         """Sessions that members opened with this node before it was admitted."""
 
     def opened(self, session: Session) -> None:
-        """Note a session: over one that a member opened, this node can ask to be admitted."""
+        """Queue an incoming session from a member, so that this node can use it to request its admission."""
         if session.peer.admitted and not session.dialled and not self._members.admitted:
             with suppress(asyncio.QueueFull):  # members dial again
                 self._callers.put_nowait(session)
 
     async def admit(self, peer: Peer, message: Admit) -> tuple[Admitted, Learned]:
-        """Countersign a joiner's grant; return the reply, and what is news for all members.
+        """Countersign a new member's invite; return the reply, and the new statements to gossip.
 
-        A repeat finds the first admission again.
+        A repeated request gets the original admission.
         """
         async with self._one_at_a_time:  # the second user of an invite must see the first
             statements = [decode_signed(blob) for blob in message.statements]
@@ -77,11 +77,11 @@ class Admissions(Component):
             return Admitted(tuple(known)), learned
 
     async def seek(self, pool: Pool) -> None:
-        """Ask the members whose addresses we have until one admits us.
+        """Contact members at the bootstrap addresses, with backoff, until this node is admitted to the network.
 
-        A joiner asks one after the other: two that admit it do work that one would do. A returning device has to find
-        out who is still there, and asks several at once. A joiner also asks the members that connect to it: they may be
-        behind routers that let nothing in.
+        A new member asks one node at a time, because a second admission would be wasted work. It also asks members that
+        connect to it, since they may be behind routers that block incoming connections. An existing member's new device
+        must find out which nodes still exist, so it asks several at once.
         """
         returning = self._returning()
         pause = self._timing.dial_retry
@@ -96,7 +96,7 @@ class Admissions(Component):
                 pause = min(2 * pause, self._timing.dial_retry_max)
 
     def _returning(self) -> bool:
-        """Whether this device brings its owner's certificate alone: that owner is a member, or has no way in."""
+        """Whether this device has only its owner's certificate and no invite, so its owner must already be a member."""
         credentials = [read_statement(decode_signed(blob)) for blob in self._members.joiner_credentials()]
         return all(isinstance(body, Certificate) for body in credentials)
 
@@ -117,7 +117,7 @@ class Admissions(Component):
         await concurrently(map(ask, order_addresses(self._members.bootstrap())))
 
     async def _ask_in_turn(self, pool: Pool) -> None:
-        """Ask the member that answers first, and the next one if it refuses: a silent address holds up no other."""
+        """Request admission from the member that connects first, and from the next one after each refusal."""
         left = order_addresses(self._members.bootstrap())
 
         async def dial(address: str, turn: asyncio.Lock) -> tuple[str, Session]:
@@ -139,7 +139,7 @@ class Admissions(Component):
                 self._note(address, error, returning=False)
 
     async def _ask_callers(self, seconds: float) -> None:
-        """Ask each member that has connected to this node, or does so within a time."""
+        """Request admission from each member that has connected to this node, or connects within the given time."""
         end = loop_time() + seconds
         while not self._members.admitted:
             try:
@@ -155,7 +155,7 @@ class Admissions(Component):
                 self._note(session.remote, error, returning=False)
 
     async def _dial(self, pool: Pool, address: str, *, returning: bool, turn: asyncio.Lock | None = None) -> Session:
-        """Dial as `Pool.dial`, and note why that failed."""
+        """Open a session to an address, and record the reason if that fails."""
         try:
             return await pool.dial(address, turn=turn)
         except NotMemberError as error:  # a stranger has no say in this
@@ -166,7 +166,7 @@ class Admissions(Component):
             raise
 
     def _note(self, address: str, error: CapsaError, *, returning: bool) -> None:
-        """Remember why a member did not let us in; silence is no refusal."""
+        """Record why an attempt at admission failed, distinguishing a refusal from an unreachable address."""
         if isinstance(error, LostConnectionError) and not isinstance(error, UnprovenError):
             # A member ends the connection of an unknown device without giving a reason.
             self.refusal = NotMemberError(
@@ -201,7 +201,7 @@ class Admissions(Component):
             session.close()  # it serves admission only: the next one proves membership
 
     async def _learn_membership(self, session: Session) -> None:
-        """Take in what a member knows, until it shows that our owner is a member. The session stays: it is in full."""
+        """Receive a member's gossip until it proves that this node's owner is a member. The session stays open."""
         say = self._members.gossip.offer()
         for _ in range(_ROUNDS):
             reply = await session.call(say, timeout=self._timing.ask)

@@ -1,7 +1,8 @@
-"""Detect two processes with one device key: a peer that has sessions with both tells both.
+"""Detect two processes that use the same device key. A peer that has sessions with both notifies both.
 
-A copied home would sign a second catalog, and could release what the first one stores. So both turn read-only until
-they are started again: they go on to serve and to read. A restart is no duplicate: its old process does not answer.
+A cloned data directory would sign a second catalog, and could release data that the original stores. So both processes
+become read-only until they are restarted: they still serve and read blocks. A restart is not mistaken for a duplicate,
+because the old process does not answer.
 """
 
 from __future__ import annotations
@@ -19,16 +20,19 @@ from capsa.net.session import Session
 from capsa.node.settings import NodeConfig
 
 ANSWER_SECONDS: Final = 3.0
-"""Within which a process that lives says so; a session with one that does not ends."""
+"""How long a suspected duplicate process has to prove that it is alive. Otherwise the older session is closed."""
 BESIDE_SECONDS: Final = 30.0
-"""How long the session of one of two duplicates goes on beside the newer one of the other, so that both can read."""
+"""How long the older of two sessions with duplicate processes stays open, so that both processes can read."""
 _PAIRS_MAX: Final = 256
 
 _log = logging.getLogger(__name__)
 
 
 class Duplicates:
-    """Watches the sessions of peers, and answers for this process, whose boot id is `boot`."""
+    """Detects peers that run twice with one device key, and handles such reports about this node.
+
+    Processes are told apart by their random boot ids.
+    """
 
     def __init__(self, config: NodeConfig, boot: bytes) -> None:
         self._config = config
@@ -41,7 +45,7 @@ class Duplicates:
         """Whether another process with our device key has proven that it runs beside this one."""
 
     def check_alone(self) -> None:
-        """Raise `RefusedError` if this home runs twice: nothing may be signed or stored for its owner then."""
+        """Raise `RefusedError` if a clone of this data directory is running, since neither may then store anything."""
         if self.found:
             raise RefusedError(
                 "Another process uses a copy of this data directory, so neither stores anything new.",
@@ -74,7 +78,10 @@ class Duplicates:
     # --- peers, watched by this node
 
     def suspect(self, old: Session, new: Session) -> None:
-        """Note that a session with another boot id replaced `old`, which this class ends sooner or later."""
+        """Check for a duplicate process, because a peer's new session has a different boot id than its old session.
+
+        This class takes over the responsibility for closing the old session.
+        """
         assert old.hello is not None and new.hello is not None
         node = new.peer.node
         if frozenset((old.hello.boot, new.hello.boot)) in self._proven:
@@ -103,14 +110,14 @@ class Duplicates:
             self._asked.discard(node)
 
     def _keep_beside(self, node: NodeId, old: Session) -> None:
-        """Keep both sessions: a process that lost its own would dial at once and oust the other, over and over."""
+        """Keep a duplicate's old session open for a while, or the two processes would displace each other endlessly."""
         if node in self._beside:
             self._beside[node].retire()
         self._beside[node] = old
         asyncio.get_running_loop().call_later(BESIDE_SECONDS, old.retire)
 
     async def _confront(self, node: NodeId, old: Session, new: Session) -> None:
-        """Tell each of the other, with its proof. Raises if either does not answer: a dead process proves nothing."""
+        """Send each of two duplicate processes the other's proof that it is alive. Raises if either does not answer."""
         assert old.hello is not None and new.hello is not None
         first = await self._ask(old, new.hello.boot, b"")
         second = await self._ask(new, old.hello.boot, first)

@@ -33,7 +33,7 @@ class _Proof(msgspec.Struct, frozen=True, array_like=True):
 
 
 class GuestIdentity(SharedSecret):
-    """The `Authenticator` of a joiner that has no home yet, and only asks a question."""
+    """Authenticates an invited user who has no data directory yet, and connects only to ask a question."""
 
     def __init__(self, device: DeviceKey, card: ContactCard, credentials: Sequence[Signed]) -> None:
         super().__init__(device, card.network, card.secret)
@@ -59,13 +59,13 @@ class GuestIdentity(SharedSecret):
 
 
 def _statements(blobs: Sequence[bytes], network: NetworkId) -> list[Signed]:
-    """Return the statements of a proof, verified; a later version may say more."""
+    """Verify and return the membership statements of a handshake, ignoring values of unknown kinds."""
     values = [check_value(blob, network) for blob in blobs]
     return [value.signed for value in values if isinstance(value, Statement)]
 
 
 class Identity(Component):
-    """The `Authenticator` of a node."""
+    """Authenticates a node's handshakes: proves its own membership, and verifies the membership of its peers."""
 
     def __init__(self, context: NodeContext, members: Members, secrets: NetworkSecrets) -> None:
         super().__init__(context)
@@ -143,10 +143,10 @@ class Identity(Component):
         return Peer(node, request.owner, admitted=False)
 
     def _proven_alone(self, node: NodeId, statements: list[Signed]) -> OwnerId | None:
-        """Return the owner whose device this is as far as these statements know; None if they do not make it one.
+        """Return a device's owner according to the given statements alone, or None if they do not prove membership.
 
-        A member's proof does. All that is known here, revocations above all, may only then have its say: to evaluate
-        it costs much more, and any node with the network's secret can make us look at a proof.
+        This cheap check precedes the much costlier one against all known statements and revocations, because any node
+        with the network secret can submit a proof.
         """
         try:
             return Roster.evaluate(self._config.network, statements).owner_of(node)

@@ -52,7 +52,7 @@ _FOLDS_SIZE_MAX: Final = 16 * 1024 * 1024
 
 
 class _StoredFolds(Struct, frozen=True, array_like=True):
-    """What this home's newest head has merged of the catalogs of the owner's other devices."""
+    """The saved record of how much of the other devices' catalogs is merged into this node's newest catalog."""
 
     folds: tuple[Fold, ...]
 
@@ -64,7 +64,7 @@ class _StoredLeads(Struct, frozen=True, array_like=True):
 
 
 class Members(Component):
-    """The network as this node knows it; what is learnt is durable before it is acted on."""
+    """This node's view of the network: its members, nodes and catalog heads. Changes are saved before they are used."""
 
     def __init__(self, context: NodeContext) -> None:
         super().__init__(context)
@@ -89,13 +89,13 @@ class Members(Component):
         self._folds = Folds()
         self._leads: tuple[str, ...] = ()
         self.changes = 0
-        """Counts up whenever statements came or went."""
+        """A counter that increases whenever membership statements are added or removed."""
         self.ticks = Ticks(self._timing.tick)
         self.on_change: Callable[[], None] = lambda: None
-        """Called then, and when a record of a node that has joined again is learnt."""
+        """Called when the membership statements change, and when the record of a rejoined node arrives."""
         self._revoked: frozenset[NodeId] | None = None
         self._homes: dict[NodeId, NodeId] | None = None
-        """By chain, the computer that writes it."""
+        """A cache that maps a catalog's device id to the id of the computer that writes that catalog."""
         self.chain = ChainKeeper(context)
         self.offers = OfferedHeads(context)
         self.floods = FloodGuard(config.owner, self.name_of)
@@ -103,7 +103,7 @@ class Members(Component):
         self._saving = asyncio.Lock()
 
     async def open(self) -> None:
-        """Recall what was known before."""
+        """Load the saved membership statements, node records and catalog heads from `state.db`."""
         statements, records, heads = await self._on_disk(self._state.known)
         self._floors = Floors(await self._on_disk(self._state.floors))
         await self.offers.open()
@@ -120,7 +120,7 @@ class Members(Component):
         await self._forget_outdone(values)
 
     def _recalled(self, blob: bytes) -> Value | None:
-        """Return a value that was kept, maybe by an older capsa that did not understand it; None if it is damaged."""
+        """Parse and verify a saved gossip value, which an older release may have stored unparsed; None if invalid."""
         try:
             value = check_value(blob, self._config.network)
         except IntegrityError:
@@ -130,9 +130,9 @@ class Members(Component):
         return value
 
     async def _forget_outdone(self, values: Sequence[Value]) -> None:
-        """Delete the stored values that gossip would not keep.
+        """Delete superseded gossip values from `state.db`.
 
-        Of an owner that is out for now the same heads stay: they may be all that is left when it is let in again.
+        A currently excluded owner's catalog heads are kept, because they may be the last copies if that owner returns.
         """
         heads = [value for value in values if isinstance(value, Head)]
         outdone = {head.digest for head in heads} - {head.digest for head in keep(heads)}
@@ -142,7 +142,8 @@ class Members(Component):
         outdone |= {digest_of(v.signed) for v in values if isinstance(v, Record) and v.signed not in newest_records}
         try:
             await self._on_disk(self._noting(heads, self._state.forget), outdone)
-        except (NoSpaceError, DiskError) as error:  # they take room, no more
+        # Outdated values only waste some disk space.
+        except (NoSpaceError, DiskError) as error:
             _log.warning("could not remove outdated values from state.db: %s", error.message)
 
     # --- facts
@@ -153,7 +154,7 @@ class Members(Component):
 
     @property
     def admitted(self) -> bool:
-        """Whether this node is one of a member's."""
+        """Whether this node has been admitted to the network, and still belongs to a member."""
         return self.roster.owner_of(self._config.node) is not None
 
     def name_of(self, owner: OwnerId) -> str:
@@ -161,7 +162,7 @@ class Members(Component):
         return self.roster.name_of(owner) or owner.hex()[:8]
 
     def views(self) -> list[NodeView]:
-        """Return the states of members' other nodes. Revoked ones are left out: they have not vanished."""
+        """Return the failure detector's state for each other node. Revoked nodes are omitted, not shown as vanished."""
         return [view for view in self.table.view(loop_time()) if self.roster.owner_of(view.node) is not None]
 
     def others(self) -> list[NodeId]:
@@ -169,7 +170,7 @@ class Members(Component):
         return [node for node in self.records_by_node() if node != self._config.node]
 
     def other_computers(self) -> set[NodeId]:
-        """Return those of the `others` that belong to this node's owner."""
+        """Return the other nodes that belong to this node's owner."""
         return {node for node in self.others() if self.roster.owner_of(node) == self._config.owner}
 
     def has_had_other_computers(self) -> bool:
@@ -184,12 +185,12 @@ class Members(Component):
         return self._listed
 
     def record(self, node: NodeId) -> NodeRecord | None:
-        """Return what a node says of itself."""
+        """Return the addresses, capacity and other details that a node has announced, or None if there are none."""
         record = self.records_by_node().get(node)
         return record.values if record else None
 
     def away_until(self, node: NodeId) -> int:
-        """Return until when a node is away by its own word (Unix time), if others go by that; else 0."""
+        """Return the Unix time until which a node has announced a planned absence, or 0 if none is in effect."""
         return away_until(self.record(node), self._clock.now())
 
     def addresses(self, node: NodeId) -> tuple[str, ...]:
@@ -202,11 +203,12 @@ class Members(Component):
         return tuple(dict.fromkeys((*self._leads, *self._config.bootstrap)))
 
     def own_heads(self) -> list[Head]:
-        """Return the newest head of each of our owner's devices.
+        """Return the catalog heads that must be read to list all the owner's files, sorted by device.
 
-        In the order of devices, without those whose whole catalog is in that of this home. If this home's chain has
-        forked, there are several of one device: the older ones may have entries that the newest has not. Those of
-        another device come with the complete heads that they name, in case their own pages reached no holder.
+        That is the newest head of each device, unless its catalog is fully merged into this node's. A forked history
+        contributes the head of each branch, because older branches may have entries that the newest lacks. Another
+        device's branches come with the last fully replicated heads that they name, in case their own catalog pages
+        reached no holder.
         """
         known = {head.digest: head for head in self.gossip.heads() if head.owner == self._config.owner}
         best = newest(known.values())
@@ -225,16 +227,16 @@ class Members(Component):
         return sorted(unmerged(read.values()), key=lambda head: (head.device, head.sequence, head.digest))
 
     def earlier_heads(self, device: NodeId) -> list[Head]:
-        """Return the heads before the newest of one of our devices, newest first, back to the complete one."""
+        """Return a device's older catalog heads, newest first, back to the last one that was fully replicated."""
         return keep(head for head in self.gossip.heads() if head.chain == (self._config.owner, device))[1:]
 
     def has_merged(self, head: Head) -> bool:
-        """Whether this home's catalog has all entries of another device's head."""
+        """Whether this node's catalog contains all entries of the catalog that another device's head points to."""
         own = [one for one, _ in self.own_newest() if one.device == self.chain.own.device]
         return any(self._folds.whole(one.digest, head) for one in own)
 
     def has_given_up(self, device: NodeId) -> bool:
-        """Whether this home has found that no member has the missing pages of another device's newest catalog."""
+        """Whether this node has concluded that pages of another device's newest catalog are lost on all nodes."""
         heads = [head for head, _ in self.own_newest() if head.device == device]
         return any(Fold.giving_up(head) in self._folds.of(heads) for head in heads)
 
@@ -264,13 +266,13 @@ class Members(Component):
         return self._homes.get(device, device)
 
     def revoked_devices(self) -> frozenset[NodeId]:
-        """Return the computers whose files this one inherits: all that its owner revoked, unless it is one of them."""
+        """Return the owner's revoked computers, whose files this node takes over; none if it is revoked itself."""
         if self._revoked is None:
             self._revoked = self.roster.revoked_devices(self._config.owner) if self.admitted else frozenset()
         return self._revoked
 
     def is_inherited(self, part: ClaimPart) -> bool:
-        """Whether one of the `revoked_devices` stored a claim part."""
+        """Whether one of the owner's revoked computers stored a claim part, so that this node has taken it over."""
         return part.owner == self._config.owner and part.home in self.revoked_devices()
 
     def has_inherited(self, node: NodeId, part: ClaimPart) -> bool:
@@ -287,22 +289,24 @@ class Members(Component):
         return self.roster.new_name(self._config.owner, self._config.node) or self._config.name
 
     def is_own(self, part: ClaimPart) -> bool:
-        """Whether this home counts and repairs the copies of a claim part: it stored the part, or inherits it."""
+        """Whether this node is responsible for a claim part's copies: it stored the part, or took it over."""
         return part.home == self._config.node or self.is_inherited(part)
 
     def own_newest(self) -> list[tuple[Head, Head | None]]:
-        """Return each own device's newest head, and the one that it names as complete, if that is known."""
+        """Return the newest catalog head of each of the owner's devices, with its last fully replicated head if
+        known.
+        """
         known = [head for head in self.gossip.heads() if head.owner == self._config.owner]
         by_chain = {(head.chain, head.ref): head for head in known}
         best = [head for _, head in sorted(newest(known).items())]
         return [(head, by_chain.get((head.chain, head.complete)) if head.complete else None) for head in best]
 
     def floor(self, device: NodeId) -> int:
-        """Return the highest number ever seen of the heads of one of our owner's devices; 0 if none was."""
+        """Return the highest catalog sequence number ever seen from one of the owner's devices, or 0 if none."""
         return self._floors.sequences.get((self._config.owner, device), 0)
 
     def behind(self) -> dict[NodeId, int]:
-        """Return the own devices of which a newer head was seen than any known here, and its number."""
+        """Return the owner's devices whose newest catalog head is missing here, each with its sequence number."""
         best = {device: head.sequence for (_, device), head in newest(head for head, _ in self.own_newest()).items()}
         return {
             device: floor
@@ -317,19 +321,22 @@ class Members(Component):
         ]
 
     def flooding(self) -> list[str]:
-        """Return the names of members who state more than there is room for, or brought in very many others."""
+        """Return the names of the members who exceed their quota of statements, or have invited very many others."""
         return sorted(self.name_of(owner) for owner in self.gossip.flooding() | self.roster.crowding())
 
     def forked(self) -> set[Chain]:
-        """Return the members' devices that signed several heads of one number, as far back as heads are kept."""
+        """Return the devices whose catalog history has forked: they signed several heads with one sequence number."""
         return forked(self.gossip.heads())
 
     def open_forks(self) -> set[Chain]:
-        """Return the forked devices that are not revoked. The owner's remaining computers join the others' branches."""
+        """Return the unrevoked devices with a forked catalog history.
+
+        Remaining computers merge a revoked one's forks.
+        """
         return {(owner, device) for owner, device in self.forked() if not self.is_revoked(owner, device)}
 
     def orders(self) -> Orders:
-        """Return the placement over the nodes that were not absent for too long, unless they announced it."""
+        """Return the block placement ranking over all nodes, except those that are long absent without announcement."""
         absent = self.table.absent()
         if absent:  # those who are away still hold what they have
             absent = {node for node in absent if not self.away_until(node)}
@@ -345,7 +352,7 @@ class Members(Component):
     # --- learning
 
     async def add_leads(self, addresses: Sequence[str]) -> None:
-        """Add a card's addresses to the `bootstrap`; durably, if the disk takes them."""
+        """Add a contact card's addresses to the bootstrap addresses, and save them if the disk allows."""
         self._leads = tuple(dict.fromkeys((*addresses, *self._leads)))[:_LEADS_MAX]
         self.ticks.note_change()
         try:
@@ -354,7 +361,7 @@ class Members(Component):
             _log.warning("could not store the addresses of a card: %s", error.message)
 
     async def absorb(self, sync: Sync) -> Learned:
-        """Take in what a peer sent, durably; `ProtocolError` if it does not hold."""
+        """Verify, merge and save a peer's gossip, and return what was new. Raises `ProtocolError` if it is invalid."""
         learned = self.gossip.absorb(self.offers.intercept(sync), self.floods.admits)
         self.floods.crowding(self.gossip.flooding())
         for head in learned.outdone:
@@ -366,7 +373,7 @@ class Members(Component):
     async def learn(
         self, *, statements: Sequence[bytes] = (), records: Sequence[bytes] = (), heads: Sequence[bytes] = ()
     ) -> Learned:
-        """Take in what this node itself says; durably."""
+        """Merge and save signed gossip values from a local source, and return what was new."""
         return await self._keep(self.gossip.learn(statements=statements, records=records, heads=heads))
 
     async def publish(
@@ -377,13 +384,13 @@ class Members(Component):
         change: PageChange,
         news: Sequence[Fold] = (),
     ) -> None:
-        """Take in this home's next head and close, in the same step, the open puts whose claims it records.
+        """Commit this node's next catalog head, and close the puts of the claims that it records, in one transaction.
 
-        In this step, too, the releases are kept that wait until it has left the home, how it changed the pages, and
-        `news` of what it took over from other devices' catalogs.
+        A put that stayed open would be mistaken for an unfinished one, and be released. The transaction also saves
+        `withheld`, the releases that wait until the head is replicated; `change`, the changed catalog pages; and
+        `news`, the progress of merging other devices' catalogs.
 
-        A put that stayed open beside its head would be taken for one that was never finished, and released. Raises
-        as `State.publish`, and takes nothing in then. Once begun it is carried out even if the caller is cancelled.
+        Raises like `State.publish`, and then changes nothing. Once begun, it completes even if the caller is cancelled.
         """
         async with self.chain.changing:
             floors = self._floors.raised((head,))
@@ -417,9 +424,9 @@ class Members(Component):
             job.result()
 
     def learn_soon(self, statements: Sequence[bytes]) -> None:
-        """Take in verified statements at once; they are made durable with the next exchange.
+        """Merge verified membership statements in memory now, and save them with the next gossip exchange.
 
-        A handshake cannot wait for the disk, and what it taught is in no later exchange: both sides have it by then.
+        A handshake cannot wait for the disk, and no later exchange repeats its statements, since both sides have them.
         """
         learned = self.gossip.absorb(Sync(statements=tuple(statements)))
         self._note(learned)
@@ -427,16 +434,16 @@ class Members(Component):
         self._owed.append(learned)
 
     async def close(self) -> None:
-        """Store what a handshake, a cancelled exchange or a full disk has left in memory alone."""
+        """Save any gossip that is only in memory, because of a handshake, a cancelled exchange or a full disk."""
         try:
             await self._keep(Learned())
         except (NoSpaceError, DiskError) as error:  # which keeps no node from ending well
             _log.warning("could not store what was learnt of the members: %s", error.message)
 
     async def _keep(self, learned: Learned) -> Learned:
-        """Return once all that is known is durable, whichever call brought it: our replies rely on that.
+        """Apply new gossip, and wait until all known gossip is saved, because this node's replies rely on that.
 
-        What a full disk, or a cancelled caller, left undone is done by the next.
+        Anything that a full disk or a cancelled caller left unsaved is saved by the next call.
         """
         self._note(learned)
         if learned.statements or learned.heads:
@@ -450,7 +457,10 @@ class Members(Component):
         return learned
 
     async def _store(self, learned: Learned) -> None:
-        """Write to `state.db`. Unread values lie with the statements; our owner's old heads stay until a restart."""
+        """Write new gossip values to `state.db`, and delete the superseded ones.
+
+        Values in unknown formats are stored with the statements. The owner's old catalog heads stay until a restart.
+        """
         statements = [(digest_of(blob), blob) for blob in (*map(encode_signed, learned.statements), *learned.others)]
         records = [(record.node, record.signed) for record in learned.records]
         heads = [(head.digest, head.signed) for head in learned.heads]
@@ -460,7 +470,7 @@ class Members(Component):
         await self._on_disk(learnt, statements, records, heads, self._floors.sequences, gone)
 
     def _noting(self, heads: Sequence[Head], write: Callable[P, None]) -> Callable[P, None]:
-        """Return `write`, which in the same transaction notes that these heads arrived now, if they are the newest."""
+        """Wrap a database write so that its transaction also adds the newest of `heads` to the catalog history."""
         mine = [head for head in heads if self._storage.capacity or head.owner == self._config.owner]
         best = newest((*self.gossip.heads(), *mine)) if mine else {}
         arrived, now = [head for head in mine if best[head.chain].digest == head.digest], self._clock.now()
@@ -489,7 +499,7 @@ class Members(Component):
             self.table.learn(record.node, record.values, loop_time())
 
     def _warn(self) -> None:
-        """Log each new conflict once: an invite that admitted several owners, or a home that exists twice."""
+        """Log each new conflict once: an invite that admitted several owners, or a cloned data directory."""
         alarms, forks = self.alarms(), self.forked()
         for alarm in alarms:
             if alarm not in self._warned:
@@ -501,7 +511,7 @@ class Members(Component):
 
 
 def _joined(many: Sequence[Learned]) -> Learned:
-    """Return all of this as if it had been learnt at once."""
+    """Combine several gossip updates into one."""
     return Learned(
         tuple(signed for one in many for signed in one.statements),
         tuple(record for one in many for record in one.records),
@@ -513,6 +523,6 @@ def _joined(many: Sequence[Learned]) -> Learned:
 
 
 def _as_candidate(record: Record) -> Candidate:
-    """Return a node as placement chooses among them."""
+    """Convert a node's record into a candidate for block placement."""
     values = record.values
     return Candidate(record.node, OwnerId(values.owner), values.zone, values.capacity, values.full)

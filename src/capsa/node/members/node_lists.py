@@ -21,9 +21,9 @@ _PAGE_SIZE_MAX: Final = BODY_SIZE_MAX // 2
 
 
 def name_nodes(members: Members, nodes: Iterable[NodeId], *, people: bool = False) -> tuple[NamedNode, ...]:
-    """Return those of these nodes that are members', with owners and names, by id; at most `LIST_MAX`.
+    """Return the owners and display names of up to `LIST_MAX` nodes, sorted by id. Non-members are omitted.
 
-    With `people`, they are called as their owners, even if the computer has a name of its own.
+    If `people` is true, the owner's name is preferred to the computer's name.
     """
     owners, name_of = members.roster.nodes, members.roster.name_of
     some = sorted(owners.keys() & set(nodes))[:LIST_MAX]
@@ -41,13 +41,15 @@ def name_silent(members: Members, answered: Iterable[NodeId]) -> tuple[NamedNode
 
 
 def name_slowed(members: Members) -> tuple[SlowedOwner, ...]:
-    """Return the members who are slowed down, and for what; at most `LIST_MAX`."""
+    """Return up to `LIST_MAX` members who are being rate-limited, with the kinds of requests concerned."""
     slowed = [(owner, work) for owner, work in members.floods.slowed().items() if members.roster.is_member(owner)]
     return tuple(SlowedOwner(owner, members.roster.name_of(owner), tuple(work)) for owner, work in slowed[:LIST_MAX])
 
 
 def contacts(members: Members, here: NodeId) -> list[ContactLine]:
-    """Return nodes that listen, the one that is `here` first, then those that are alive."""
+    """Return the nodes and addresses for a contact card: the local node `here` first, then online nodes, then
+    others.
+    """
     views = _views(members)
     listed = [record for record in members.gossip.records() if record.values.addresses]
 
@@ -60,7 +62,7 @@ def contacts(members: Members, here: NodeId) -> list[ContactLine]:
 
 
 def peer_lines(members: Members, here: NodeId) -> list[PeerLine]:
-    """Return every node, the one that is `here` first, the others by id."""
+    """Return a status row for every node: the local node `here` first, and then the others by id."""
     views, lines = _views(members), []
     for record in sorted(members.gossip.records(), key=lambda record: record.node != here):
         view, values, owner = views.get(record.node), record.values, OwnerId(record.values.owner)
@@ -84,12 +86,12 @@ def peer_lines(members: Members, here: NodeId) -> list[PeerLine]:
 
 
 def other_lines(members: Members, here: NodeId) -> list[PeerLine]:
-    """Return `peer_lines` without the node that is `here`."""
+    """Return a status row for every node except the local node `here`."""
     return [line for line in peer_lines(members, here) if line.node != here]
 
 
 def page_of(lines: Sequence[PeerLine], after: bytes) -> PeersReply:
-    """Return the part of `peer_lines` that fits into one message, behind the node `after` (empty: from the start).
+    """Return the page of node status rows that follows the node id `after`, or the first page if that is empty.
 
     If that node is no longer a member, the page begins with the next id.
     """

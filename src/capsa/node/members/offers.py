@@ -1,18 +1,18 @@
-"""Keep this home's head out of its own catalog until another member has confirmed it.
+"""Delay committing a new catalog head until another node has confirmed that it stores the head.
 
-A write that promises a remote copy must not be visible while only this computer has it. So its head is *offered*:
-the members get it first, and the home publishes it once one of them sends it back. There are two other outcomes.
+A write that promises a remote copy must not be visible while only this computer has it. So its catalog head is
+*offered*: other nodes get it first, and this node commits it once one of them echoes it. There are two other outcomes.
 
-- No member confirms it in time. The head is *withdrawn*, and the write is refused. A slow member may have it all the
-  same, and show it to the owner's other computers.
-- The node stops before it knows. The head stays *undecided*: the home publishes it if a member sends it back before
-  the next transaction begins. Nobody was told an outcome, so either one is right.
+- No node confirms it in time. The head is *withdrawn*, and the write is refused. A slow node may have received it
+  anyway, and show it to the owner's other computers.
+- This node stops before it knows. The head stays *undecided*, and is committed if a node echoes it before the next
+  transaction begins. Nobody was told an outcome, so either one is correct.
 
-Until an offered head is published, every transaction begins by *superseding* it: it signs the unchanged catalog with a
-higher number.
+Until an offered head is committed, every transaction begins by *superseding* it: it signs the unchanged catalog with a
+higher sequence number.
 
-A head that `needs_target` is offered to targets instead (`capsa.node.targets.writes`). If the node stops meanwhile, the
-head counts as withdrawn: the next update replaces the state that may have it.
+A head whose request sets `needs_target` is offered to targets instead (`capsa.node.targets.writes`). If the node stops
+meanwhile, the head counts as withdrawn, and the next update replaces any target state that contains it.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ from capsa.core.messages import Sync
 from capsa.node.context import Component, NodeContext
 
 OFFER: Final = "offered head"
-"""Single value: the last `_Offer`. Publishing any head empties it."""
+"""The `state.db` key of the last catalog head that was sent out uncommitted. Committing any head clears it."""
 _SIZE_MAX: Final = 16 * 1024 * 1024
 
 
@@ -37,30 +37,33 @@ class _Offer(Struct, frozen=True, array_like=True):
 
 
 class OfferedHeads(Component):
-    """The heads that were offered since this home last published one."""
+    """Tracks the catalog heads that this node has sent out for confirmation, but has not committed."""
 
     def __init__(self, context: NodeContext) -> None:
         super().__init__(context)
         self.confirmed: dict[bytes, bool] = {}
-        """By signed head: whether a member has sent it back."""
+        """For each uncommitted signed catalog head, whether another node has confirmed storing it."""
         self.undecided: PublishHead | None = None
         self.pages: tuple[bytes, ...] = ()
-        """The claims of the pages that the last one wrote."""
+        """The claims of the catalog pages that the last uncommitted catalog head wrote."""
         self.to_targets: PublishHead | None = None
-        """The head that is on offer to targets now. Their updates write it in place of the published one."""
+        """The uncommitted catalog head that targets should store now, in place of the committed one."""
 
     async def open(self) -> None:
-        """Recall the head that was on offer when the node stopped."""
+        """Load the catalog head that was awaiting confirmation when the node stopped."""
         if offer := await self._load_value(OFFER, _Offer, size_max=_SIZE_MAX):
             self._watch(offer)
 
     async def begin(self, request: PublishHead) -> None:
-        """Store a head before it is offered, so that a restarted node does not take it for a published one."""
+        """Save a catalog head as uncommitted before it is sent, so that a restart does not mistake it for committed."""
         await self._save_value(OFFER, offer := _Offer(request))
         self._watch(offer)
 
     async def withdraw(self, request: PublishHead, *, may_be_known: bool = True) -> None:
-        """Give up a head. If it `may_be_known` to the owner's other computers, its claims wait for some days."""
+        """Abandon an unconfirmed catalog head.
+
+        If `may_be_known` is true, the owner's other computers may have seen it, so its claims are kept for some days.
+        """
         self._watch(offer := _Offer(request, is_withdrawn=True))
         await self._save_value(OFFER, offer)
         if may_be_known:

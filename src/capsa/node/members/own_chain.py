@@ -1,4 +1,4 @@
-"""Keep in `state.db` which chain of heads this home signs, and what other copies of the home signed in its name."""
+"""Persist which chain of catalog heads this node signs, and which heads clones of its data directory have signed."""
 
 from __future__ import annotations
 
@@ -22,17 +22,20 @@ _log = logging.getLogger(__name__)
 
 
 class ChainKeeper(Component):
-    """This home's `OwnChain`; `changing` is held while it is changed."""
+    """Persists the state of this node's catalog history, and detects heads signed by clones of its data directory.
+
+    Hold the lock `changing` while changing that state.
+    """
 
     def __init__(self, context: NodeContext) -> None:
         super().__init__(context)
         self.own = OwnChain(self._config.node)
         self.foreign = set[str]()
-        """The digests, in hexadecimal, of the heads that other copies of this home signed."""
+        """The hexadecimal digests of the catalog heads that clones of this data directory have signed."""
         self.changing = asyncio.Lock()
 
     def recall(self, heads: Iterable[Head]) -> None:
-        """Recall the chain, or begin with the node's own, of which these heads are known. Runs on the disk lane."""
+        """Load the saved state of this node's catalog history, or derive it from `heads`. Runs in the disk thread."""
         self.foreign = set(self._state.values_under(_FOREIGN))
         kept = self._state.value(_CHAIN)
         if kept is not None:
@@ -50,7 +53,7 @@ class ChainKeeper(Component):
         self.own = OwnChain(own.device, tip=own.tip, others=own.others, since=since)
 
     async def hear(self, heads: Sequence[Head]) -> None:
-        """Note which of these heads, which came from others, continue this home's chain though it did not sign them."""
+        """Record any received catalog heads that bear this node's device id, but that this node did not sign."""
         chains = (self.own.device, *self.own.ended)
         mine = [head for head in heads if head.owner == self._config.owner and head.device in chains]
         if not mine:
@@ -70,20 +73,20 @@ class ChainKeeper(Component):
     def values_after(
         self, head: Head, has: Callable[[Head], bool], offered: Iterable[bytes]
     ) -> tuple[OwnChain, Mapping[str, bytes]]:
-        """Return the state after this home's next head, and what is to be kept of it in the same transaction.
+        """Return the chain's state after a new catalog head, and the `state.db` values to commit with that head.
 
-        `offered` are the digests of further heads that this home has signed.
+        `offered` lists the digests of further, uncommitted heads that this node has signed.
         """
         after = self.own.publish(head, has)
         values = {_name(digest): b"" for digest in (head.digest, head.previous, *offered)}
         return after, {_CHAIN: encode(KeptChain.of(after)), **values}
 
     async def move(self, device: NodeId, statements: tuple[bytes, ...]) -> None:
-        """Sign the heads of another device from now on; durably."""
+        """Switch to signing catalog heads under another device id, and save that."""
         await self._change(lambda own: own.move(device, statements))
 
     async def close(self, devices: Sequence[NodeId], now: int) -> None:
-        """Note that the ends of these chains were published; durably."""
+        """Save that the final catalog heads of this node's former device ids have been published."""
         await self._change(lambda own: own.close(devices, now))
 
     async def _change(self, change: Callable[[OwnChain], OwnChain]) -> None:
@@ -98,5 +101,5 @@ class ChainKeeper(Component):
 
 
 def _name(head: bytes) -> str:
-    """Return the key under which a head, by its digest, is known as one of this home's own."""
+    """Return the `state.db` key that marks the catalog head with this digest as signed by this node."""
     return f"head {head.hex()}"

@@ -24,9 +24,9 @@ class _Held(msgspec.Struct, frozen=True, array_like=True):
 
 
 class NetworkSecrets(Component):
-    """All secrets that this home ever had: they are in `state.db` before they are used.
+    """The current and past network secrets that this node knows. Each is saved in `state.db` before it is used.
 
-    The one that the home was made with is in its file `keys/network`, too.
+    The secret with which the data directory was created is also in the file `keys/network`.
     """
 
     def __init__(self, context: NodeContext, members: Members) -> None:
@@ -36,14 +36,14 @@ class NetworkSecrets(Component):
         self._first = commit(self._config.network, self._config.secret)
         self._held = {self._first: self._config.secret}
         self._heard: dict[OwnerId | None, bytes] = {}
-        """What each member told last that no known statement names. It is not kept: the statement comes by gossip."""
+        """The last unverified secret from each member, kept only in memory until a gossiped statement confirms it."""
         self._saving = asyncio.Lock()
         self._seen = -1
         self._order = SecretOrder()
         self._sorted: tuple[bytes, ...] = (self._config.secret,)
 
     async def open(self) -> None:
-        """Recall those taken since the home was made."""
+        """Load the network secrets that were received after the data directory was created."""
         kept = await self._on_disk(self._state.value, _KEY)
         if kept is not None:
             size_max = HELD_MAX * (SECRET_SIZE + 8) + 8
@@ -51,7 +51,7 @@ class NetworkSecrets(Component):
 
     @property
     def order(self) -> SecretOrder:
-        """Return the network's secrets by the statements known now."""
+        """Return the ranking of the network's secrets by age, according to the known membership statements."""
         if self._seen != self._members.changes:
             self._seen = self._members.changes
             gossip = self._members.gossip
@@ -61,28 +61,30 @@ class NetworkSecrets(Component):
 
     @property
     def all(self) -> Sequence[bytes]:
-        """Return all with which a session may begin, the newest first; at the end what others told."""
+        """Return all secrets that may open a session: the saved ones, newest first, and then the unverified ones."""
         return (*self.held, *(secret for secret in self._heard.values() if secret not in self._sorted))
 
     @property
     def held(self) -> tuple[bytes, ...]:
-        """Return those that are kept, the newest first."""
+        """Return the saved network secrets, newest first."""
         assert self.order is not None  # looks at statements that came since
         return self._sorted
 
     def known(self, commitments: Iterable[bytes]) -> list[bytes]:
-        """Return those of these commitments that are held and that a known statement names."""
+        """Return the saved secrets that match the given hash commitments, and that a known statement confirms."""
         order = self.order
         return [self._held[one] for one in commitments if one in self._held and one in order.ranks]
 
     def missing(self) -> tuple[bytes, ...]:
-        """Return commitments of which the secret is not held, the newest first."""
+        """Return the hash commitments of the announced network secrets that this node lacks, newest first."""
         ranks = self.order.ranks
         newest = sorted(ranks, key=ranks.__getitem__, reverse=True)[:HELD_MAX]
         return tuple(commitment for commitment in newest if commitment not in self._held)[:ASKED_MAX]
 
     def standing(self, secret: bytes, features: Collection[str]) -> Standing:
-        """Return what a session with a member is good for that this secret opened (`Authenticator.standing`)."""
+        """Return whether the secret that opened a session is current, outdated or expired, given the peer's
+        features.
+        """
         rank = self.order.rank(commit(self._network, secret))
         if secret in self._heard.values() or rank >= self.order.rank(commit(self._network, self.held[0])):
             return Standing.CURRENT
@@ -91,7 +93,7 @@ class NetworkSecrets(Component):
         return Standing.ENDED if rank < self.order.ended else Standing.CURRENT
 
     def hear(self, peer: Peer, secret: bytes) -> None:
-        """Remember what a member told, until a statement shows whether it is a secret of the network."""
+        """Remember an unverified secret from a peer, until a statement shows whether it is a network secret."""
         if len(secret) == SECRET_SIZE and secret not in self.held:
             self._heard.pop(peer.owner, None)
             self._heard[peer.owner] = secret
@@ -99,7 +101,7 @@ class NetworkSecrets(Component):
                 del self._heard[next(iter(self._heard))]
 
     async def keep_heard(self) -> None:
-        """Keep what others told if a statement names it now; raises as `keep`."""
+        """Save the secrets from peers that a statement has since confirmed. Raises `NoSpaceError` or `DiskError`."""
         if self._heard:
             named = [secret for secret in self._heard.values() if commit(self._network, secret) in self.order.ranks]
             if named:
@@ -121,7 +123,10 @@ class NetworkSecrets(Component):
         self._sort()
 
     def _sort(self) -> None:
-        """Put the newest first; of those that no statement names, the one that the home was made with."""
+        """Sort the secrets newest first.
+
+        Among those without a statement, this data directory's original comes first.
+        """
 
         def place(commitment: bytes) -> tuple[Rank, bool]:
             return self._order.rank(commitment), commitment == self._first

@@ -18,7 +18,7 @@ _log = logging.getLogger(__name__)
 
 
 class AddressKeeper(Component):
-    """Keeps the address book of the sessions' pool, `memory`."""
+    """Saves and restores the connection pool's record of the addresses at which other nodes have answered."""
 
     def __init__(self, context: NodeContext) -> None:
         super().__init__(context)
@@ -26,7 +26,7 @@ class AddressKeeper(Component):
         self.memory = AddressMemory(self._clock.now, self._changed.set)
 
     async def open(self) -> None:
-        """Recall what was known before; nothing if that cannot be read."""
+        """Load the saved address book, or start with an empty one if it is invalid."""
         stored = await self._on_disk(self._state.value, _ADDRESSES)
         try:
             known = decode(Addresses, stored or encode(Addresses()), size_max=_SIZE_MAX, grows=True).known
@@ -36,7 +36,7 @@ class AddressKeeper(Component):
         self.memory.book = AddressBook(known)
 
     async def run(self) -> None:
-        """Store what changes, from time to time and at the end, until cancelled."""
+        """Save the address book after changes, at a limited rate and at shutdown, until cancelled."""
         try:
             while True:
                 await self._changed.wait()

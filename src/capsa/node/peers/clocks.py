@@ -1,4 +1,4 @@
-"""Compare this node's clock with those of other members, and decide by that what may be deleted."""
+"""Compare this node's clock with those of other members, so that a wrong clock cannot cause premature deletions."""
 
 from __future__ import annotations
 
@@ -20,18 +20,18 @@ from capsa.node.peers.links import Links
 from capsa.runtime import concurrently, loop_time
 
 _ASKED_MAX: Final = 64
-"""Nodes that are asked for the time at once; three owners would do."""
+"""The maximum number of nodes asked for their time in one round. Answers from three owners are enough."""
 
 
 class _ClockReading(Struct, frozen=True):
-    """A node's clock, and the loop's time of the reading, by which a jump of our own clock shows, too."""
+    """A peer's wall clock time, and the local monotonic time of the reading, which also reveals local clock jumps."""
 
     clock: float
     at: float
 
 
 class Clocks(Component):
-    """Remembers the clock of each member's last greeting. `greet` makes ours."""
+    """Tracks the clock times that peers report, to decide whether the local clock is safe for garbage collection."""
 
     def __init__(self, context: NodeContext, members: Members, links: Links, greet: Callable[[Session], Hello]) -> None:
         super().__init__(context)
@@ -46,7 +46,7 @@ class Clocks(Component):
             self._note(session.peer.node, session.hello)
 
     def _note(self, node: NodeId, hello: Hello) -> None:
-        """Ignore a clock that is not finite: its sender could decide every comparison with it."""
+        """Record a peer's clock, unless it is infinite or NaN, which would let that peer decide every comparison."""
         if math.isfinite(hello.clock):
             self._readings[node] = _ClockReading(hello.clock, loop_time())
 
@@ -80,7 +80,7 @@ class Clocks(Component):
                 session.retire()  # after a change of the secret, capsa 0.2.0 and 0.3.0 now refuse all requests on it
 
     def allowance(self, now: float) -> Allowance:
-        """Return what may be collected at `now`, which our clock shows.
+        """Return what garbage collection may delete, given how well other owners confirm the local time `now`.
 
         Owners all of whose nodes were absent for long are not waited for: in a network of three others, one of which
         is gone for good, the other two decide.

@@ -23,12 +23,12 @@ _LOOK_AGAIN_SECONDS = 0.5
 
 
 class Links:
-    """Sessions by node id."""
+    """Provides sessions to other nodes by node id, dialling when needed, and tracks which nodes are reachable."""
 
     def __init__(
         self, pool: Pool, members: Members, timing: Timing, relayed: Callable[[NodeId], Sequence[str]] = lambda node: ()
     ) -> None:
-        """`relayed` returns the addresses of a node through other members, which are dialled last."""
+        """Wrap a connection pool. `relayed` returns a node's addresses through relays, which are dialled last."""
         self._pool = pool
         self._timing = timing
         self._members = members
@@ -36,11 +36,11 @@ class Links:
         self._distrusted: dict[NodeId, float] = {}
         self._reachable: tuple[float, set[NodeId]] = (float("-inf"), set())
         self._records: object = None
-        """The records from which `_reachable` was made."""
+        """The node records from which the cached set of reachable nodes was computed."""
         self._to_redial = asyncio.Queue[NodeId]()
 
     async def run(self) -> None:
-        """Replace the sessions that `renew` ends, until cancelled."""
+        """Redial the nodes whose sessions `renew` has closed, until cancelled."""
         async with asyncio.TaskGroup() as group:
             while True:
                 group.create_task(self._redial(await self._to_redial.get()))
@@ -95,7 +95,7 @@ class Links:
         return self._reachable[1]
 
     def changed(self) -> None:
-        """Note that a session opened or ended, a node went silent, or something was learnt."""
+        """Invalidate the cache of reachable nodes and wake the periodic jobs, after sessions or membership changed."""
         self._members.ticks.note_change()
         self._reachable = (float("-inf"), set())
 
@@ -106,7 +106,7 @@ class Links:
             session.abort()
 
     def renew(self, owners: Container[OwnerId]) -> None:
-        """End the sessions with these owners' nodes once idle: with the next one, those forget that we refused them."""
+        """Reconnect to the given owners' nodes once idle, which makes them retry uploads that this node had refused."""
         for node, session in list(self._pool.sessions.items()):
             if self._members.roster.owner_of(node) in owners:
                 session.retire()

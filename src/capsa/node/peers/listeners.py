@@ -22,11 +22,11 @@ from capsa.runtime import Clock, loop_time
 
 _log = logging.getLogger(__name__)
 _FREE_STEPS: Final = 64
-"""In how many steps a node tells what room it has."""
+"""The announced free space is rounded down to a multiple of the capacity divided by this number."""
 
 
 class OwnAbsence:
-    """Until when this node is away. It ends with the process: a node that starts again is back."""
+    """This node's announced absence. It is kept only in memory, because a node that starts again is back."""
 
     def __init__(self, clock: Clock) -> None:
         self._clock = clock
@@ -34,20 +34,20 @@ class OwnAbsence:
         self._said_at = self._ran_at = 0.0
 
     def until(self) -> int:
-        """Return a Unix time, or 0 if this node is back or never was away."""
+        """Return the Unix time at which the announced absence ends, or 0 if none is in effect."""
         now, ran = self._clock.now(), loop_time()
         if self._until and is_back(self._until, now, clock_passed_s=now - self._said_at, ran_s=ran - self._ran_at):
             self._until = 0
         return self._until
 
     def set(self, until: int) -> None:
-        """Note an absence from now on; 0 ends it."""
+        """Start an absence that lasts until the given Unix time; 0 ends the absence."""
         self._until = until and check_absence(until, self._clock.now())
         self._said_at, self._ran_at = self._clock.now(), loop_time()
 
 
 class Listeners(Component):
-    """The listeners of a node, and the record that tells others of them."""
+    """Opens the node's listening sockets, and announces its addresses and free space to the other nodes."""
 
     def __init__(
         self,
@@ -57,7 +57,10 @@ class Listeners(Component):
         announce: Callable[[Sequence[str], int, bool, int], Awaitable[Sync]],
         tell_features: Callable[[], Awaitable[None]],
     ) -> None:
-        """`announce` spreads the node's addresses, its free bytes, whether it is full, and until when it is away."""
+        """Create the component without listening yet.
+
+        `announce` gossips the node's addresses, its free bytes, whether it is full, and the end of its absence.
+        """
         super().__init__(context)
         self._members = members
         self._pool = pool
@@ -112,7 +115,10 @@ class Listeners(Component):
         return await self._pool.listen(address)
 
     def advertised(self) -> tuple[str, ...]:
-        """Return the addresses to announce. The `outer` ones come last: nodes in the same house need no router."""
+        """Return the addresses to announce.
+
+        Public addresses come last, because nodes on the same LAN need no router.
+        """
         inner = self._inner()[: ADDRESSES_MAX - len(self.outer)]
         return tuple(dict.fromkeys((*inner, *self.outer)))
 
@@ -123,7 +129,7 @@ class Listeners(Component):
         return expand_wildcards(self.addresses(), self._config.hosts)
 
     async def announce(self) -> None:
-        """Tell others where this node listens and what room it has: now, and whenever that has changed."""
+        """Announce this node's addresses and free space now and whenever they change, until cancelled."""
         while True:
             await self.update()
             self.announced.set()
@@ -143,7 +149,7 @@ class Listeners(Component):
             _log.warning("this node's record could not be updated: %s", error.message)
 
     async def tell(self) -> Sync | None:
-        """Tell others of this node, and return what they are told; None if nothing has changed."""
+        """Gossip this node's record if it has changed, and return the gossip message; return None if it has not."""
         capacity = self._storage.capacity
         free, full = await self._storage.room()
         free -= free % max(1, capacity // _FREE_STEPS)

@@ -20,7 +20,7 @@ _NEVER: Final = Seen(0.0, 0.0)
 
 
 class Liveness(Component):
-    """Judges other nodes by their silence."""
+    """Classifies other nodes as online, offline or lost, by how long they have not answered."""
 
     def __init__(self, context: NodeContext, members: Members, reputations: Reputations) -> None:
         super().__init__(context)
@@ -37,7 +37,7 @@ class Liveness(Component):
         self._members.table.recall(absences, heard_at)
 
     async def keep(self, *, every_s: float = 0.0) -> None:
-        """Store how long nodes have been away, and when each was heard, if that moved by more than `every_s`."""
+        """Save each node's length of absence if it changed, and its last-seen time if that moved by over `every_s`."""
         now, absences = self._clock.now(), self._members.table.absences()
         changed = {}
         for view in self._members.table.view(loop_time()):
@@ -50,12 +50,15 @@ class Liveness(Component):
             self._kept |= changed
 
     def newly_heard(self) -> set[NodeId]:
-        """Return the nodes that have answered, although no such time is stored for them."""
+        """Return the nodes that have answered, but for which no last-seen time has been saved yet."""
         views = self._members.table.view(loop_time())
         return {view.node for view in views if view.seen_age_s is not None and not self._kept.get(view.node, _NEVER).at}
 
     def holders(self) -> dict[NodeId, HolderStatus]:
-        """Return how the copies on each other node count. Until it is asked, a node is as before a restart."""
+        """Return each other node's status, which decides whether its copies count.
+
+        After a restart, a node keeps its earlier status until it has been probed.
+        """
         absences, roster = self._members.table.absences(), self._members.roster
         distrusted = self._reputations.distrusted
         statuses: dict[NodeId, HolderStatus] = {}
@@ -83,7 +86,7 @@ class Liveness(Component):
         return {node for node in self._members.others() if node not in distrusted and absences.get(node, 0) <= seconds}
 
     def vanished(self) -> Vanished:
-        """Return how many members vanished at once, if so many did that this node may be cut off."""
+        """Return how many nodes went offline together, if their number suggests that this node is the one cut off."""
         assumed_s = assumed_for(self._timing.repair_after)
         return find_vanished(self._members.views(), least=VANISHED_MIN, assumed_s=assumed_s)
 

@@ -23,7 +23,7 @@ _log = logging.getLogger(__name__)
 
 
 class Neighbours(Component):
-    """Dials the addresses found, repeatedly while their nodes are not connected. The handshake identifies the node."""
+    """Dials the addresses that LAN discovery finds, until their nodes are connected. The handshake identifies them."""
 
     def __init__(
         self,

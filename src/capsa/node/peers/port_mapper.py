@@ -26,28 +26,31 @@ from capsa.node.peers.listeners import Listeners
 from capsa.runtime import concurrently, wait_at_most
 
 _ATTEMPT_SECONDS: Final = 8.0
-"""How long an invite or a page waits for the router. One that answers nothing takes 5.3."""
+"""How long an invite or the web UI waits for a port mapping. An attempt on a silent router takes 5.3 seconds."""
 _REMOVAL_SECONDS: Final = 1.5
-"""How long the end of a node waits for it."""
+"""How long a stopping node waits for the router to remove its port mappings."""
 _KEY: Final = "port mapping"
 _ALL_IPV4, _ALL = "0.0.0.0", "::"
 _log = logging.getLogger(__name__)
 
 
 class _Stored(Struct, frozen=True, array_like=True):
-    """What a restart must keep: PCP refuses another nonce, and members look for the node at its last outer port."""
+    """The port mapping's persistent state. PCP rejects a changed nonce, and peers expect the previous public port."""
 
     nonce: Annotated[bytes, Meta(min_length=NONCE_SIZE, max_length=NONCE_SIZE)]
     outer_port: Annotated[int, Meta(ge=0, le=65535)] = 0
 
 
 class PortMapper(Component):
-    """Asks the router again and again: that renews the lease, shows a new address, and mends what a restart lost."""
+    """Maintains port forwarding on the router.
+
+    The request is repeated regularly, to renew the lease, notice a new public address, and survive router restarts.
+    """
 
     def __init__(
         self, context: NodeContext, link: RouterLink, pool: Pool, listeners: Listeners, on_moved: Callable[[], None]
     ) -> None:
-        """`on_moved` is called when the outer addresses have changed."""
+        """Create the port mapper. `on_moved` is called whenever the node's public addresses change."""
         super().__init__(context)
         self._link = link
         self._pool = pool
@@ -65,12 +68,12 @@ class PortMapper(Component):
         self.handlers: Handlers = {SetRouter: self._set, TellRouter: self._tell}
 
     def wake(self) -> None:
-        """Begin a new attempt."""
+        """Trigger a new attempt to map the port."""
         self._settled.clear()
         self._woken.set()
 
     async def settle(self) -> None:
-        """Wait some seconds at most until the first attempt, or that after `wake`, has ended and is announced."""
+        """Wait a few seconds at most for the current port mapping attempt to finish and be announced."""
         await wait_at_most(_ATTEMPT_SECONDS, self._settled)
 
     async def run(self) -> None:
@@ -108,7 +111,7 @@ class PortMapper(Component):
         return RouterReport(self._listeners.outer, self._host, *words), ()
 
     async def _attempt(self) -> tuple[Outcome, list[str]]:
-        """Bring the router to what the owner wants; return the outcome and the outer addresses."""
+        """Create, renew or remove the port mappings as configured; return the outcome and the public addresses."""
         if self._mapped_at != self._allowed:
             await self._remove()
         gateway = None if self._allowed is None else await self._link.find()
@@ -126,7 +129,7 @@ class PortMapper(Component):
         return outcome, []
 
     def _port_at(self, *hosts: str) -> int:
-        """Return the TCP port for nodes at one of these hosts; 0 if there is none, or others are not to dial it."""
+        """Return the TCP port on which this node listens at any of the given hosts; 0 if none, or if not advertised."""
         urls = map(urlsplit, self._listeners.addresses() if self._config.dialable else ())
         return next((url.port or 0 for url in urls if url.scheme == "tcp" and url.hostname in hosts), 0)
 
@@ -159,7 +162,7 @@ class PortMapper(Component):
         return stored
 
     async def _listen_at(self, ipv6: Hop | None) -> int:
-        """Listen at this IPv6 address, too, and at no former one; return the port, or 0 if the node is not there."""
+        """Move the additional IPv6 listener to the given address, and return its port, or 0 if there is no listener."""
         if ipv6 and (port := self._port_at(_ALL, ipv6.local)):
             return port
         port = self._port_at(_ALL_IPV4)

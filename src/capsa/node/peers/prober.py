@@ -37,13 +37,13 @@ from capsa.runtime import loop_time
 
 NONCE_SIZE: Final = 16
 IDLE_MAX: Final = 32
-"""Sessions that stay open in a large network though nothing passes; others are dialled again when needed."""
+"""The number of idle sessions that stay open in a large network. Other nodes are redialled when needed."""
 IDLE_SECONDS: Final = 10.0
-"""After which a session counts as idle. One that ends sooner shows that something happened to the other node."""
+"""The time without traffic after which a session is idle. If a session ends sooner, its peer may have failed."""
 CAME_IN_MAX: Final = 1024
-"""Up to so many sessions, those that others opened stay: they may be behind routers."""
+"""The number of sessions up to which idle inbound ones stay open, because their peers may be behind NAT."""
 FOR_OTHERS_MAX: Final = 8
-"""Nodes that this one probes for others at once: it dials them."""
+"""The maximum number of concurrent indirect probes that this node makes on behalf of other nodes."""
 
 _log = logging.getLogger(__name__)
 
@@ -93,7 +93,10 @@ class Prober(Component):
     # --- asking
 
     async def run(self, group: asyncio.TaskGroup, each_time: Callable[[], None]) -> None:
-        """Look at the table at each tick, until cancelled; `group` gets the tasks, and `each_time` is called after."""
+        """Advance the failure detector at each tick, and send the pings that it requests, until cancelled.
+
+        The pings run as tasks in `group`. `each_time` is called after every tick.
+        """
         self._tick(group, each_time)
         # Two nodes that were started together would otherwise tick together, and each would ping the other.
         await asyncio.sleep(self._timing.tick * (1 + self._config.node[0]) / 256)
@@ -134,7 +137,7 @@ class Prober(Component):
                 self._members.ticks.note_change()
 
     async def _ask_whether_there(self, session: Session, nonce: bytes = b"") -> bytes:
-        """Ping a node as its version understands; return its proof, if it was given a nonce and gives one."""
+        """Ping a peer in the form that its release supports; return its signature of `nonce`, or empty bytes."""
         node, timeout = session.peer.node, self._timing.ask
         if not supports(session, PROBES):
             await session.call(Ping(), timeout=timeout)
@@ -162,7 +165,9 @@ class Prober(Component):
     # --- answering
 
     async def answer(self, session: Session, message: ProbePing, payload: memoryview) -> Answer:
-        """Say that this node is there, and what it heard of others."""
+        """Answer a ping with rumours about other nodes' liveness and, if a nonce was sent, a signed proof of
+        presence.
+        """
         self._take(message.rumours)
         proof = b""
         if len(message.nonce) == NONCE_SIZE:
@@ -170,7 +175,7 @@ class Prober(Component):
         return ProbePong(self._members.table.rumours(session.peer.node), proof), ()
 
     async def probe_for(self, session: Session, message: ProbeFor, payload: memoryview) -> Answer:
-        """Probe a member's node for another one; it may be of any version."""
+        """Ping a node on behalf of a peer that could not reach it, and report the result."""
         target = NodeId(message.target)
         if target == self._config.node or self._members.roster.owner_of(target) is None:
             raise NotFoundError("That is no member's node that this one could ask.")
@@ -186,7 +191,7 @@ class Prober(Component):
         return ProbedFor(True, proof), ()
 
     def _take(self, rumours: tuple[Rumour, ...]) -> None:
-        """Take in what members say, once its signature was checked; most of it is no news, and costs nothing."""
+        """Pass new, correctly signed liveness rumours to the failure detector. Known rumours are not verified again."""
         table, roster = self._members.table, self._members.roster
         said = [rumour for rumour in table.news(rumours) if roster.owner_of(NodeId(rumour.by)) is not None]
         table.take([rumour for rumour in said if is_genuine(self._config.network, rumour)], loop_time())

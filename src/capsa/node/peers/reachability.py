@@ -20,18 +20,18 @@ from capsa.runtime import concurrently, wait_at_most
 
 ASK_AGAIN_SECONDS: Final = 1800.0
 ASKED_MAX: Final = 3
-"""Members that must have failed to connect before the answer is no; fewer, if there are no more."""
+"""The maximum number of peers that are asked to dial back before this node is considered unreachable."""
 DIAL_SECONDS: Final = 5.0
-"""How long a node that is dialled for a member may take to answer."""
+"""The timeout for dialling back a peer that wants to test whether it is reachable."""
 _FIRST_TICKS: Final = 5
-"""Ticks of the node, half of the time after which it asks again; doubles as long as no member can tell."""
+"""The initial backoff between inconclusive reachability tests, in ticks. It doubles before each wait."""
 _AT_ONCE_MAX: Final = 8
 
 _YES, _NO, _UNKNOWN = "yes", "no", "unknown"
 
 
 class Reachability(Component):
-    """Whether this node can be dialled, and the members that it dials back now."""
+    """Tests whether this node accepts incoming connections by asking peers to dial back, and dials back for them."""
 
     def __init__(self, context: NodeContext, pool: Pool, members: Members) -> None:
         super().__init__(context)
@@ -46,17 +46,17 @@ class Reachability(Component):
         return self._found if self._config.dialable else _NO
 
     def opened(self, session: Session) -> None:
-        """Note that a session opened: if the other side dialled, that is the proof."""
+        """Mark this node as reachable if a member has opened a new session by dialling it directly."""
         if session.peer.admitted and came_in(session):
             self._found = _YES
 
     def moved(self) -> None:
-        """Forget the answers: this computer changed networks."""
+        """Reset the reachability to unknown and test it again, because this computer has changed networks."""
         self._found = _UNKNOWN
         self._moved.set()
 
     async def run(self) -> None:
-        """Ask members now and then, while none is connected that dialled this node, until cancelled."""
+        """Test reachability periodically while there is no inbound session, until cancelled."""
         first = _FIRST_TICKS * self._timing.tick
         pause = first
         while self._config.serving and self._config.dialable:
@@ -68,7 +68,7 @@ class Reachability(Component):
                 pause = first
 
     async def _ask(self) -> str:
-        """Return what members found out; empty if none could tell."""
+        """Ask peers to dial back; return "yes" or "no" for reachability, or an empty string if inconclusive."""
         able = [session for session in self._pool.sessions.values() if _can_tell(session)]
         outside = [session for session in able if is_outside(session.remote)]
         found = ""
@@ -84,7 +84,7 @@ class Reachability(Component):
         return found
 
     async def answer(self, session: Session, message: DialBack, payload: memoryview) -> Answer:
-        """Dial a member at the address that it is connected from; None says that this proves nothing."""
+        """Dial a peer back at the host that it connected from; reply whether that worked, or None if inconclusive."""
         node = session.peer.node
         addresses = () if session.dialled else addresses_back(session.remote, self._members.addresses(node))
         if not addresses or node in self._askers or len(self._askers) >= _AT_ONCE_MAX:

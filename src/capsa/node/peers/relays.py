@@ -28,14 +28,17 @@ from capsa.node.peers.links import supports
 from capsa.runtime import Entropy, TaskOwner, loop_time
 
 FAILURES_MAX: Final = 4096
-"""Failures to remember: each relay may fail for each node, and nodes that are gone fail for ever."""
+"""The maximum number of failed (relay, node) pairs that are remembered. Departed nodes would pile up otherwise."""
 
 
 class Relays(TaskOwner):
     """This node's own relayed connections, and those that it passes on for others."""
 
     def __init__(self, here: NodeId, *, limit: int, pool: Callable[[], Pool], entropy: Entropy) -> None:
-        """`limit` is how many connections of others are passed on at once; `pool` returns the one that uses this."""
+        """Set up relaying for the local node `here`.
+
+        `limit` is the maximum number of connections relayed for others, and `pool` returns the node's connection pool.
+        """
         self._here = here
         self._pool = pool
         self._failed_at: dict[RelayAddress, float] = {}

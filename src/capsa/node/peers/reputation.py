@@ -21,19 +21,19 @@ _log = logging.getLogger(__name__)
 _KEY: Final = "standings"
 _SIZE_MAX: Final = 1024 * 1024
 _IDLE_AUDITS: Final = 24
-"""After how many times `Timing.confirm` a node is tried again that lost all it had: its disk may have been replaced."""
+"""The audit intervals after which a distrusted node without blocks is tried again, as its disk may be new."""
 _REPORT_SECONDS: Final = 24 * 3600.0
-"""For how long it is shown that others missed blocks here, unless the owner runs `repair`."""
+"""How long a peer's report that this node lost blocks is shown, unless the owner runs `capsa repair`."""
 
 
 class _Kept(Struct, frozen=True, array_like=True):
-    """What is kept over a restart."""
+    """The saved reputations of other nodes."""
 
     reputations: tuple[tuple[NodeId, Reputation], ...] = ()
 
 
 class Reputations(Component):
-    """Audits by this node, of others; and by others, of this one."""
+    """Tracks which peers are distrusted for failing audits, and peers' reports that this node has failed theirs."""
 
     def __init__(self, context: NodeContext) -> None:
         super().__init__(context)
@@ -43,17 +43,17 @@ class Reputations(Component):
         self._reports: dict[NodeId, tuple[float, int]] = {}
 
     async def open(self) -> None:
-        """Recall what was found before a restart."""
+        """Load the saved reputations."""
         kept = await self._load_value(_KEY, _Kept, size_max=_SIZE_MAX) or _Kept()
         self._of = dict(kept.reputations)
 
     @property
     def distrusted(self) -> set[NodeId]:
-        """Nodes whose copies do not count."""
+        """The nodes whose copies no longer count, because they have repeatedly failed audits."""
         return {node for node, reputation in self._of.items() if not reputation.trusted}
 
     async def audited(self, node: NodeId, links: Links, *, missing: int) -> None:
-        """Note that a node was asked for blocks that it had confirmed, and that so many were missing; tell it."""
+        """Update a node's reputation after an audit, and notify it of any loss. `missing` counts the lost blocks."""
         before = self._of.get(node, Reputation())
         after = before.audited(whole=not missing)
         if before.trusted and not after.trusted:
@@ -67,7 +67,7 @@ class Reputations(Component):
                 await links.ask(node, Missed(missing))
 
     async def try_again(self, node: NodeId) -> None:
-        """Trust a node that holds nothing, and so can prove nothing, until its next failure; seldom."""
+        """Put a distrusted node on probation after a long wait, because it holds no blocks to prove itself with."""
         if node in self._of and not self._of[node].trusted:
             since = self._idle_since.setdefault(node, loop_time())
             if loop_time() - since >= _IDLE_AUDITS * self._timing.confirm:
@@ -80,7 +80,7 @@ class Reputations(Component):
         await self._save_value(_KEY, _Kept(tuple(self._of.items())))
 
     def reported(self, node: NodeId, missing: int) -> None:
-        """Note that another node misses blocks here."""
+        """Record a peer's report that this node has lost some of that peer's blocks."""
         if len(self._reports) >= LIST_MAX and node not in self._reports:
             return
         before, _ = self._reports.get(node, (-math.inf, 0))
@@ -89,11 +89,11 @@ class Reputations(Component):
         self._reports[node] = (loop_time(), missing)
 
     def forget_reports(self) -> None:
-        """Stop showing what others have missed here so far."""
+        """Clear the peers' reports of blocks that this node has lost."""
         self._reports.clear()
 
     @property
     def missed(self) -> int:
-        """The blocks that a single other node missed here lately, at most."""
+        """The largest number of blocks that any one peer has recently reported as lost by this node."""
         since = loop_time() - _REPORT_SECONDS
         return max((missing for at, missing in self._reports.values() if at > since), default=0)

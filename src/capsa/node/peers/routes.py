@@ -25,7 +25,7 @@ PROBE_SECONDS: Final = 3.0
 FIND_SECONDS: Final = 6.0
 """How long all addresses of all nodes are tried."""
 _LOOK_TICKS: Final = 4
-"""Ticks of the node between looks at the routes in use."""
+"""The number of node ticks between checks for dead or needlessly costly routes."""
 _AT_ONCE_MAX: Final = 64
 _PROBLEM_SIZE_MAX: Final = 200
 
@@ -37,7 +37,7 @@ class Routes(Component):
     """Knows the routes to other nodes, and keeps the sessions on the best ones."""
 
     def __init__(self, context: NodeContext, pool: Pool, members: Members, on_moved: Callable[[], None]) -> None:
-        """`on_moved` is called when this computer has changed networks."""
+        """Create the component. `on_moved` is called when this computer has changed networks."""
         super().__init__(context)
         self._pool = pool
         self._members = members
@@ -46,7 +46,7 @@ class Routes(Component):
         """When to look for a cheaper route to a node, and how long to wait after that."""
 
     async def run(self) -> None:
-        """Leave routes that ended, and costly ones for cheaper ones, until cancelled."""
+        """Close sessions whose local address is gone, and move sessions to cheaper routes, until cancelled."""
         async with asyncio.TaskGroup() as group:
             while True:
                 await asyncio.sleep(_LOOK_TICKS * self._timing.tick)
@@ -64,7 +64,9 @@ class Routes(Component):
             self._on_moved()
 
     def _due(self) -> list[tuple[NodeId, list[str]]]:
-        """Return nodes with cheaper addresses than that of their session, whose turn it is."""
+        """Return the connected nodes that are due for an attempt at a cheaper route, each with its cheaper
+        addresses.
+        """
         now, due = loop_time(), []
         tries, timing = {}, self._timing
         for node, session in self._pool.sessions.items():
@@ -118,7 +120,10 @@ class Routes(Component):
         )
 
     async def reach(self, node: NodeId, addresses: Sequence[str]) -> bool:
-        """Return whether a node answers at one of these addresses. A member opens a session, in place of a dead one."""
+        """Return whether a node answers at any given address.
+
+        If this node is admitted, it also opens a fresh session.
+        """
         if not self._members.admitted:
             return _EXPECTED in dict(await concurrently(self.probe(address, node) for address in addresses))
         try:
@@ -129,9 +134,10 @@ class Routes(Component):
         return True
 
     async def probe(self, address: str, node: NodeId) -> tuple[str, str]:
-        """Return `expected` if this node answers at an address, `other` if another program does, or `silent`, and why.
+        """Test an address, and return the outcome with an explanation.
 
-        It may be this very node.
+        The outcome is `expected` if `node` answers, `other` if something else does, and `silent` otherwise. `node` may
+        be the local node.
         """
         try:
             async with asyncio.timeout(PROBE_SECONDS):

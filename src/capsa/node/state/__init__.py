@@ -1,6 +1,7 @@
-"""`state.db`: what cannot be rebuilt from segments or peers. `tables` opens it, and leads to the others.
+"""The node's SQLite database, `state.db`, with the data that cannot be rebuilt from the block store or from peers.
 
-`pieces` is a cache of the commands beside it. It and the fingerprints of files are each a `buffered_table`.
+`tables` opens the database, and gives access to the tables of the other modules. `pieces` is a separate database with
+the commands' deduplication cache. That cache and the fingerprints of files both use `buffered_table`.
 
 May use, of the packages beside it: none.
 """

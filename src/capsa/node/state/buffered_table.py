@@ -18,13 +18,13 @@ from capsa.node.state.database import Database
 LOGGED_MAX: Final = 32_768
 """The number of rows at which the log is merged. They take about 7 MB of memory."""
 _BATCH_MIN: Final = 64
-"""Fewer rows begin no log."""
+"""The smallest batch of rows that starts a write log. Smaller batches go directly into the table."""
 _MERGED_TOGETHER: Final = 2048
 """The rows of one transaction of a merge, so that it needs little space on a disk that is nearly full."""
 
 
 class BufferedTable:
-    """Maps names to values in an existing table of two columns. Its methods raise as `Database` does."""
+    """A key-value table in SQLite whose writes are buffered in a log. It raises the same errors as `Database`."""
 
     def __init__(self, database: Database, table: str) -> None:
         self._database = database
@@ -50,7 +50,7 @@ class BufferedTable:
         return cast("int", self._database.rows(f"SELECT count(*) FROM {self._table}")[0][0]) + len(self._logged)
 
     def put(self, rows: Mapping[bytes, bytes]) -> None:
-        """Commit values in place of the earlier ones of their names."""
+        """Insert or replace the given rows, and commit them."""
         if len(self._logged) >= LOGGED_MAX:
             self._merge()
         if not self._logged and len(rows) < _BATCH_MIN:

@@ -53,14 +53,17 @@ CREATE TABLE IF NOT EXISTS withheld(digest BLOB PRIMARY KEY, signed BLOB NOT NUL
 """
 
 NEWEST: Final = "head of the pages"
-"""Single value: the digest of the head that this home published last."""
+"""The `state.db` key for the digest of the catalog head that this node published last."""
 RELEASED_ELSEWHERE: Final = "released elsewhere"
-"""Single value: the digest of the last release from another node that ended a claim which was counted here."""
+"""The `state.db` key for the digest of the last release by another computer that ended a claim tracked here."""
 REMOVED_ELSEWHERE: Final = "removed elsewhere "
-"""Single values, each with a release's digest behind this: its claims, until this home's catalog has their removals."""
+"""The prefix of the `state.db` keys for claims that another computer released. The release's digest follows it.
+
+Each entry is kept until this node's catalog records the deletions.
+"""
 _COMPLETE: Final = "complete head"
 _DUE: Final = -1.0
-"""In place of the time since which a claim is stale: some command was told, and may release it at any moment."""
+"""The sentinel timestamp of a stale claim that was handed to a command, which may release it at any moment."""
 
 _OPEN = "SELECT name, claim FROM carray(?1) AS asked CROSS JOIN puts ON name = asked.value"
 _STILL_OPEN = "SELECT claim FROM carray(?1) AS asked CROSS JOIN puts ON claim = asked.value"
@@ -86,33 +89,35 @@ SELECT claim FROM replaced_pages WHERE NOT complete
 
 @dataclass(frozen=True, slots=True)
 class PutSecret:
-    """The secret of a private put, and the claim id that it was sealed with: that of the first try."""
+    """The sealed encryption secret of a private put, with the claim id of its first attempt, which unseals it."""
 
     claim: ClaimId
     sealed: bytes = field(repr=False)
 
 
 class PageChange(Struct, frozen=True):
-    """How a new head's tree differs from that of the head it builds on, whose digest is `previous`, by pages' claims.
-
-    `replaced` are those that are not released along with this head.
-    """
+    """The catalog pages that a new catalog head adds and replaces, identified by their claims."""
 
     previous: bytes
+    """The digest of the catalog head that the new head builds on."""
     complete: bool
+    """Whether all pages of the new catalog have their wanted copies."""
     written: Sequence[bytes]
     replaced: Sequence[bytes]
+    """The claims of the superseded pages that are not released together with the new head."""
 
 
 class PageStatus(Struct, frozen=True):
-    """The digest of the newest complete head, or nothing, and claims of replaced pages that no catalog needs."""
+    """Which version of the catalog is fully replicated, and which old catalog pages can therefore be released."""
 
     complete: bytes
+    """The digest of the newest fully replicated catalog head; empty if there is none."""
     due: list[ClaimId]
+    """The claims of the superseded pages that no catalog needs any more."""
 
 
 class ClaimRecords:
-    """The claims of a home, in its `state.db`."""
+    """The tables of `state.db` that track the life cycle of this node's claims, from the put to the release."""
 
     def __init__(self, database: Database, copies: CopyRecords) -> None:
         self.database = database
@@ -124,11 +129,11 @@ class ClaimRecords:
     def open(
         self, names: Sequence[bytes], claims: Sequence[bytes], now: float, secrets: Sequence[bytes] = ()
     ) -> list[PutSecret]:
-        """Open a put of each name, with a claim id that was never used; of those with secrets, return the ones to use.
+        """Record the start of puts, each with a name and a fresh claim id; return the secrets for the private ones.
 
-        An earlier put of that name, perhaps of a command that died, becomes stale, but its secret stays. Its claim id
-        is not used again: in a home that was restored from an old copy, it may have been released. What the earlier
-        put kept is kept until this one keeps it.
+        An earlier put with the same name, perhaps from a crashed command, becomes stale, but its secret is reused. Its
+        claim id is not reused, because it may have been released if the data directory was restored from an old copy.
+        The earlier put's blocks are kept until the new put has claimed them.
         """
         successors = dict(zip(names, claims, strict=True))
         for name, earlier in self.database.among(_OPEN, names):
@@ -147,12 +152,12 @@ class ClaimRecords:
 
     @durably
     def touch(self, claims: Sequence[bytes], now: float) -> None:
-        """Note that commands work on these puts, even if a later put of the same name made them stale."""
+        """Refresh the timestamps of running puts so that they do not expire, even if a later put made them stale."""
         self.database.among("UPDATE puts SET touched=?2 WHERE claim IN carray(?1)", claims, now)
         self.database.among("UPDATE stale SET since=?2 WHERE claim IN carray(?1) AND since<>?3", claims, now, _DUE)
 
     def unfinished(self) -> list[ClaimId]:
-        """Return the claims of all puts that are open, and all that are stale."""
+        """Return the claims of all unfinished puts, and all claims that are waiting to be released."""
         return [ClaimId(claim) for claim in self.database.blobs("SELECT claim FROM puts UNION SELECT claim FROM stale")]
 
     def any_open(self, claims: Sequence[bytes]) -> bool:
@@ -169,28 +174,28 @@ class ClaimRecords:
 
     @durably
     def forget(self, names: Sequence[bytes]) -> None:
-        """Close these open puts: no command goes on with them."""
+        """Abandon the unfinished puts with the given names, because no command will resume them."""
         self._give_up([claim for _, claim in self.database.among(_OPEN, names) if isinstance(claim, bytes)])
 
     @durably
     def suspend(self, claims: Sequence[bytes]) -> None:
-        """Close those of these puts that are open. Their claims are released like those of a command that died."""
+        """Abandon the unfinished puts with the given claims, which are released only after the usual waiting period."""
         self._give_up(claims)
 
     @durably
     def give_up(self, claims: Sequence[bytes]) -> None:
-        """Close those of these puts that are open. Their claims may be released at once."""
+        """Abandon the unfinished puts with the given claims, which may be released at once."""
         self._give_up(claims, 0.0)
 
     @durably
     def replace(self, pairs: Sequence[tuple[bytes, bytes]], now: float) -> None:
-        """Make the first claim of each pair stale: the second one takes its place."""
+        """Schedule the first claim of each pair for release, because the second claim replaces it."""
         self.database.each("INSERT OR IGNORE INTO stale VALUES(?,?)", [(claim, now) for claim, _ in pairs])
         self.database.each("INSERT OR IGNORE INTO replaced VALUES(?,?)", pairs)
 
     @durably
     def keep(self, claims: Sequence[bytes]) -> None:
-        """Make these claims stale no more."""
+        """Cancel the scheduled release of the given claims."""
         self._delete(claims, "stale", "replaced")
 
     def _give_up(self, claims: Sequence[bytes], since: float | None = None) -> None:
@@ -198,7 +203,7 @@ class ClaimRecords:
         self._close(claims)
 
     def _make_stale(self, claims: Sequence[bytes], since: float | None = None) -> None:
-        """Make the claims of open puts stale, since the put was touched last if not told otherwise."""
+        """Schedule the claims of unfinished puts for release, counting from `since` or else their last activity."""
         self.database.among(
             "INSERT INTO stale SELECT claim, coalesce(?2, touched) FROM puts WHERE claim IN carray(?1)"
             " ON CONFLICT DO UPDATE SET since=min(since, excluded.since)",
@@ -217,10 +222,10 @@ class ClaimRecords:
 
     @durably
     def take_due(self, before: float) -> list[ClaimId]:
-        """Return at most 1,024 claims that have been stale, or open and untouched, since `before`, to be released.
+        """Hand out for release up to 1,024 abandoned or replaced claims that have been idle since the time `before`.
 
-        Not sooner: another command may still work on the put. Nor one that was replaced, while its successor is open
-        or lacks copies: what the old claim keeps may be more than the new one has.
+        Younger claims are kept, because another command may still work on the put. A replaced claim is also kept while
+        its replacement is unfinished or under-replicated, because the old claim may protect more.
         """
         self._give_up(self.database.blobs("SELECT claim FROM puts WHERE touched<? LIMIT 1024", before))
         due = [ClaimId(claim) for claim in self.database.blobs(_OLD, before)]
@@ -232,9 +237,10 @@ class ClaimRecords:
     def publish(
         self, head: bytes, recorded: Sequence[bytes], withheld: Sequence[ReleaseNote], change: PageChange | None
     ) -> None:
-        """Move on what a new head (its digest) names, and what it does without: part of the transaction that keeps it.
+        """Update the states of claims for a new catalog head, within the transaction that commits the head.
 
-        Raises `ChangedError` if one of the `recorded` claims is neither open nor stale: its blocks would not be kept.
+        `head` is the head's digest, and `recorded` lists the claims that it adds. Raises `ChangedError` if one of those
+        is neither open nor stale, because its blocks would not be kept.
         """
         if self.database.among(_GONE, recorded, _DUE):
             raise ChangedError(
@@ -268,11 +274,10 @@ class ClaimRecords:
 
     @durably
     def check_pages(self, newest: bytes) -> PageStatus:
-        """Return which head is complete, and which pages can go, where `newest` is this home's newest head (a digest).
+        """Return the last fully replicated catalog head, and up to `PAGES_MAX` old catalog pages that can be released.
 
-        The newest head becomes complete here, if its pages have got their copies meanwhile. Call this with the head
-        lock held: a head that is signed at the same time would name the wrong one as complete. At most `PAGES_MAX`
-        claims are returned at once.
+        `newest` is the digest of this node's newest head, which is marked as complete if its pages have got their
+        copies meanwhile. Hold the head lock, or a head that is signed concurrently would name the wrong complete head.
         """
         known, complete = self.database.value(NEWEST) == newest, self.database.value(_COMPLETE) or b""
         if known and complete != newest and not self.database.rows(_INCOMPLETE):
@@ -298,7 +303,7 @@ class ClaimRecords:
 
     @durably
     def release(self, note: ReleaseNote, nodes: Collection[NodeId]) -> None:
-        """End these claims, and have these nodes told."""
+        """Delete the records of released claims, and queue the release for delivery to the given nodes."""
         lines = [(note.digest, node, note.signed) for node in nodes]
         self.database.each("INSERT OR IGNORE INTO releases VALUES(?,?,?)", lines)
         self.database.rows("DELETE FROM withheld WHERE digest=?", note.digest)
@@ -313,7 +318,10 @@ class ClaimRecords:
 
     @durably
     def end_from_elsewhere(self, note: ReleaseNote, *, has_targets: bool = False) -> None:
-        """Do as `end` for a release that another node sent. Its signer may not have known all that needs the claims."""
+        """Delete the records of claims that another computer released, and remember that this has happened.
+
+        That computer may not have known about everything that needs the claims.
+        """
         if self._copies.parts_with(note.claims):
             self.database.set_value(RELEASED_ELSEWHERE, note.digest)
             if has_targets:
@@ -321,12 +329,12 @@ class ClaimRecords:
         self.end(note.claims)
 
     def in_progress(self, claims: Sequence[bytes]) -> set[bytes]:
-        """Return those of these claims that are open, stale, due or old pages: their release is planned otherwise."""
+        """Return the given claims that belong to unfinished puts, or whose release is already scheduled."""
         tables = (f"SELECT claim FROM {one} WHERE claim IN carray(?1)" for one in ("puts", "stale", "replaced_pages"))
         return {claim for (claim,) in self.database.among(" UNION ".join(tables), claims) if isinstance(claim, bytes)}
 
     def withheld(self) -> list[bytes]:
-        """Return at most 64 signed releases that are withheld."""
+        """Return up to 64 signed releases that are held back until the newest catalog is replicated."""
         return self.database.blobs("SELECT signed FROM withheld LIMIT 64")
 
     def owed_releases(self) -> set[bytes]:

@@ -1,9 +1,10 @@
-"""Record in `state.db` which nodes confirmed copies of this home's claims, and when.
+"""Record in `state.db` which nodes have confirmed copies of this node's claims, and when.
 
-`capsa.core.copies.holder_status` decides how many copies that makes, by which nodes are present at that moment. Every
-part that this home signed stays known here, with its holders, until all its claims are released. Those that were
-under-replicated when last counted are also listed in `short`: the replicator's queue, and what `status` counts.
-Methods that are given a `rule` report by the owner's goal, which may be lower than the number that is repaired.
+`capsa.core.copies.holder_status` derives the number of copies from these receipts and the nodes' current statuses.
+Every claim part that this node signed is tracked, with its holders, until all its claims are released. Claims that were
+under-replicated at their last count are also in the table `short`, which is the replicator's queue and the source for
+`capsa status`. Methods that take a `rule` report against the owner's goal, which may be lower than the number of copies
+that repair maintains.
 """
 
 from __future__ import annotations
@@ -46,7 +47,10 @@ _COUNTED: Final = "copies counted"
 _RULE: Final = "rule of copies"
 WITHOUT_LOCAL_COPY: Final = -2
 WAITING: Final = -3
-"""In place of a size in `offloaded`: the claim is shed; it is at home, and is shed once others prove their copies."""
+"""The sentinel size in the table `offloaded` for a claim that drops its local copy once remote copies are proven.
+
+The constant before this one marks a claim that has already dropped its local copy.
+"""
 _RANGE: Final = """
 claims.claim, first, claims.blocks, copies,
     (SELECT size FROM offloaded WHERE offloaded.claim = claims.claim AND offloaded.part = claims.part)
@@ -81,41 +85,48 @@ SELECT DISTINCT digest FROM carray(?1) AS asked CROSS JOIN receipts ON node = as
 
 
 class OpenQuestion:
-    """The blocks that something is noted of while nodes are asked for them, as bits by part and node."""
+    """Tracks the receipts that change while a query to holders is in flight, so that stale answers can be ignored."""
 
     def __init__(self) -> None:
         self.noted: defaultdict[tuple[bytes, NodeId], int] = defaultdict(int)
+        """A bitmask of the blocks whose records have changed since the query began, by claim part digest and node."""
 
 
 class HeldBlocks(Struct, frozen=True):
-    """The blocks of a part that a node was asked for, and those of them that it has, as bits by their index.
-
-    For blocks that something else was noted of while it was `asking`, the answer is outdated: it may have got them.
-    """
+    """A node's answer about which blocks of a claim part it holds."""
 
     asked: int
+    """A bitmask of the blocks that the node was asked about, by their index in the claim part."""
     held: int
+    """A bitmask of the blocks that the node has."""
     asking: OpenQuestion | None = None
+    """The query that this answers.
+
+    Blocks whose records changed during it are ignored, as the node may have them now.
+    """
 
 
 class PartHeld(Struct, frozen=True):
-    """A part of which a node has blocks: which, and when it last said so (Unix time; 0: that is only assumed)."""
+    """The record of which blocks of one claim part a node holds."""
 
     digest: bytes
     held: int
+    """A bitmask of the blocks that the node holds, by their index in the claim part."""
     confirmed: float
+    """The Unix time of the node's last confirmation, or 0 if it is only assumed to hold the blocks."""
 
 
 class PartRange(Struct, frozen=True):
-    """The blocks of one claim within a part, which is given by its number here and its digest."""
+    """The range of blocks that one claim occupies in a claim part."""
 
     part: int
+    """The claim part's row number in `state.db`."""
     digest: bytes
     blocks: ClaimRange
 
 
 class CopyRecords:
-    """The copies of a home's claims."""
+    """The tables of `state.db` that record which nodes hold the blocks of this node's claims."""
 
     def __init__(self, database: Database) -> None:
         self.database = database
@@ -125,20 +136,20 @@ class CopyRecords:
     # --- what a part is known by
 
     def are_counted(self) -> bool:
-        """Whether the copies of everything that this home ever put are counted."""
+        """Whether all of this node's claims have copy records, including those stored before copies were tracked."""
         return self.database.value(_COUNTED) is not None
 
     def set_counted(self) -> None:
-        """Note that they are from now on."""
+        """Record that all of this node's claims now have copy records."""
         self.database.set_value(_COUNTED, b"yes")
 
     @durably
     def expect(
         self, part: ClaimPart, statuses: Mapping[NodeId, HolderStatus], without: Collection[ClaimId] = ()
     ) -> None:
-        """Count the copies of a signed part from now on, but for claims that were released before (`without`).
+        """Start tracking the copies of a claim part, except for the already released claims in `without`.
 
-        A part that is known already keeps the copies that it has.
+        A claim part that is already tracked keeps its recorded copies.
         """
         self.database.rows("INSERT OR IGNORE INTO parts(digest) VALUES(?)", part.digest)
         number, lines, first = self._number(part.digest), [], 0
@@ -157,12 +168,15 @@ class CopyRecords:
         assumed: Mapping[NodeId, int],
         statuses: Mapping[NodeId, HolderStatus],
     ) -> None:
-        """Count the copies of a part that was signed before any were counted: by the blocks that nodes should have."""
+        """Start tracking a claim part that predates copy tracking.
+
+        `assumed` has each presumed holder's block bitmask.
+        """
         self.expect(part, statuses, without)
         self.note(part.digest, {node: HeldBlocks(bits, bits) for node, bits in assumed.items()}, statuses, 0.0)
 
     def known_parts(self) -> list[bytes]:
-        """Return the parts whose copies are counted here."""
+        """Return the digests of all claim parts whose copies this node tracks."""
         return self.database.blobs("SELECT digest FROM parts")
 
     def counted_claims(self, digest: bytes) -> list[ClaimId]:
@@ -170,14 +184,14 @@ class CopyRecords:
         return [_range(line).claim for line in self.database.rows(_CLAIMS_OF, self._number(digest))]
 
     def unknown(self, digests: Sequence[bytes]) -> list[bytes]:
-        """Return those of these parts whose copies are not counted here."""
+        """Return the given digests of claim parts whose copies this node does not track."""
         sql = "SELECT digest FROM carray(?1) AS asked CROSS JOIN parts ON digest = asked.value"
         known = {digest for (digest,) in self.database.among(sql, digests)}
         return [digest for digest in digests if digest not in known]
 
     @durably
     def forget(self, digests: Sequence[bytes]) -> None:
-        """Forget all about parts that are lost here."""
+        """Delete all records of claim parts that are lost from the local store."""
         for digest in digests:
             number = self._number(digest)
             for table in ("claims", "receipts", "offloaded"):
@@ -199,7 +213,10 @@ class CopyRecords:
     # --- how many copies are wanted
 
     def begin_rule(self, rule: CopyRule) -> list[bytes] | None:
-        """Count new parts by a rule. Return those to `renew` before `finish_rule`; None if all follow it already."""
+        """Switch to a new replication setting, and return the claim parts to recount, or None if it is unchanged.
+
+        Pass those claim parts to `renew`, and then call `finish_rule`.
+        """
         self._rule = rule
         if (self.database.value(_RULE) or b"") == _mark_of(rule):
             return None
@@ -208,7 +225,7 @@ class CopyRecords:
 
     @durably
     def renew(self, parts: Iterable[ClaimPart], statuses: Mapping[NodeId, HolderStatus]) -> None:
-        """Count the claims of known parts by the copies that they want now."""
+        """Update the wanted number of copies of tracked claim parts, and recount them."""
         for part in parts:
             number = self._number(part.digest)
             firsts = accumulate((len(item.ids) for item in part.items), initial=0)
@@ -217,13 +234,13 @@ class CopyRecords:
             self._recount(part.digest, number, statuses)
 
     def finish_rule(self) -> None:
-        """Note that all parts follow the rule."""
+        """Record that all claim parts have been recounted for the new replication setting."""
         self.database.set_value(_RULE, _mark_of(self._rule))
 
     # --- who has it
 
     def held(self, digest: bytes) -> dict[NodeId, int]:
-        """Return the nodes that have blocks of a part, as far as is known, and which."""
+        """Return the recorded holders of a claim part, each with a bitmask of the blocks that it holds."""
         return self._held(self._number(digest))
 
     def claims_of(self, digest: bytes) -> list[ClaimRange]:
@@ -232,7 +249,10 @@ class CopyRecords:
 
     @contextmanager
     def asking(self) -> Iterator[OpenQuestion]:
-        """Find out which answers are outdated when they are noted. Begin before nodes are asked."""
+        """Track changes to receipts during a query to holders, so that `note` can ignore outdated answers.
+
+        Enter the context before sending the query.
+        """
         asking = OpenQuestion()
         self._asking.add(asking)
         try:
@@ -244,7 +264,10 @@ class CopyRecords:
     def note(
         self, digest: bytes, answers: Mapping[NodeId, HeldBlocks], statuses: Mapping[NodeId, HolderStatus], now: float
     ) -> dict[ClaimId, CopyStatus]:
-        """Keep what nodes confirmed at Unix time `now` (0: that is only assumed); return the copies of each claim."""
+        """Record which blocks of a claim part nodes hold or lack, and return the new copy counts of its claims.
+
+        `now` is the Unix time of the answers, or 0 if they are only assumptions.
+        """
         if not (number := self._number(digest)):
             return {}  # its claims were released meanwhile
         known = self._held(number) if answers else {}
@@ -264,7 +287,7 @@ class CopyRecords:
         return self._recount(digest, number, statuses)
 
     def _outdate(self, digest: bytes, node: NodeId, bits: int) -> None:
-        """Mark as outdated what the open questions will learn of these blocks at a node."""
+        """Tell all queries in flight that their answers about these blocks on this node are outdated."""
         for asking in tuple(self._asking):
             asking.noted[digest, node] |= bits
 
@@ -277,18 +300,21 @@ class CopyRecords:
         digests: Iterable[bytes],
         statuses: Mapping[NodeId, HolderStatus],
     ) -> None:
-        """Note that a node has nothing of these parts, of which it `held` blocks; `asking` as in `HeldBlocks`."""
+        """Record that a node has lost its blocks of the given claim parts.
+
+        `held` has the bitmask of the lost blocks for each digest, and `asking` is the query that found the loss.
+        """
         for digest in digests:
             self.note(digest, {node: HeldBlocks(held[digest], 0, asking)}, statuses, 0.0)
 
     @durably
     def recount(self, digests: Iterable[bytes], statuses: Mapping[NodeId, HolderStatus]) -> None:
-        """List anew what is under-replicated of these parts: the copies of other nodes count now."""
+        """Recompute which claims of the given claim parts are under-replicated, using the nodes' current statuses."""
         for digest in digests:
             self._recount(digest, self._number(digest), statuses)
 
     def holders(self) -> dict[NodeId, int]:
-        """Return the nodes that have copies of this home's claims, and of how many blocks."""
+        """Return the number of this node's blocks that each holder has confirmed."""
         rows = self.database.rows("SELECT node, sum(blocks) FROM receipts GROUP BY node")
         return {NodeId(node): int(str(blocks)) for node, blocks in rows if isinstance(node, bytes)}
 
@@ -305,9 +331,9 @@ class CopyRecords:
         damaged: Mapping[bytes, int] | None = None,
         rule: CopyRule = _AS_CLAIMED,
     ) -> tuple[list[CopyStatus | None], set[NodeId]]:
-        """Return the copies of each claim, None of those not counted here; and the offline nodes that have some.
+        """Return the copy counts of each claim, or None if it is untracked, and the offline holders of the claims.
 
-        `damaged` has the blocks whose local copy does not count, as bits by the digest of their part.
+        `damaged` maps claim part digests to bitmasks of the blocks whose local copy does not count.
         """
         damaged_in: dict[object, int] = {self._number(digest): bits for digest, bits in (damaged or {}).items()}
         ranges: defaultdict[object, list[ClaimRange]] = defaultdict(list)
@@ -341,7 +367,7 @@ class CopyRecords:
         return [counts.get(claim, 0) for claim in claims]
 
     def ranges(self, claims: Sequence[bytes], part: int, index: int, limit: int) -> list[PartRange]:
-        """Return up to `limit` ranges of these claims in order, from one with blocks at or behind this place."""
+        """Return up to `limit` block ranges of the given claims, starting at a claim part number and a block index."""
         rows = self.database.among(_RANGES, claims, part, index, limit)
         return [
             PartRange(int(str(number)), digest, _range(line))
@@ -356,14 +382,15 @@ class CopyRecords:
         return self.database.blobs("SELECT part FROM short GROUP BY part ORDER BY min(durable)")
 
     def under_replicated_pages(self) -> set[bytes]:
-        """Return the digests of those of these parts that claim catalog pages."""
+        """Return the digests of the under-replicated claim parts that cover catalog pages."""
         sql = "SELECT DISTINCT part FROM short WHERE claim BETWEEN ? AND ?"
         return set(self.database.blobs(sql, PAGE_MARK, PAGE_MARK + b"\xff" * CLAIM_ID_SIZE))
 
     def parts_that_can_wait(self, statuses: Mapping[NodeId, HolderStatus]) -> set[bytes]:
-        """Return the parts whose missing copies exist if it is this node that is cut off: on nodes that count as lost.
+        """Return the claim parts whose repair can wait during a suspected network partition.
 
-        Not among them are parts with a block of which only the home's own copy is left.
+        They have copies on nodes that count as lost, which still exist if this node is the one cut off. Claim parts
+        with a block of which only the local copy remains are excluded.
         """
         lost = [node for node in self.holders() if statuses.get(node, HolderStatus.LOST) is HolderStatus.LOST]
         last = set(self.database.blobs("SELECT DISTINCT part FROM short WHERE durable<=1"))
@@ -374,7 +401,10 @@ class CopyRecords:
         return [ClaimId(claim) for claim in self.database.blobs("SELECT claim FROM short WHERE part=?", part)]
 
     def without_copies(self, after: bytes) -> tuple[bytes, list[bytes]]:
-        """Return the next part, if any, with claims that have a block on no node whose copies count; and these."""
+        """Return the next claim part after a digest that has claims with no known copy of some block, and those claims.
+
+        The returned digest is empty if there is no such claim part.
+        """
         sql = "SELECT part FROM short WHERE part>? AND durable=0 ORDER BY part LIMIT 1"
         [part] = self.database.blobs(sql, after) or [b""]
         return part, self.database.blobs("SELECT claim FROM short WHERE part=? AND durable=0", part)
@@ -398,9 +428,10 @@ class CopyRecords:
         return len(found)
 
     def under_replicated_lines(self, rule: CopyRule = _AS_CLAIMED) -> list[tuple[int, ...]]:
-        """Return a line for each part with under-replicated claims.
+        """Return a summary row for each claim part with under-replicated claims.
 
-        It has their least durable and most wanted copies, their number, the sum of their copies, and the part's number.
+        A row contains the claims' lowest number of copies, their highest wanted number, the number of claims, the sum
+        of their copies, and the claim part's row number.
         """
         rows = self.database.rows(
             "SELECT min(durable), max(wanted), count(*), sum(durable),"
@@ -409,12 +440,12 @@ class CopyRecords:
         return [tuple(int(str(value)) for value in row) for row in rows]
 
     def has_uncopied(self) -> bool:
-        """Whether a claim is at home, and wants no copies. This reads all claims."""
+        """Whether any claim is stored only locally by choice, with no remote copies wanted. This scans all claims."""
         sql = "SELECT 1 FROM claims WHERE copies=0 AND claim NOT IN (SELECT claim FROM offloaded) LIMIT 1"
         return bool(self.database.rows(sql))
 
     def has_asleep(self, statuses: Mapping[NodeId, HolderStatus]) -> bool:
-        """Whether a block has copies on nodes that are silent, and on none that is present."""
+        """Whether any block has remote copies only on nodes that are currently offline."""
         silent = [node for node, status in statuses.items() if status in SILENT]
         parts = "SELECT DISTINCT part FROM receipts WHERE node IN carray(?1)"
         for (part,) in self.database.among(parts, silent):
@@ -461,7 +492,7 @@ class CopyRecords:
 
 
 def _short(rule: CopyRule) -> str:
-    """Return the table `short` in SQL, with the owner's goal as `wanted`, and without the claims that reach it."""
+    """Return an SQL table expression for the claims that have fewer copies than the owner's current goal."""
     lowered = ",".join(map(str, rule.lowered))
     return _BELOW_GOAL.format(lowered=lowered, usual=rule.usual, dropped=WITHOUT_LOCAL_COPY) if lowered else "short"
 
@@ -476,10 +507,10 @@ def _range(line: Sequence[apsw.SQLiteValue]) -> ClaimRange:
 
 
 def pack_bits(bits: int) -> bytes:
-    """Return a set of block indexes, given as bits, as a table stores it. The empty set has no bytes."""
+    """Encode a bitmask of block indexes as little-endian bytes for the database. Zero becomes empty bytes."""
     return bits.to_bytes(-(-bits.bit_length() // 8), "little")
 
 
 def unpack_bits(packed: apsw.SQLiteValue) -> int:
-    """Undo `pack_bits`."""
+    """Decode a bitmask of block indexes from its little-endian bytes in the database."""
     return int.from_bytes(packed, "little") if isinstance(packed, bytes) else 0

@@ -22,10 +22,10 @@ R = TypeVar("R")
 
 
 class Database:
-    """A connection, and the transactions over it."""
+    """A SQLite connection with helpers for queries and transactions, which raise capsa's own errors."""
 
     def __init__(self, connection: apsw.Connection, pins: Pins | None = None) -> None:
-        """With the `pins` of its files, nothing is committed that a restart would not find."""
+        """Wrap a connection. `pins` lets each commit check that the database's files were not deleted or replaced."""
         self._pins = pins
         self._connection = connection
         self._reserve: Reserve | None = None
@@ -65,12 +65,12 @@ class Database:
             self._connection.executemany(sql, lines)
 
     def value(self, key: str) -> bytes | None:
-        """Return a single value (table `meta`), or None."""
+        """Return the value of a key in the key-value table `meta`, or None."""
         found = self.blobs("SELECT value FROM meta WHERE key=?", key)
         return found[0] if found else None
 
     def set_value(self, key: str, value: bytes) -> None:
-        """Keep a single value in place of an earlier one."""
+        """Set the value of a key in the key-value table `meta`."""
         sql = "INSERT INTO meta VALUES(?,?) ON CONFLICT(key) DO UPDATE SET value=excluded.value"
         self.write(lambda: self.rows(sql, key, value))
 
@@ -116,7 +116,7 @@ class Database:
 
 
 class Stored(Protocol):
-    """Something that lies in the database."""
+    """An object with a `database` attribute, as the `durably` decorator requires."""
 
     database: Database
 
@@ -125,7 +125,7 @@ K = TypeVar("K", bound=Stored)
 
 
 def durably(method: Callable[Concatenate[K, P], R]) -> Callable[Concatenate[K, P], R]:
-    """Let a method be one transaction (`Database.write`). It may be called twice, so that it takes no iterators."""
+    """Decorate a method to run in one database transaction. It may be retried, so do not pass it iterators."""
 
     @wraps(method)
     def carried_out(self: K, /, *args: P.args, **kwargs: P.kwargs) -> R:

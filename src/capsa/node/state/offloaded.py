@@ -1,8 +1,11 @@
-"""Record in `state.db` which claims are offloaded: other nodes have all their copies, and this home needs none.
+"""Record in `state.db` which claims are offloaded: other nodes hold all their copies, and no local copy is needed.
 
-That is noted for each part of a claim, once as many other nodes have proven its blocks, and before any is deleted here.
-*Adopted* claims are offloaded from the start: another device stored their blocks, and none belongs here, unless
-they are inherited and lack copies (`capsa.node.copies.inheritance`). *Shed* claims want no copy in place of the home's.
+Each part of a claim is marked after enough nodes have proven its blocks, and before any is deleted locally. An
+offloaded claim normally needs one extra remote copy. There are two special kinds:
+
+- *Adopted* claims are offloaded from the start, because another device stored their blocks. They get a local copy only
+  if that device was revoked and they lack copies (`capsa.node.copies.inheritance`).
+- Claims *without a local copy* need no extra remote copy in place of the local one.
 """
 
 from __future__ import annotations
@@ -19,7 +22,7 @@ from capsa.node.state.copies import WAITING, WITHOUT_LOCAL_COPY, CopyRecords
 from capsa.node.state.database import Database, durably
 
 _ADOPTED: Final = -1
-"""In place of the size of what need not be here, as that never was."""
+"""The sentinel size in the table `offloaded` for a claim whose blocks were never stored locally."""
 _BATCHES: Final = "batches of snapshots"
 _PUT: Final = """
 INSERT OR REPLACE INTO offloaded SELECT part, claim, ?3, ?4 FROM claims JOIN parts ON number = part
@@ -33,7 +36,7 @@ SELECT claim, max(copies), min(size IS {WITHOUT_LOCAL_COPY} OR size IS {WAITING}
 
 
 class OffloadedClaims:
-    """The claims of a home whose data lies on other nodes alone."""
+    """The table of `state.db` that records which of this node's claims are stored only on other nodes."""
 
     def __init__(self, database: Database, copies: CopyRecords) -> None:
         self.database = database
@@ -42,7 +45,7 @@ class OffloadedClaims:
         """Whether any claim may be shed, or wait for that: homes without one are spared the queries."""
 
     def open(self) -> None:
-        """Look whether any claim is shed, once the tables exist."""
+        """Check whether any claim is stored without a local copy. Call this once the tables exist."""
         self.drops_local_copies = bool(
             self.database.rows("SELECT 1 FROM offloaded WHERE size<=? LIMIT 1", WITHOUT_LOCAL_COPY)
         )
@@ -55,7 +58,10 @@ class OffloadedClaims:
         statuses: Mapping[NodeId, HolderStatus],
         without: Collection[ClaimId] = (),
     ) -> None:
-        """Do as `CopyRecords.expect`; the blocks of claims in `elsewhere` need not be here."""
+        """Start tracking the copies of a claim part, and mark the claims in `elsewhere` as never stored locally.
+
+        Claims in `without` are skipped.
+        """
         self._copies.expect(part, statuses, without)
         if adopted := {item.claim for item in part.items if item.claim in elsewhere}:
             self._mark(part.digest, adopted - self.without_local_copy(part.digest), _ADOPTED, statuses)
@@ -64,9 +70,10 @@ class OffloadedClaims:
     def begin_dropping(
         self, part: ClaimPart, claims: Set[ClaimId], absent: Set[ClaimId], statuses: Mapping[NodeId, HolderStatus]
     ) -> None:
-        """Let claims of a part wait to be shed; those that are `absent` from this home, or adopted, are shed at once.
+        """Mark claims to drop their local copy once their remote copies are proven.
 
-        Claims that want no copies, or were offloaded with a further one, stay as they are.
+        Claims in `absent` and adopted claims have no local copy, and do not wait. Claims that want no remote copies, or
+        that were offloaded with an extra copy, are not changed.
         """
         self.drops_local_copies = True
         claims = {item.claim for item in part.items if item.copies} & claims
@@ -77,13 +84,13 @@ class OffloadedClaims:
     def expect_dropping(
         self, part: ClaimPart, claims: Set[ClaimId], absent: Set[ClaimId], statuses: Mapping[NodeId, HolderStatus]
     ) -> None:
-        """Do as `begin_dropping` with claims of a part whose copies are not counted yet."""
+        """Start tracking the copies of new claims, and mark them to drop their local copy like `begin_dropping`."""
         self._copies.expect(part, statuses, {item.claim for item in part.items} - claims)
         self.begin_dropping(part, claims, absent, statuses)
 
     @durably
     def end_waiting(self, digest: bytes, claims: Set[ClaimId], statuses: Mapping[NodeId, HolderStatus]) -> None:
-        """Shed claims of a part, whose copies other nodes have proven."""
+        """Mark claims as having no local copy, now that their remote copies are proven."""
         self._mark(digest, claims, WITHOUT_LOCAL_COPY, statuses)
 
     def _mark(self, digest: bytes, claims: Set[ClaimId], mark: int, statuses: Mapping[NodeId, HolderStatus]) -> None:
@@ -95,16 +102,16 @@ class OffloadedClaims:
     def add(
         self, digest: bytes, sizes: Mapping[ClaimId, Sequence[int]], statuses: Mapping[NodeId, HolderStatus]
     ) -> None:
-        """Let claims of a part want one more copy elsewhere, and none here; `sizes` are those of blocks to be freed.
+        """Mark claims of a claim part as offloaded, so that they need one extra remote copy and no local one.
 
-        Claims that were released meanwhile are left out.
+        `sizes` lists the sizes of each claim's blocks that will be freed. Claims released meanwhile are skipped.
         """
         self.database.each(_PUT, [(digest, claim, len(some), sum(some)) for claim, some in sizes.items()])
         self._copies.recount([digest], statuses)
 
     @durably
     def remove(self, digest: bytes, claims: Sequence[ClaimId], statuses: Mapping[NodeId, HolderStatus]) -> None:
-        """Count the home's copy of claims of a part again."""
+        """Mark claims of a claim part as no longer offloaded, so that their local copy counts again."""
         sql = "DELETE FROM offloaded WHERE claim=? AND part=(SELECT number FROM parts WHERE digest=?)"
         self.database.each(sql, [(claim, digest) for claim in claims])
         self._copies.recount([digest], statuses)
@@ -114,19 +121,21 @@ class OffloadedClaims:
         return self._find(digest, f"size<>{WAITING}")
 
     def adopted(self, digest: bytes) -> set[ClaimId]:
-        """Return those of the offloaded claims of a part that are adopted."""
+        """Return the claims of a claim part that were offloaded from the start, as another device stored their
+        blocks.
+        """
         return self._find(digest, f"size={_ADOPTED}")
 
     def without_local_copy(self, digest: bytes) -> set[ClaimId]:
-        """Return those that are shed."""
+        """Return the claims of a claim part that have dropped their local copy, and need no extra remote copy."""
         return self._find(digest, f"size={WITHOUT_LOCAL_COPY}")
 
     def never_here(self, digest: bytes) -> set[ClaimId]:
-        """Return those that are adopted or shed: not even their pages belong here, and they may not fit."""
+        """Return a claim part's claims that keep nothing locally, not even tree pages, and may not fit on this disk."""
         return self._find(digest, f"size IN ({_ADOPTED}, {WITHOUT_LOCAL_COPY})")
 
     def waiting(self, digest: bytes) -> set[ClaimId]:
-        """Return the claims of a part that wait to be shed."""
+        """Return the claims of a claim part that will drop their local copy once their remote copies are proven."""
         return self._find(digest, f"size={WAITING}")
 
     def _find(self, digest: bytes, condition: str) -> set[ClaimId]:
@@ -141,7 +150,7 @@ class OffloadedClaims:
             self.database.set_value(_BATCHES, b"".join(sorted(known.union(prefixes))))
 
     def batches(self) -> set[bytes]:
-        """Return with which bytes claims of snapshots begin."""
+        """Return the claim id prefixes that identify the claims of snapshots."""
         packed = self.database.value(_BATCHES) or b""
         return {packed[at : at + BATCH_SIZE] for at in range(0, len(packed), BATCH_SIZE)}
 
@@ -154,7 +163,10 @@ class OffloadedClaims:
         return self._wanted(claims, f"count(*) = total(size<>{WAITING})")
 
     def dropping(self, claims: Sequence[bytes]) -> dict[ClaimId, Redundancy]:
-        """Return as `whole` does those of which any part is shed, or waits for that: a put may be signing more."""
+        """Return the given claims that drop their local copy, with the redundancy that their blocks need.
+
+        It is enough that one part of a claim is marked, because a running put may still be signing more.
+        """
         return self._wanted(claims, f"min(size)<={WITHOUT_LOCAL_COPY}")
 
     def _wanted(self, claims: Sequence[bytes], condition: str) -> dict[ClaimId, Redundancy]:

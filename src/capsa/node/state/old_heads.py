@@ -1,7 +1,7 @@
-"""The heads that each device had, by their time of arrival (`capsa.core.catalog.old_heads`).
+"""Store the history of each device's catalog heads by their time of arrival (`capsa.core.catalog.old_heads`).
 
-They are single values, `old head OWNER DEVICE TIME`: a table of their own would lock out the releases before. If
-several heads came in one second, the last but one is kept, too: the pages of the last may never arrive.
+They are key-value entries named `old head OWNER DEVICE TIME`, because a new table would lock out earlier releases. If
+several heads arrive in one second, the second-last is kept too, as the pages of the last may never arrive.
 """
 
 from __future__ import annotations
@@ -19,25 +19,25 @@ _PREFIX: Final = "old head "
 _UNDER: Final = "FROM meta WHERE key > ?1 AND key < ?1 || '~'"
 _DIGITS: Final = 12
 _PREVIOUS: Final = "-previous "
-"""Follows the device in the key of the last but one head of a second."""
+"""The marker in the `state.db` key of the second-last catalog head that arrived within one second."""
 
 
 class OldHeads:
-    """The rows of `state.db` for the way back."""
+    """The history of catalog heads in `state.db`, from which earlier states of a catalog can be restored."""
 
     def __init__(self, database: Database) -> None:
         self._database = database
 
     def add(self, heads: Iterable[Head], now: float) -> None:
-        """Note that these heads are the newest of their devices."""
+        """Append catalog heads that have just arrived to their devices' histories."""
         for head in heads:
             if self._database.blobs(f"SELECT value {_UNDER} ORDER BY key DESC LIMIT 1", _device(head)) != [head.signed]:
                 self._keep(head, now)
 
     def add_past(self, head: Head, time: int, network: NetworkId) -> None:
-        """Note that a head existed at a Unix time, unless one that is as high had arrived by then.
+        """Insert a catalog head into the history at a past Unix time, unless an equally new head had arrived by then.
 
-        So the stores of several computers and targets add up to the same past, in whichever order they are read.
+        That way, the histories from several computers and targets merge to the same result in any order.
         """
         device = _device(head)
         sql = f"SELECT value {_UNDER} AND key <= ?2 ORDER BY key DESC LIMIT 1"
@@ -55,7 +55,7 @@ class OldHeads:
             self._database.set_value(last, head.signed)
 
     def before(self, owner: OwnerId, time: int) -> tuple[tuple[bytes, ...], int]:
-        """Return the last heads of an owner's devices that came before a Unix time, and when the first one came."""
+        """Return each of an owner's devices' last catalog heads before a Unix time, and when the history begins."""
         devices = sorted(self._arrivals(f"{_PREFIX}{owner.hex()} ").items(), key=lambda one: one[1][0])
         heads = fitting(self._last(device, [at for at in times if at < time]) for device, times in devices)
         return heads, devices[0][1][0] if devices else 0
@@ -67,7 +67,7 @@ class OldHeads:
         return [(at, signed) for at, key in keys if (signed := self._database.value(key))]
 
     def _last(self, device: str, times: list[int]) -> list[bytes]:
-        """Return the last heads that came at some times, the newest first."""
+        """Return up to `TOLD_MAX` of a device's catalog heads from the latest given arrival times, newest first."""
         keys = [_keys(device, at)[0] for at in reversed(times[-TOLD_MAX:])]
         if times:  # only of the last second: the other places go to older heads, whose pages had more time
             keys.insert(1, _keys(device, times[-1])[1])
@@ -89,7 +89,7 @@ class OldHeads:
 
 
 def _device(head: Head) -> str:
-    """Return how the keys of a device's heads begin."""
+    """Return the common prefix of the `state.db` keys for the catalog heads of this head's device."""
     return f"{_PREFIX}{head.owner.hex()} {head.device.hex()} "
 
 

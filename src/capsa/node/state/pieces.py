@@ -1,7 +1,9 @@
-"""`pieces.db`: sealed values by keyed hashes, by which commands recognise what is stored already.
+"""`pieces.db`: the deduplication index in which commands look up stored chunks.
 
-It is only a cache (`capsa.client.encode.piece_index`): one that cannot be read is made anew, and what cannot be
-written is left out. Everything here is synchronous, and runs on the disk lane.
+It maps keyed hashes to sealed values.
+
+It is only a cache (`capsa.client.encode.piece_index`): an unreadable file is recreated, and failed writes are ignored.
+Everything here is synchronous, and runs in the disk thread.
 """
 
 from __future__ import annotations
@@ -25,7 +27,7 @@ _log = logging.getLogger(__name__)
 
 
 class PieceTable:
-    """The one user of `pieces.db`, which is opened when it is first needed."""
+    """The deduplication cache in `pieces.db`, which is opened on first use."""
 
     def __init__(self, disk: Disk) -> None:
         self._disk = disk
@@ -33,19 +35,19 @@ class PieceTable:
         self._table: BufferedTable | None = None
 
     def find(self, names: Sequence[bytes]) -> list[bytes]:
-        """Return the value of each name, or nothing."""
+        """Return the cached value of each name, or empty bytes for an unknown name."""
         found: dict[bytes, bytes] = {}
         with self._despite_errors():
             found = self._open().find(names)
         return [found.get(name, b"") for name in names]
 
     def note(self, rows: Sequence[tuple[bytes, bytes]]) -> None:
-        """Keep names with their values."""
+        """Add pairs of a name and a value to the cache."""
         with self._despite_errors():
             self._open().put(dict(rows))
 
     def forget_above(self, rows_max: int) -> None:
-        """Delete all rows if there are more than so many."""
+        """Clear the cache if it has more than `rows_max` rows."""
         with self._despite_errors():
             if self._open().count() > rows_max:
                 self._remove()

@@ -22,7 +22,7 @@ CREATE INDEX IF NOT EXISTS proofs_by_time ON proofs(proven);
 
 
 class RecentProofs:
-    """The proofs of the last `PROOF_SECONDS`."""
+    """The table of which holder has proven storing which block within the last `PROOF_SECONDS`."""
 
     def __init__(self, database: Database) -> None:
         self.database = database

@@ -1,4 +1,4 @@
-"""`state.db`: what cannot be rebuilt from segments or peers. `State` leads to the tables of the modules beside it.
+"""Open `state.db`, the database of everything that the node cannot rebuild from its block store or its peers.
 
 Every method is synchronous and runs on the disk lane, as `capsa.node.state.database` describes.
 """
@@ -31,9 +31,9 @@ from capsa.stores.pins import Pins
 STATE_NAME = "state.db"
 VERSION = 5
 REFILLING = "refilling"
-"""Single value: not empty while the store lacks blocks that `capsa.node.store.refill` is to fetch."""
+"""The `state.db` key whose value is not empty while the block store is being refilled from other nodes."""
 EMPTIED = b"emptied"
-"""That value if a home opened without the blocks that it had put."""
+"""The value of the `REFILLING` key if the node started with an empty block store, although it had stored files."""
 _OPENING_SPACE = 256 * 1024
 _SCHEMA = """
 CREATE TABLE IF NOT EXISTS meta(key TEXT PRIMARY KEY, value BLOB NOT NULL) WITHOUT ROWID;
@@ -52,14 +52,16 @@ _NO_VALUES: Mapping[str, bytes] = MappingProxyType({})
 
 
 class Seen(Struct, frozen=True):
-    """For how many seconds a node was missed while others answered, and when it was heard last (Unix time, or 0)."""
+    """The saved presence of another node."""
 
     absent_s: float
+    """The seconds for which the node has been offline while other nodes were answering."""
     at: float
+    """The Unix time at which the node last answered, or 0 if it never has."""
 
 
 class State:
-    """The one writer of `state.db`; raises `HomeError` if a newer capsa wrote it."""
+    """Gives access to all tables of `state.db`, as its only writer. Raises `HomeError` if a newer capsa wrote it."""
 
     def __init__(self, connection: apsw.Connection, pins: Pins | None = None) -> None:
         self.database = Database(connection, pins)
@@ -82,10 +84,12 @@ class State:
 
     @classmethod
     def open(cls, disk: Disk) -> State:
-        """Open the state of a home; also raises `HomeError` if it cannot be read, or is gone.
+        """Open a data directory's `state.db`.
 
-        A node makes it before its store. One that went on without it would sign heads under numbers that are taken,
-        and release what its puts had claimed.
+        Raises `HomeError` if it is unreadable, or missing beside a block store.
+
+        A node creates this database before its store. Without it, the node would reuse the sequence numbers of catalog
+        heads, and release the claims of its puts.
         """
         lost = HomeError(
             "This data directory is damaged: state.db is missing, which records what this data directory signed.",
@@ -122,11 +126,11 @@ class State:
     # --- single values
 
     def value(self, key: str) -> bytes | None:
-        """Return a value set before, or None."""
+        """Return the value stored under a key, or None."""
         return self.database.value(key)
 
     def set_value(self, key: str, value: bytes) -> None:
-        """Keep a value in place of an earlier one."""
+        """Store a value under a key, replacing any earlier value."""
         self.database.set_value(key, value)
 
     def values_under(self, prefix: str) -> dict[str, bytes]:
@@ -158,10 +162,10 @@ class State:
         floors: Mapping[Chain, int] = _NO_FLOORS,
         gone: Collection[bytes] = (),
     ) -> None:
-        """Keep (digest, signed) of statements and heads, and (node, signed) of records, in one transaction.
+        """Save new gossip values, and delete superseded ones, in one transaction.
 
-        With them the `floors` that the heads raise: the highest number seen of each device. None is ever lowered.
-        Statements that are `gone`, by digest, made room for others.
+        Statements and heads are (digest, signed) pairs, and records are (node, signed) pairs. `floors` has the highest
+        catalog sequence number seen from each device; these are never lowered. `gone` lists the digests to delete.
         """
         self.database.each("INSERT OR IGNORE INTO statements VALUES(?,?)", list(statements))
         self.database.each("INSERT OR REPLACE INTO records VALUES(?,?)", list(records))
@@ -177,7 +181,7 @@ class State:
         )
 
     def floors(self) -> dict[Chain, int]:
-        """Return the highest number ever seen of each device's heads."""
+        """Return the highest catalog sequence number ever seen from each device."""
         rows = self.database.rows("SELECT owner, device, sequence FROM floors")
         return {
             (OwnerId(owner), NodeId(device)): sequence
@@ -187,7 +191,9 @@ class State:
 
     @durably
     def forget(self, digests: Collection[bytes]) -> None:
-        """Delete statements and heads, and of nodes' records: there is no room for them, or newer ones have come."""
+        """Delete superseded or surplus gossip values: statements and catalog heads by digest, node records by node
+        id.
+        """
         for table, name in (("statements", "digest"), ("heads", "digest"), ("records", "node")):
             self.database.each(f"DELETE FROM {table} WHERE {name}=?", [(digest,) for digest in digests])
 
@@ -202,10 +208,10 @@ class State:
         change: PageChange | None = None,
         values: Mapping[str, bytes] = _NO_VALUES,
     ) -> None:
-        """Keep this home's next head, and close the puts of the claims that it records, in one transaction.
+        """Commit this node's next catalog head, and close the puts of the claims that it records, in one transaction.
 
-        With it the `floors` that it raises, the releases that are `withheld` until it has left the home, and how it
-        changed the pages of the catalog; and single `values`, as `set_value` keeps them. Raises as
+        The transaction also saves `floors`, the highest sequence numbers seen; `withheld`, the releases that wait until
+        the head is replicated; `change`, the changed catalog pages; and the key-value entries in `values`. Raises like
         `ClaimRecords.publish`.
         """
         self.claims.publish(digest, claims, withheld, change)
@@ -225,7 +231,7 @@ class State:
     # --- which nodes were away
 
     def presence(self) -> dict[NodeId, Seen]:
-        """Return what `keep_presence` stored."""
+        """Return each node's saved length of absence and last-seen time."""
         rows = self.database.rows("SELECT node, absent, seen FROM presence")
         return {NodeId(node): Seen(float(str(a)), float(str(b))) for node, a, b in rows if isinstance(node, bytes)}
 
@@ -238,13 +244,15 @@ class State:
     # --- what files looked like
 
     def recall(self, names: Sequence[bytes], fingerprints: Sequence[bytes]) -> list[int]:
-        """Return the indexes of those names under which this very fingerprint is remembered."""
+        """Return the indexes of the files whose saved fingerprint equals the given one, and which are thus
+        unchanged.
+        """
         known = self._stamps.find(names)
         lines = enumerate(zip(names, fingerprints, strict=True))
         return [index for index, (name, fingerprint) in lines if known.get(name) == fingerprint]
 
     def remember(self, names: Sequence[bytes], fingerprints: Sequence[bytes]) -> None:
-        """Remember a fingerprint under each name, in place of an earlier one."""
+        """Save the fingerprints by which later backups recognise unchanged files, replacing earlier ones."""
         self._stamps.put(dict(zip(names, fingerprints, strict=True)))
 
     def forget_files(self, names: Sequence[bytes]) -> None:

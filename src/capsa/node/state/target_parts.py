@@ -34,7 +34,10 @@ SELECT digest, gaps, first, blocks FROM target_parts CROSS JOIN parts ON digest 
 
 
 class TargetParts:
-    """One row for each target and claim part. Gaps are blocks, as bits by their index in the part."""
+    """The table of the claim parts on each target.
+
+    Each row's *gaps* are a bitmask of the blocks that are missing there.
+    """
 
     def __init__(self, database: Database) -> None:
         self.database = database
@@ -42,12 +45,14 @@ class TargetParts:
     # --- what the targets list
 
     def of_target(self, target: str) -> dict[bytes, int]:
-        """Return the gaps of all parts that a target lists, by their digests."""
+        """Return the digests of all claim parts on a target, each with a bitmask of its blocks that are missing
+        there.
+        """
         rows = self.database.rows("SELECT part, gaps FROM target_parts WHERE target = ?", target)
         return {cast(bytes, part): unpack_bits(gaps) for part, gaps in rows}
 
     def of_parts(self, digests: Collection[bytes]) -> dict[bytes, dict[str, int]]:
-        """Return the targets that list each of these parts, with their gaps."""
+        """Return the targets that have each given claim part, each with a bitmask of the blocks that it lacks."""
         sql = "SELECT part, target, gaps FROM carray(?1) AS asked CROSS JOIN target_parts ON part = asked.value"
         found = defaultdict[bytes, dict[str, int]](dict)
         for part, target, gaps in self.database.among(sql, sorted(digests)):
@@ -56,7 +61,7 @@ class TargetParts:
 
     @durably
     def change(self, target: str, gaps: Mapping[bytes, int], unlisted: Collection[bytes] = ()) -> None:
-        """Note that a target lists these parts with these gaps, and that it does not list some others."""
+        """Save the bitmasks of missing blocks for a target's claim parts, and remove the claim parts in `unlisted`."""
         rows = [(part, target, pack_bits(bits)) for part, bits in gaps.items()]
         self.database.each("INSERT OR REPLACE INTO target_parts VALUES(?,?,?)", rows)
         self.database.each(
@@ -64,7 +69,7 @@ class TargetParts:
         )
 
     def lacking(self, target: str) -> set[bytes]:
-        """Return the digests of the counted parts with a claim for which a target does not count.
+        """Return the digests of the tracked claim parts with a claim that is not completely stored on a target.
 
         Claims of unfinished puts, and those that wait to be released, are left out: the catalog does not name them.
         """
@@ -78,11 +83,11 @@ class TargetParts:
     # --- where claims are in their parts
 
     def spans(self, claims: Sequence[bytes]) -> list[ClaimSpan]:
-        """Return all spans of those claims whose copies are counted here."""
+        """Return the ranges of blocks that the given claims occupy in the tracked claim parts."""
         return _as_spans(self.database.among(_SPANS_OF_CLAIMS, claims))
 
     def spans_of_open_puts(self) -> list[ClaimSpan]:
-        """Return the spans of the claims that no head has recorded yet."""
+        """Return the block ranges of the claims of unfinished puts, which no catalog records yet."""
         return _as_spans(self.database.rows(_SPANS_OF_OPEN_PUTS))
 
 

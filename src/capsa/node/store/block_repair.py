@@ -17,11 +17,11 @@ from capsa.node.context import Component, NodeContext
 from capsa.node.periodic import PeriodicWorker
 
 RATE: Final = 4 * 1024 * 1024
-"""Bytes a second, at most."""
+"""The maximum download rate for repairing damaged blocks, in bytes per second."""
 PAUSE_SECONDS_MAX: Final = 3600.0
 """The longest pause before a block that no node could give is asked for again."""
 _AT_ONCE_MAX: Final = 65_536
-"""Damaged blocks that are looked after at a time."""
+"""The maximum number of damaged blocks handled in one round of repair."""
 
 _log = logging.getLogger(__name__)
 
@@ -34,7 +34,7 @@ class _Pause(Struct, frozen=True):
 
 
 class BlockRepairer(Component):
-    """Replaces the damaged blocks that are still `wanted` here."""
+    """Replaces damaged local blocks with copies from other nodes or targets, if they are still needed locally."""
 
     def __init__(
         self,
@@ -79,7 +79,10 @@ class BlockRepairer(Component):
                 await self._storage.guests.measure()
 
     async def _mend_one(self, block: BlockId) -> bool:
-        """Return whether the block is whole again. Raises `NoSpaceError` and `DiskError`: all would meet them."""
+        """Try to download a damaged block again, and return whether it was repaired.
+
+        Raises `NoSpaceError` and `DiskError`, because they would affect all other blocks too.
+        """
         loop = asyncio.get_running_loop()
         pause = self._pauses.get(block, _Pause(0.0, self._timing.mend))
         if loop.time() < pause.until or self._node_pause.reason is not None:
