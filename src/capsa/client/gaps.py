@@ -1,4 +1,7 @@
-"""Remember, for one connection to a home, where its catalog could not be read (`capsa.core.catalog.gaps`)."""
+"""Record, for one connection to the local node, which parts of the catalog were unreadable.
+
+See `capsa.core.catalog.gaps`.
+"""
 
 from __future__ import annotations
 
@@ -15,23 +18,26 @@ from capsa.core.text.consistency import describe_silent
 from capsa.errors import NotFoundError
 
 _WHOLE_SECONDS: Final = 60.0
-"""How long the pages of a tree count as being at home without another look."""
+"""How long a catalog tree that was found complete on the local node is trusted without another check."""
 _PRUNED_MAX: Final = 1024
 _OTHER_MEMBERS: Final = "To read another member's file, you need its cap, or the member must publish its folder."
 
 
 class GapLog:
-    """The gaps that readers met, and what spares the next reader work."""
+    """Records the unreadable parts (gaps) of the catalog, and caches which catalog trees were found complete."""
 
     def __init__(self) -> None:
         self.mark = 0
-        """Counts up whenever a gap is met: see `since`."""
+        """A counter of the catalog gaps that readers have met.
+
+        Pass an earlier value to `since` to get the newer gaps.
+        """
         self.pruned: dict[BlockId, Page] = {}
-        """Inner pages without their missing children, which exist only here."""
+        """In-memory variants of inner catalog pages from which the missing children were removed."""
         self.silent: Sequence[NamedNode] = ()
         """The owner's computers that did not answer when the heads were read last."""
         self.reads = 0
-        """Counts up whenever the heads are read."""
+        """The number of times that the catalog heads were read."""
         self._has_other_members = False
         self._met: dict[bytes, tuple[int, Gap]] = {}
         self._whole: dict[BlockId, float] = {}
@@ -46,12 +52,12 @@ class GapLog:
         return [gap for met, gap in self._met.values() if met > mark]
 
     def note_heads(self, reply: HeadsReply) -> None:
-        """Note whose files the heads in a reply may not show."""
+        """Record from a reply which of the owner's computers did not answer, and whether there are other members."""
         self.reads += 1
         self.silent, self._has_other_members = reply.silent, reply.has_other_members
 
     def describe_silent(self) -> str:
-        """Return a sentence that names the `silent` computers; empty if there are none."""
+        """Return a sentence that names the owner's computers that did not answer; empty if all did."""
         return describe_silent([one.called for one in self.silent]) if self.silent else ""
 
     def explain(self, error: NotFoundError, *, with_silent: bool = True) -> None:
@@ -66,21 +72,24 @@ class GapLog:
         self._met.clear()
 
     def add_pruned(self, pages: dict[BlockId, Page]) -> None:
-        """Keep pruned pages, in place of the oldest."""
+        """Cache catalog pages whose missing children were removed, and evict the oldest such pages."""
         old = [block for block in self.pruned if block not in pages]
         for block in old[: max(0, len(old) - _PRUNED_MAX)]:
             del self.pruned[block]
         self.pruned |= pages
 
     def unchecked(self, roots: Collection[BlockId], now: float) -> set[BlockId]:
-        """Return the roots whose trees were not lately found whole; other roots are forgotten."""
+        """Return the roots of the catalog trees that were not found complete recently.
+
+        Roots not given are forgotten.
+        """
         self._whole = {root: until for root, until in self._whole.items() if root in roots and until > now}
         return set(roots) - self._whole.keys()
 
     def found_whole(self, roots: Iterable[BlockId], now: float) -> None:
-        """Note that all pages of these trees are at home."""
+        """Record that the local node has all pages of these catalog trees."""
         self._whole |= dict.fromkeys(roots, now + _WHOLE_SECONDS)
 
     def doubt(self) -> None:
-        """Have the next reader look at all trees again: a page was not there."""
+        """Make the next reader check all catalog trees for completeness again, because a page was missing."""
         self._whole.clear()

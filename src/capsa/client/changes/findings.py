@@ -49,7 +49,7 @@ class Findings:
 
     @property
     def changed_paths(self) -> set[str] | None:
-        """Return the only keys that may differ from that `snapshot`; None if any may."""
+        """The only paths that may differ from the previous snapshot; None if any path may differ."""
         return self.scan.changed_paths if self.scan and self.scan.is_incremental else None
 
     def note(self, key: str, error: CapsaError | None = None, *, is_folder: bool = False, version: bytes = b"") -> None:

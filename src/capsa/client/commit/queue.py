@@ -82,7 +82,10 @@ class CommitQueue:
             self._waiting.clear()
 
     async def _gather(self) -> None:
-        """Wait a moment for those who were just answered: else they would take turns with the rest, in half groups."""
+        """Wait briefly for the writers of the last commit to submit their next changes.
+
+        Otherwise the writers would split into two alternating groups, which would halve the size of each commit.
+        """
         if len(self._waiting) < self._expected:
             self._arrived.clear()
             with suppress(TimeoutError):
@@ -90,7 +93,7 @@ class CommitQueue:
                     await self._arrived.wait()
 
     def _take(self) -> list[_Waiting]:
-        """Take the next changes that do not depend on each other: of different keys, of which none lies in another."""
+        """Dequeue the next independent changes: their paths are distinct, and none is inside another."""
         taken, left = list[_Waiting](), deque[_Waiting]()
         keys, folders = set[str](), set[str]()
         for one in self._waiting:

@@ -60,10 +60,10 @@ from capsa.net.session import Session
 from capsa.runtime import Clock, Entropy
 
 RELEASED_MAX: Final = RELEASES_MAX * RELEASE_CLAIMS_MAX
-"""Claims released with one head."""
+"""The maximum number of claims that one commit releases."""
 _TRIES: Final = 3
 _WAITING_PAGES: Final = 64
-"""Replaced pages that one head after the other may leave for a later one to release."""
+"""The number of obsolete catalog pages that may accumulate over consecutive commits before they are released."""
 
 T = TypeVar("T")
 
@@ -76,7 +76,7 @@ class Replaced(Struct, frozen=True):
 
 
 class RecordUpdate(Struct, frozen=True):
-    """New records of snapshots or schedules, and the claims of the needed ones that they replace.
+    """The snapshot or schedule records that a commit writes, and the claims of the records that they replace.
 
     They count as pages of the catalog. So a head is complete only when the new records have their copies, and the old
     ones are kept for as long as other computers may fall back on a head that names them.
@@ -90,26 +90,28 @@ _NO_RECORDS: Final = RecordUpdate()
 
 
 class HeadSpread(Struct, frozen=True):
-    """How many nodes know of a new head's entries, including the home, and whether its releases are withheld.
-
-    `known_by` is the least number that have the new catalog pages (or all, if those have all wanted copies) and the
-    head. Nodes that have only a file's blocks do not know that they are a file.
-    """
+    """How far a new catalog head has been replicated."""
 
     known_by: int
+    """The number of nodes, including the local node, that have the head and its new catalog pages.
+
+    If the pages have all their wanted copies, every node with the head counts. Nodes that have only a file's blocks do
+    not count.
+    """
     withheld: bool
+    """Whether the commit's releases are postponed until another node has the head."""
 
 
 class Cargo(Protocol):
-    """Small files that go with the pages of their head, in one message and one claim part."""
+    """Small files that are sent and claimed together with a commit's catalog pages, to save round trips."""
 
     async def send(self, blocks: Sequence[Block], claims: Sequence[OpenClaim]) -> None:
-        """Store and claim them with these pages, or raise."""
+        """Store and claim the files together with the given catalog pages, or raise an error."""
         ...
 
 
 class Recorder:
-    """Writes the owner's catalog from this home, one transaction at a time."""
+    """Writes the owner's catalog from this computer, one transaction at a time."""
 
     def __init__(
         self,
@@ -122,7 +124,10 @@ class Recorder:
         packs: bool = False,
         pages: LastingPages | None = None,
     ) -> None:
-        """Without `packs`, only forms are written that every capsa reads. `pages` may be shared with readers."""
+        """Create a recorder. If `packs` is false, it writes only formats that every version of capsa reads.
+
+        `pages` is a cache of catalog pages that may be shared with readers.
+        """
         self._forms = None if packs else AllowedFormats()
         self.link = link
         self.owner = owner
@@ -136,13 +141,13 @@ class Recorder:
         return await read_contents(self.link, self.owner, self._pages)
 
     async def forms(self) -> AllowedFormats:
-        """Return for whom packs and compact pages may be written."""
+        """Return which newer storage formats, such as packs, the other computers' versions of capsa allow."""
         if self._forms is None:
             self._forms = await ask_forms(self.link)
         return self._forms
 
     async def transact(self, work: Callable[[CatalogTransaction], Awaitable[T]]) -> T:
-        """Do `work` while no other command writes from this home. Repeats all of it if the node restarts."""
+        """Run `work` in a catalog transaction, under this computer's write lock. It is retried if the node restarts."""
         async with self.link.recording:
             for _ in range(_TRIES - 1):
                 with suppress(LostConnectionError):
@@ -150,12 +155,17 @@ class Recorder:
             return await self._once(work)
 
     async def salvage(self) -> None:
-        """Copy what is left of damaged catalogs of revoked devices now, as each transaction does first."""
+        """Copy the readable entries of revoked devices' damaged catalogs into this catalog, as each transaction does
+        first.
+        """
         if (await self.contents()).partial:
             await self.transact(lambda _: asyncio.sleep(0))
 
     async def supersede(self) -> None:
-        """Supersede a withdrawn head now, from within its transaction. If this fails, the next transaction does it."""
+        """Cancel a failed commit whose head other nodes may have seen, by publishing the unchanged catalog over it.
+
+        This is called from within the failed transaction. If it fails too, the next transaction does it.
+        """
         with suppress(CapsaError):
             await self._once(lambda _: asyncio.sleep(0))
 
@@ -191,14 +201,14 @@ class Recorder:
                     await self.link.ask_on(session, FreeHeadLock(), Done)
 
     async def _ask_chain(self) -> ChainReply:
-        """Return which chain this home signs: its node's own, unless that has forked."""
+        """Ask the node under which device id it signs catalog heads: its own id, or a new id after a fork."""
         try:
             return await self.link.ask(TellChain(), ChainReply)
         except UnknownKindError:  # a node of an older capsa still runs
             return ChainReply(self.owner.device)
 
     async def _change_chain(self, session: Session) -> None:
-        """Make a new chain, and have the home's node keep it before a head is signed."""
+        """Start a new chain of catalog heads after a fork. The local node records it before any head is signed."""
         seed, created = self._entropy.take(ENTROPY_SIZE), int(self.clock.now())
         device, statements = new_chain(self.owner.keys, self.owner.network, self.owner.device, seed, created)
         await self.link.ask_on(session, ChangeChain(device, statements), Done)
@@ -206,7 +216,9 @@ class Recorder:
     async def store_pages(
         self, pages: Sequence[NewPage], *, may_use_reserve: bool = True, cargo: Cargo | None = None
     ) -> int:
-        """Store pages, each under its own claim; return the durable copies of the worst one, including the home's."""
+        """Store catalog pages, each under its own claim; return the lowest number of copies, including the local
+        copy.
+        """
         copies = self.owner.copies
         if not pages:  # as when what is taken over was there already
             return Redundancy(copies).wanted
@@ -220,7 +232,7 @@ class Recorder:
         return min(claim.durable for claim in claims)
 
     def follow(self, update: Update) -> None:
-        """Keep the pages of a new tree in place of the old ones: the next transaction begins with them."""
+        """Update the page cache after a commit, so that the next transaction need not fetch the new catalog pages."""
         for old in update.replaced:
             self._pages.drop(old.id)
         for new, page in zip(update.pages, update.opened, strict=True):
@@ -232,18 +244,18 @@ class Recorder:
             await self.link.ask(EndClaims(note), Done)
 
     def releases(self, claims: Sequence[ClaimId]) -> list[bytes]:
-        """Sign releases of claims, as many as necessary."""
+        """Return signed release messages for the claims, split into as many messages as necessary."""
         keys, network = self.owner.keys.signing, self.owner.network
         return [make_release(keys, network, batch).signed for batch in batched(claims, RELEASE_CLAIMS_MAX)]
 
     async def retire(self, replaced: Sequence[Replaced]) -> None:
-        """Have the home's node release claims once those that replace them have all their copies."""
+        """Have the local node release old claims as soon as their replacements have all their copies."""
         for batch in batched(replaced, RELEASE_CLAIMS_MAX):
             claims, successors = tuple(one.claim for one in batch), tuple(one.successor for one in batch)
             await self.link.ask(ScheduleRelease(claims, successors), Done)
 
     async def reprieve(self, claims: Sequence[ClaimId]) -> None:
-        """Have the home's node keep claims that it took for stale."""
+        """Cancel the scheduled release of claims that the local node wrongly considered stale."""
         for batch in batched(claims, RELEASE_CLAIMS_MAX):
             await self.link.ask(CancelRelease(tuple(batch)), Done)
 
@@ -253,12 +265,12 @@ class Recorder:
 
 
 class CatalogTransaction:
-    """One new head after the catalog `before`: add its entries, then `publish` it. Every change is made this way."""
+    """One atomic change of the catalog: add entries, and then call `publish` to sign the new catalog head."""
 
     def __init__(
         self, recorder: Recorder, before: CurrentContents, taken: HeadLockTaken, session: Session, chain: NodeId
     ) -> None:
-        """Build on what is known `before`; the head is one of the device `chain`."""
+        """Begin a transaction on the catalog `before`. `chain` is the device id under which the head is signed."""
         self.before = before
         self.chain = chain
         self._recorder = recorder
@@ -266,14 +278,17 @@ class CatalogTransaction:
         self._session = session
         self.entries: list[Entry] = []
         self.ended: list[ClaimId] = []
-        """The claims to release as soon as another node has the head: with its replaced pages, `RELEASED_MAX`."""
+        """The claims to release as soon as another node has the new catalog head.
+
+        Together with the replaced catalog pages, there may be at most `RELEASED_MAX`.
+        """
         self._copied: Sequence[Entry] = ()
         self._superseded: list[Replaced] = []
         self._retired: list[Replaced] = []
 
     @property
     def lamport(self) -> int:
-        """Return the time of the new entries."""
+        """The Lamport time of this transaction's new entries."""
         return self.before.lamport + 1
 
     @property
@@ -283,11 +298,14 @@ class CatalogTransaction:
 
     @property
     def next_dot(self) -> Dot:
-        """Return the name of the next entry."""
+        """The dot (unique id) of the next entry: this device, the head's sequence number, and the entry's index."""
         return Dot(self._recorder.owner.device, self._taken.sequence, len(self.entries))
 
     def add_version(self, version: VersionEntry, lamport: int | None = None) -> VersionEntry:
-        """Add a version, and return it with its dot. With an earlier `lamport`, it takes that place in the history."""
+        """Add a file version, and return it with its dot (unique id).
+
+        An earlier `lamport` backdates it in the history.
+        """
         is_write = lamport is None and not (version.is_snapshot or version.is_folder_metadata)
         dot = as_tracked(self.next_dot) if is_write and self._taken.has_other_writers else self.next_dot
         entry = replace(version, dot=dot, lamport=self.lamport if lamport is None else lamport)
@@ -295,20 +313,24 @@ class CatalogTransaction:
         return entry
 
     def add_removal(self, key: str, dots: Iterable[Dot], *, unlisted: bool = False) -> None:
-        """Add the entries that name some dots of a key; if `unlisted` as moved, so that no bin shows them."""
+        """Add tombstones for the entries of a path that have the given dots (unique ids).
+
+        With `unlisted`, the entries are marked as moved, so that the bin does not show them.
+        """
         mark = (MOVED,) if unlisted else ()
         for some in batched(dots, REMOVES_MAX - len(mark)):
             self.entries.append(RemovalEntry(key, self.next_dot, self.lamport, (*mark, *some)))
 
     def remove(self, key: str, layers: Collection[Layer], *, unlisted: bool = False, release: bool = True) -> None:
-        """Remove versions or markers of a key, and `release` the claims of the versions."""
+        """Remove versions or delete markers of a path. The versions' claims are released unless `release` is false."""
         self.add_removal(key, sorted({one.dot for one in layers}), unlisted=unlisted)
         self.ended += [one.claim for one in layers if release and isinstance(one, VersionEntry)]
 
     def replace_claim(self, old: ClaimId, new: ClaimId, *, at_once: bool = True) -> None:
-        """Release a claim of the same bytes as a new one, when that has its copies.
+        """Release an old claim as soon as a new claim on the same content has its copies.
 
-        That is `at_once` only if the new claim can replace the old one now, and all pages have their copies.
+        With `at_once`, this commit releases the old claim, provided that the new claim and all catalog pages already
+        have their copies.
         """
         (self._superseded if at_once else self._retired).append(Replaced(old, new))
 
@@ -322,16 +344,16 @@ class CatalogTransaction:
         needs_holder: bool = False,
         needs_target: bool = False,
     ) -> HeadSpread | None:
-        """Publish the new head, unless it has no entries. The claims of its versions then count as recorded.
+        """Commit the transaction by publishing a new catalog head; return None if there are no entries.
 
-        Replaced pages are released at once, or kept until a later head for as long as somebody may need them; if
-        `more_follow`, until they are worth a release. Some entries of the owner's silent devices are merged with the
-        new ones (`capsa.client.commit.folds`).
+        The claims of the new versions then count as recorded. Replaced catalog pages are released as soon as no
+        computer may need them; with `more_follow`, they are collected until a release is worthwhile. Some entries of
+        the owner's inactive devices are merged as well (`capsa.client.commit.folds`).
 
-        Raises `IncompleteError` if the catalog has gaps and an entry removes something, unless this is only `renewing`
-        what this device wrote itself. If it `needs_holder` and the owner wants copies, the catalog changes only once
-        a holder has the head and its new pages (`capsa.client.commit.holders`); otherwise `NoHolderError` is raised.
-        If it `needs_target`, because no other node has some of its files, that holder must be a target.
+        Raises `IncompleteError` if an entry removes something while the catalog has gaps, unless `renewing` says that
+        this device only rewrites its own entries. With `needs_holder`, if the owner wants copies, the catalog changes
+        only once a holder has the head and its new pages (`capsa.client.commit.holders`); otherwise `NoHolderError` is
+        raised. With `needs_target`, which says that no other node has some of the files, that holder must be a target.
         """
         if not self.entries:
             return None
@@ -455,11 +477,15 @@ class CatalogTransaction:
         return published
 
     def _can_wait(self, replaced: Sequence[ClaimId]) -> bool:
-        """Whether the node would remember these pages, and they are too few for a release of their own."""
+        """Whether the release of obsolete catalog pages can be deferred: they are few, and the node will remember
+        them.
+        """
         return self._taken.keeps_replaced and len(replaced) + len(self._taken.due) < _WAITING_PAGES
 
     async def _insert(self, entries: Sequence[Entry], shares: Sequence[TakenOver]) -> tuple[Update, list[Fold]]:
-        """Return the new tree, and what it merges from other devices."""
+        """Insert new and merged entries into this device's catalog tree; return the update and each merge's
+        progress.
+        """
         recorder, owner = self._recorder, self._recorder.owner
         while True:
             steps = insert(
@@ -479,7 +505,7 @@ class CatalogTransaction:
 
     @property
     def _builds_on_complete(self) -> bool:
-        """Whether all pages of the catalog as it was have their copies: the new one needs most of them, too."""
+        """Whether all pages of the previous catalog have their copies. The new catalog shares most of these pages."""
         previous = self.before.newest.get(self.chain)
         return previous is None or previous.digest == self._taken.complete
 

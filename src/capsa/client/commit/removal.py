@@ -30,24 +30,24 @@ from capsa.core.files.restore_paths import Selection
 from capsa.errors import BusyError, CapsaError, IncompleteError, NotFoundError, SurpriseError
 
 PATHS_MAX: Final = 4096
-"""Keys that are removed together: one head, one set of catalog pages."""
+"""The maximum number of paths that are removed in one catalog commit."""
 _NOT_NOW: Final = "Nothing can be removed now"
 
 _Version: TypeAlias = str | Mapping[str, str] | None
 
 
 class Removed(Struct, frozen=True):
-    """The outcome for one key: the number and the bytes of its removed versions; `error` if none was removed.
-
-    The claims of removed versions are released. While `withheld`, no other node can read the removal, and the blocks
-    stay.
-    """
+    """The outcome of removing one stored path."""
 
     key: str
     versions: int = 0
+    """The number of versions that were removed."""
     size: int = 0
+    """The total size of the removed versions, in bytes."""
     withheld: bool = False
+    """Whether the data is still kept, because no other node knows of the removal yet."""
     error: CapsaError | None = None
+    """Why the path could not be removed; None on success."""
 
 
 class Remover:
@@ -65,12 +65,15 @@ class Remover:
         *,
         spared_folders: Container[str] = (),
     ) -> AsyncIterator[Removed]:
-        """Remove all versions of each key, or the one that `version` names (by key); yield an outcome for each.
+        """Remove the versions of stored files, and yield an outcome for each path.
 
-        A key that does not hold what is `expected` when its removal is recorded fails of a `SurpriseError`.
-        A key that fails (it is empty, or a version is retained) keeps all its versions, and does not stop the rest.
-        A folder loses its metadata with its last file, unless it is one of the `spared_folders`.
-        Raises errors that end the command, such as those of the node; what was yielded before is removed.
+        `version` selects a single version, or maps each path to one; by default, all versions are removed. A path whose
+        current version does not satisfy `expected` at the commit fails with `SurpriseError`. A path that fails, as when
+        it is missing or retained, keeps all its versions, and does not stop the others. A folder's metadata is removed
+        with its last file, unless the folder is in `spared_folders`.
+
+        Errors that end the command, such as those of the node, are raised. The removals yielded before remain in
+        effect.
         """
         for some in batched(dict.fromkeys(keys), PATHS_MAX):
             (await self._recorder.contents()).check_whole(_NOT_NOW)  # else a hidden key would seem to be missing
@@ -85,7 +88,9 @@ class Remover:
     async def _remove_first(
         self, left: dict[str, Removed], version: _Version, expected: Expected | None, spared_folders: Container[str]
     ) -> list[Removed]:
-        """Remove as many versions as one head takes; move the keys that are finished from `left` to the result."""
+        """Remove as many versions as fit into one commit; take the finished paths out of `left`, and return their
+        outcomes.
+        """
         unfinished = set[str]()
 
         def decide(view: PathView) -> Edit:
@@ -115,7 +120,7 @@ class Remover:
         return [left.pop(key) for key in [*left] if key not in unfinished]
 
     async def remove_under(self, selection: Selection, *, only_hidden: bool = False) -> AsyncIterator[Removed]:
-        """Remove all versions of the files in a selection, in the order of keys, as `remove` does."""
+        """Remove all versions of the files in a selection, and yield the outcomes in path order."""
         (await self._recorder.contents()).check_whole(_NOT_NOW)
         expected = (lambda held: held is None) if only_hidden else None
         async for views in self._views_under(selection, only_hidden=only_hidden):
@@ -168,7 +173,10 @@ class Remover:
 
 
 def _choose(view: PathView, wanted: str | None, now: float) -> tuple[VersionEntry, ...]:
-    """Return the versions of a key to remove, newest first; raises as `pick`, and `RefusedError` if one is retained."""
+    """Return the versions of a path to remove, newest first: all, or only the version `wanted`.
+
+    Raises `RefusedError` if a version is retained, and the errors of `pick`.
+    """
     if not view.versions:
         raise nothing_under(view.key)
     chosen = view.versions if wanted is None else (pick(view, wanted),)

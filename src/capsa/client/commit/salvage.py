@@ -1,8 +1,9 @@
-"""Copy what is left of a revoked device's catalog into this one, if its newest tree lacks pages.
+"""Salvage a revoked device's catalog that has lost pages, by copying its readable entries into this catalog.
 
-Its earlier trees are read in place of these (`capsa.core.catalog.gaps`), but their pages may have been released, and
-then lie in bins. So all is copied at once, not a part with each put as in `capsa.client.commit.folds`. Once
-all members lack the rest, it is given up: readers still look for it, but wait for no member that is off.
+The device's earlier trees are read in place of the missing pages (`capsa.core.catalog.gaps`), but these trees may have
+been released and survive only in bins. So everything is copied at once, not gradually as in
+`capsa.client.commit.folds`. Once all members are known to lack the missing pages, these are given up: readers still
+look for them, but do not wait for offline members.
 """
 
 from __future__ import annotations
@@ -21,7 +22,7 @@ from capsa.errors import IntegrityError, NotFoundError, UnreachableError
 
 
 class Salvage:
-    """Remembers how far one command has copied each tree. If it is killed, the next one begins again."""
+    """Copies the readable entries of revoked devices' damaged catalogs in batches. Its progress is only in memory."""
 
     def __init__(self) -> None:
         self._copied = Counter[BlockId]()
@@ -30,7 +31,7 @@ class Salvage:
         """Devices with entries that cannot be copied."""
 
     async def next_shares(self, before: CurrentContents, taken: HeadLockTaken, chain: NodeId) -> list[TakenOver]:
-        """Return what the next head is to take over; nothing if all is copied, or cannot be read now."""
+        """Return the next salvaged entries to commit; none if all are copied, or the rest is unreadable now."""
         for device in before.remains:
             head = before.newest[device]
             if device in taken.revoked and device not in self._done and _is_due(head, before, taken):
@@ -52,14 +53,17 @@ class Salvage:
 
 
 def _is_due(head: Head, before: CurrentContents, taken: HeadLockTaken) -> bool:
-    """Whether there is something to do: while a member that is off may have pages, only a whole tree is worth it."""
+    """Whether a damaged catalog still has to be salvaged.
+
+    While an offline member may have the missing pages, only a complete earlier tree is worth copying.
+    """
     if head.device in before.awaited:
         return bool(_whole_trees(head, before)) and Fold(head.digest, KEPT_APART) not in taken.folds
     return Fold.giving_up(head) not in taken.folds
 
 
 def _outcome(head: Head, before: CurrentContents, *, has_all: bool) -> list[Fold]:
-    """Return what to remember when all is copied: an earlier head that counts as merged is never read again."""
+    """Return the merge records to commit once a catalog is salvaged. A head recorded as merged is never read again."""
     if head.device in before.awaited:
         [whole] = _whole_trees(head, before)
         return [Fold(whole.digest, whole.entries) if has_all else Fold(head.digest, KEPT_APART)]

@@ -1,4 +1,4 @@
-"""Write the owner's catalog through the home's node: encrypt its pages, and sign its heads.
+"""Add versions to the owner's catalog through the local node, and check that the data of existing versions exists.
 
 `capsa.client.catalog.contents` reads it.
 """
@@ -44,7 +44,7 @@ from capsa.errors import (
 
 
 class Catalog:
-    """Reads and writes the owner's catalog from this home."""
+    """Reads and writes the owner's catalog from this computer."""
 
     def __init__(self, recorder: Recorder, journal: Journal, *, shape: Shape = DEFAULT_SHAPE) -> None:
         self.recorder = recorder
@@ -54,28 +54,28 @@ class Catalog:
         self._shape = shape
         self._given_up: set[ClaimId] = set()
         self._out_of_reach: set[ClaimId] = set()
-        """Those of the versions that were given up which a node that is offline may still have."""
+        """The claims of the versions that are treated as lost, although an offline node may still have their data."""
         self._expected: dict[str, Expected] = {}
         self.needs_holder = False
         """Whether the changes of `put` are refused unless another node has them."""
         self.asked_copies: int | None = None
         """The copies that the put asked for. New versions are judged by these, even if the owner has lowered them."""
         self._under_replicated: dict[ClaimId, VersionCopies] = {}
-        """The versions that `prove` found to lack copies, until they are reported."""
+        """The versions that `prove` found to have too few copies, until `describe` reports them."""
 
     async def contents(self) -> CurrentContents:
         """Return the catalog as it is now."""
         return await self.recorder.contents()
 
     async def prove(self, versions: Sequence[VersionEntry]) -> dict[ClaimId, VersionCopies]:
-        """Return the copies of those versions that the home lacks or did not put, by their claims.
+        """Verify the copies of the versions that the local node lacks or did not store; return the counts by claim.
 
-        Its node may know nothing of them: another device may have been lost before it sent the first copy, or this home
-        restored from an old backup. Versions without a copy that counts are given up: the same bytes, put again,
-        replace them. Copies on nodes that are offline count, as far as the node knows of them.
+        The node may have no records of them: another device may have been lost before it sent the first copy, or this
+        data directory may have been restored from an old backup. A version without any copy is given up, so that
+        putting the same content again replaces it. Known copies on offline nodes count.
 
-        If its writer is offline, and no other node that answers has it, only this computer's copy counts. It is not
-        given up: a new version would hide what the writer has changed or removed since.
+        If a version's writer is offline and no other reachable node has it, only this computer's copy counts. It is not
+        given up, because a new version would hide what the writer has changed or removed since.
         """
         proven = await prove_each(self._link, versions, home=self._owner.device, shape=self._shape)
         stranded = await self._find_stranded(proven)
@@ -93,7 +93,9 @@ class Catalog:
         return {copies.version.claim: copies for copies in proven}
 
     async def _find_stranded(self, proven: Sequence[VersionCopies]) -> set[ClaimId]:
-        """Return the claims of offline writers that only this computer proves, although other nodes answer."""
+        """Return the claims whose writer is offline and whose only reachable copy is local, although other nodes
+        answer.
+        """
         single = [
             one.version
             for one in proven
@@ -105,16 +107,17 @@ class Catalog:
         return {one.copies.version.claim for one in elsewhere if not one.copies.durable}
 
     async def find_lost(self, versions: Sequence[VersionEntry]) -> set[str]:
-        """Return the keys of those versions that the node knows to be lost or released. No member is asked."""
+        """Return the paths of the versions that the local node knows to be lost or released, without asking members."""
         if not versions or not (await cached_summary(self._link)).suspects_loss:
             return set()
         known = await ask_replication(self._link, (version.claim for version in versions))
         return {one.key for one in versions if known[one.claim].is_lost_at_nodes or known[one.claim].released}
 
     async def give_up_released(self, versions: Sequence[VersionEntry]) -> set[ClaimId]:
-        """Give up those versions whose claims were released, as by a removal in missing pages; return their claims.
+        """Mark versions whose claims were released as lost, so that a put replaces them; return their claims.
 
-        They are listed, and their blocks may still be in the bin, but nothing keeps these.
+        This happens if a removal is recorded in missing catalog pages. The versions are still listed, and their blocks
+        may be in the bin, but nothing keeps the blocks.
         """
         released: set[ClaimId] = set()
         for claims in batched([version.claim for version in versions], LIST_MAX):
@@ -125,9 +128,9 @@ class Catalog:
         return released
 
     def expect(self, key: str, expected: Expected) -> None:
-        """Have `add` refuse versions of this key by a `SurpriseError` unless it holds what is expected.
+        """Make writes to a path conditional: they fail with `SurpriseError` unless its version satisfies `expected`.
 
-        While the catalog has gaps, that is unknown, and they fail with `IncompleteError`.
+        While the catalog has gaps, the condition cannot be checked, and they fail with `IncompleteError`.
         """
         self._expected[key] = expected
 
@@ -178,7 +181,7 @@ class Catalog:
         ]
 
     async def note(self, versions: Sequence[VersionEntry]) -> None:
-        """Record that stored versions have these attributes now."""
+        """Commit new attributes, such as owners and ACLs, for existing versions, without adding new versions."""
 
         async def add(transaction: CatalogTransaction) -> None:
             for version in versions:
@@ -188,9 +191,9 @@ class Catalog:
         await self.recorder.transact(add)
 
     async def pin(self, version: VersionEntry) -> VersionEntry:
-        """Record that the cap of a version is handed out: no compaction moves it, and no keep rule removes it.
+        """Record that a version's cap was shared, so that compaction does not move it and keep rules do not remove it.
 
-        Returns the version where it lies now: it may have moved since it was looked up.
+        Returns the version's present entry, because it may have moved to another pack since it was looked up.
         """
 
         async def add(transaction: CatalogTransaction) -> VersionEntry:
@@ -204,10 +207,10 @@ class Catalog:
         return await self.recorder.transact(add)
 
     async def release_stale(self) -> None:
-        """Release the claims of puts that were never finished: the result differed, or nobody repeated them for days.
+        """Release the claims of unfinished puts whose retry gave another result, or that were not retried for days.
 
-        A home that was restored from an old copy may take finished puts for unfinished ones. So claims in the catalog
-        are not released, and none are unless all of the catalog can be read.
+        A data directory that was restored from an old copy may mistake finished puts for unfinished ones. So claims in
+        the catalog are never released, and nothing is released unless the whole catalog is readable.
         """
         stale = {ClaimId(claim) for claim in (await self._link.ask(StalePuts(), PutsStale)).claims}
         if stale:
@@ -217,7 +220,10 @@ class Catalog:
                 await self.recorder.reprieve(sorted(stale & recorded))
 
     async def _recorded(self, transaction: CatalogTransaction) -> set[ClaimId]:
-        """Return the claims of all versions. The head lock ensures that no newer head of this home is missing."""
+        """Return the claims of all versions in the catalog.
+
+        The write lock ensures that no newer local commit is missed.
+        """
         transaction.before.check_whole("Nothing can be released now")
         return {
             version.claim
@@ -227,7 +233,7 @@ class Catalog:
 
 
 def _with_offline(proven: VersionCopies, known: Replication | None) -> VersionCopies:
-    """Return the copies of a version that no node proves now, with those that offline holders are known to have."""
+    """Add the known copies on offline holders to the count of a version for which no reachable node proved a copy."""
     if known is None or known.grade >= Grade.UNKNOWN or not known.remote:
         return proven
     return replace(proven, durable=known.remote, wanted=known.goal, offline=known.remote, offloaded=True)

@@ -1,4 +1,4 @@
-"""Compaction: `survey` finds the packs that are mostly dead, and `compactor` moves what lives in them.
+"""Compaction: `survey` finds the packs that are mostly unused, and `compactor` moves their live data to new packs.
 
 `conflicts` resolves what other computers did with those versions meanwhile. `estimate` updates a survey for `du`.
 

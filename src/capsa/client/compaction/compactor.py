@@ -1,11 +1,11 @@
-"""Move what lives in mostly dead packs into new ones, and let go of the old.
+"""Move the live data of mostly unused packs into new packs, and release the old packs.
 
-A moved version gets a new claim on all its packs, and only when that has its copies does a new entry replace the old
-one; then snapshots are written anew in the same way. Nothing deletes a pack: it goes with its last claim, by way of the
-bin. So at every moment, all that any entry names is claimed. Chunks are not compressed again.
+A moved version gets a new claim on all its packs. Only when that claim has its copies does a new catalog entry replace
+the old entry. Snapshots are then rewritten in the same way. No pack is deleted directly: it goes to the bin with its
+last claim. So all data that any entry refers to is claimed at every moment. Chunks are not compressed again.
 
-Without a local copy, the old packs are fetched into memory only, and the new ones leave this disk before they are
-recorded.
+For files without a local copy, the old packs are fetched into memory only, and the new packs leave this disk before
+they are committed.
 """
 
 from __future__ import annotations
@@ -46,11 +46,11 @@ from capsa.errors import UnreachableError
 from capsa.runtime import flat_task_group
 
 _VERSIONS_MAX: Final = 1000
-"""Versions that are recorded together."""
+"""The maximum number of moved versions in one catalog commit."""
 
 
 class _Move(Struct, frozen=True):
-    """A version on its way: its new claim, and its new root page."""
+    """A file version that is being moved to new packs, with its new claim and its new root page."""
 
     need: PackedNeed
     claim: PackClaim
@@ -58,7 +58,10 @@ class _Move(Struct, frozen=True):
 
 
 class Compactor:
-    """Carries out one `Rewrite`. The caller lets only one command of a home do so, or change snapshots, at a time."""
+    """Carries out one compaction plan.
+
+    The caller must ensure that no other command of this computer compacts or changes snapshots at the same time.
+    """
 
     def __init__(self, files: FileWriter, snapshots: SnapshotService, rewrite: Rewrite, progress: Progress) -> None:
         self._recorder = files.recorder
@@ -70,12 +73,12 @@ class Compactor:
         self._index = PieceIndex(self._link, files.recorder.owner, files.entropy, files.shape)
         self._packers: dict[tuple[int, bool, bool], Packer] = {}
         self._copied: dict[tuple[Packer, BlockId, int], Piece] = {}
-        """The new pieces, by the places of the old ones: files that shared one go on doing so."""
+        """The copied chunks, by packer, old pack and old offset, so that files that shared a chunk still share it."""
         self._moved: dict[Identity, VersionEntry] = {}
         self._claims: list[ClaimId] = []
 
     async def run(self, survey: Survey) -> None:
-        """Move all that the survey finds in the packs; raises `UnreachableError` if that would cost copies.
+        """Move all live versions out of the planned packs. Raises `UnreachableError` if they would get fewer copies.
 
         After any error, or a crash, each version and each snapshot is whole in its old packs or in its new ones.
         """
@@ -86,7 +89,8 @@ class Compactor:
                 await self._move(needs)
             if self._moved and self._rewrite.series:
                 await self._snapshots.follow(self._moved, cast(Collection[Series], self._rewrite.series))
-        finally:  # all that no entry of the catalog has got: snapshots have claims of their own
+        # Release the claims that no catalog entry has taken over. Snapshots have claims of their own.
+        finally:
             await self._recorder.signer.give_up(self._claims)
 
     async def _move(self, needs: Sequence[PackedNeed]) -> None:
@@ -109,7 +113,10 @@ class Compactor:
         await self._index.note(row for one in new.values() for row in self._index.rows_of(one))
 
     async def _drop_local_copies(self, moves: Sequence[_Move]) -> None:
-        """Shed or offload each new claim as the old one was; raises `UnreachableError` unless its copies are proven."""
+        """Drop the local copy of each moved version that had none before the move.
+
+        Raises `UnreachableError` unless the remote copies are verified.
+        """
         without_local_copy: set[ClaimId] = set()
         if await self._is_any_without_local_copy(moves):
             without_local_copy = {move.claim.open.id for move in moves if await self._is_any_without_local_copy([move])}
@@ -131,7 +138,7 @@ class Compactor:
         return room is not None and room.without_local_copy
 
     async def _copy(self, need: PackedNeed, claim_id: ClaimId, outbox: Outbox) -> _Move:
-        """Write the pages of a version anew, and those of its chunks that lie in the old packs."""
+        """Copy a version's chunks out of the packs being compacted, and write a new Merkle tree for it."""
         version, shape = need.version, self._files.shape
         packer = self._packer(need)
         claim = PackClaim(self._recorder.signer, outbox, OpenClaim(claim_id, version.copies), wait=True)
@@ -169,7 +176,7 @@ class Compactor:
             raise _too_few_copies()
 
     async def _chunk(self, ref: PieceRef, packer: Packer, claim: PackClaim, *, is_named: bool) -> Piece:
-        """Return where a chunk lies from now on."""
+        """Copy a chunk to a new pack if its pack is being compacted, and return the chunk's location."""
         if ref.id not in self._rewrite.packs:
             return Piece.of(ref)
         if (piece := self._copied.get((packer, ref.id, ref.offset))) is None:
@@ -195,7 +202,7 @@ def _too_few_copies() -> UnreachableError:
 
 
 def _moved(move: _Move, blocks: int) -> VersionEntry:
-    """Return a version in its new place, under its old dot."""
+    """Return a moved version's catalog entry with its new location and claim. Its dot (unique id) is unchanged."""
     old, root = move.need.version, move.root
     movable, first = old.packing is not None and old.packing.movable, old.id if move.need.series is None else b""
     new = replace(old, root=root.pack.id, root_key=root.key, claim=move.claim.open.id, blocks=blocks)
@@ -205,7 +212,10 @@ def _moved(move: _Move, blocks: int) -> VersionEntry:
 async def _record(
     old: Sequence[VersionEntry], new: dict[Identity, VersionEntry], transaction: CatalogTransaction
 ) -> dict[Identity, VersionEntry]:
-    """Replace those versions that are still there, each in its place in its key's history; return the new entries."""
+    """Replace the catalog entries of the moved versions that still exist, and return the new entries.
+
+    Each new entry keeps the old entry's position in the file's history.
+    """
     views = await transaction.before.look_up_all(version.key for version in old)
     recorded: dict[Identity, VersionEntry] = {}
     for version in old:

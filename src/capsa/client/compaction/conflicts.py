@@ -45,7 +45,7 @@ async def resolve_conflicts(files: FileWriter) -> list[str]:
 
 
 def _is_still_stored(view: PathView, version: VersionEntry) -> bool:
-    """Whether a shared version is displaced, and its successor has been neither removed nor renamed."""
+    """Whether compaction has moved a shared version, and the moved version has been neither removed nor renamed."""
     return any(old.dot == version.dot and new in view.versions for old, new in displaced_shares(view).items())
 
 
@@ -59,7 +59,7 @@ async def _record_removals(keys: Sequence[str], transaction: CatalogTransaction)
 
 
 async def _find_invalid_caps(contents: CatalogView) -> list[str]:
-    """Return the present paths of displaced versions that were not shared again. They may have been renamed."""
+    """Return the current paths of the files whose shared caps compaction has invalidated, unless shared again."""
     paths, renamed = set[str](), set[tuple[bytes, int]]()
     async for view in contents.scan_all():
         for successor in displaced_shares(view).values():

@@ -1,7 +1,7 @@
-"""Update a survey of the packs from the changes since the last one. `du` uses it; compaction reads everything.
+"""Update the usage statistics of packs incrementally, for `capsa du`. Compaction itself reads everything.
 
-The keys are divided into *spans*, one for each leaf of the catalog. A span is named by the ids of all leaves, of the
-catalog and of snapshots, that may have its keys. So a span with a known name needs the same pieces as before.
+The stored paths are divided into *spans*, one for each leaf of the catalog. A span's name is a hash of all leaves, of
+the catalog and of snapshots, that may contain its paths. So a span with a known name needs the same pieces as before.
 """
 
 from __future__ import annotations
@@ -24,22 +24,22 @@ _NAME_SIZE: Final = 16
 
 
 class SpanUse(Struct, frozen=True, array_like=True):
-    """What the versions of one span need."""
+    """The cached pack usage of the versions in one span, which is the range of paths of one catalog leaf."""
 
     entries: list[tuple[Series | None, int]]
-    """The items of `Survey.entries`."""
+    """The number of packed versions in each snapshot series, and in the catalog (None)."""
     packs: list[SavedUse[Series]]
 
 
 Spans: TypeAlias = dict[bytes, SpanUse]
-"""By the name of each span."""
+"""The cached pack usage of each range of paths, by the hash of the leaves that cover the range."""
 
 
 class IncrementalSurvey(Survey):
-    """A survey that reads only the spans that have changed. Call `update` in place of `measure`."""
+    """Measures pack usage by reading only the ranges of paths that have changed. Call `update` instead of `measure`."""
 
     async def update(self, known: Mapping[bytes, SpanUse]) -> Spans:
-        """Fill in `usage` and `entries`; return the spans that the next survey may take as `known`."""
+        """Measure the usage of packs, reusing the cached results in `known`; return the cache for the next call."""
         needed = await NeededData.open(self._link, self._contents)
         starts, names = await self._name_spans(needed)
         unread = {
@@ -64,12 +64,17 @@ class IncrementalSurvey(Survey):
         return {name: span for name, span in spans.items() if name not in unstable}
 
     async def _may_become_movable(self, need: PackedNeed) -> bool:
-        """Whether a version is held in place by something that ends without a change of any leaf."""
+        """Whether compaction of a version is blocked only temporarily, by a retention period or by missing copies.
+
+        Such a block ends without a change to the catalog, so the result must not be cached.
+        """
         writer = need.series[0] if need.series else need.version.dot.device
         return need.version.retain_until > self._rules.now or (not need.durable and await self._is_own(writer))
 
     async def _name_spans(self, needed: NeededData) -> tuple[list[str], list[bytes]]:
-        """Return the first key of each span, in ascending order, and the name of each."""
+        """Divide the stored paths into ranges; return each range's first path, and a hash of the leaves that cover
+        it.
+        """
         contents, leaves = self._contents, list[tuple[Place, str | None, bytes]]()
         for root in contents.roots.values():
             leaves += [(leaf, None, b"") for leaf in (await contents.drive(pages_of(root)))[0]]
@@ -89,7 +94,7 @@ class IncrementalSurvey(Survey):
 
 
 def _join_spans(starts: Sequence[str], places: Container[int]) -> list[PathRange]:
-    """Return the keys of the spans at some places, with neighbours as one range."""
+    """Return the path ranges with the given indexes, merging adjacent ranges. `starts` has each range's first path."""
     ranges = list[PathRange]()
     for place, (start, end) in enumerate(zip(starts, [*starts[1:], None], strict=True)):
         if place in places:

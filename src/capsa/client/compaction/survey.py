@@ -27,17 +27,20 @@ from capsa.core.ids import BlockId, NodeId
 from capsa.core.snapshots.record import SHARED
 
 Series: TypeAlias = tuple[NodeId, str]
-"""The snapshots that one device made of one folder: they share pages and claims, and are written anew together."""
+"""Identifies the snapshots that one device made of one folder. They share data, and are rewritten together."""
 _Piece: TypeAlias = tuple[BlockId, int, int, int]
 """A pack, its size, and the offset and stored size of a piece in it."""
 
 
 class Rules(Struct, frozen=True):
-    """What may move at Unix time `now`: what backups stored, with `puts` all; nothing in `published` folders."""
+    """The rules for which versions compaction may move to other packs."""
 
     now: float
+    """The current Unix time. Versions that are still retained at this time are not moved."""
     published: Collection[str] = ()
+    """The published folders, whose files are never moved."""
     puts: bool = False
+    """Whether files that `capsa put` stored may be moved too, and not only those of backups."""
 
     def allow(self, version: VersionEntry) -> bool:
         """Whether a packed version may move, as far as its own entry tells."""
@@ -47,31 +50,33 @@ class Rules(Struct, frozen=True):
 
 
 class PackedNeed(Struct, frozen=True):
-    """A packed version that the catalog has, or a `series` of snapshots; it has so many `durable` copies.
-
-    It is `movable` if the rules allow that, and this home can read all of it and answers for its claim.
-    """
+    """A packed version that the catalog or some snapshots still need."""
 
     version: VersionEntry
     series: Series | None
+    """The snapshots that need the version; None if the catalog does."""
     movable: bool
+    """Whether compaction may move the version: the rules allow it, and this computer can read it and owns its claim."""
     durable: int
+    """The number of copies of the version; 0 if the local node cannot count on them now."""
     remote: bool = False
-    """Whether it has no local copy."""
+    """Whether the version has no local copy."""
 
     @property
     def spans_remote_packs(self) -> bool:
-        """Whether its pages would have to be fetched from other nodes to find its pieces."""
+        """Whether the version occupies several packs without a local copy, so that listing its pieces needs
+        downloads.
+        """
         return self.remote and self.version.blocks != 1
 
 
 class Survey:
-    """One look at the catalog and all snapshots."""
+    """Measures how much of each pack the catalog and all snapshots still use."""
 
     def __init__(
         self, link: ControlClient, contents: CurrentContents, rules: Rules, shape: Shape, earlier: Survey | None = None
     ) -> None:
-        """Pages that an `earlier` survey fetched from other nodes are not fetched again."""
+        """Prepare a survey. It reuses the pages that the survey `earlier` has fetched from other nodes."""
         self._fetched: dict[tuple[BlockId, int], list[_Piece]] = earlier._fetched if earlier else {}
         self._link = link
         self._contents = contents
@@ -82,21 +87,27 @@ class Survey:
         self._walked: dict[tuple[BlockId, int], tuple[PackUse, ...]] = {}
         self.usage = PackUsage()
         self.entries = Counter[Series | None]()
-        """How many packed versions the catalog has, and each series."""
+        """The number of packed versions in each snapshot series, and in the catalog (None)."""
         self.has_remote = False
         """Whether any movable version has no local copy."""
         self.has_unreadable = False
         """Whether the pages of any version could not be read."""
 
     async def measure(self) -> None:
-        """Fill in `usage` and `entries`. What an unreadable snapshot shows is not counted; its claims keep that."""
+        """Compute the usage of all packs.
+
+        Unreadable snapshots are not counted, but their claims still keep their data.
+        """
         remote: dict[PackedNeed, Footprint] = {}
         async for need in self.needs():
             await self.add(need, remote)
         await self._count_remote(remote)
 
     async def add(self, need: PackedNeed, remote: dict[PackedNeed, Footprint]) -> None:
-        """Count a version, or add it to the `remote` ones, which are counted together at the end."""
+        """Count a version's use of packs.
+
+        If that needs downloads, add it to `remote` instead, to be counted at the end.
+        """
         self.entries[need.series] += 1
         self.has_remote |= need.remote and need.movable
         if not need.spans_remote_packs:
@@ -203,7 +214,7 @@ class Survey:
                     yield version, series, is_free and version.root not in shared_roots(views[version.key].removals)
 
     async def _group_snapshots(self, needed: NeededData) -> Mapping[tuple[Series, bool], int]:
-        """Return the snapshots, as in `Need.snapshots`, by their series and by whether they can be rewritten."""
+        """Group the snapshots by series and by whether they can be rewritten. Each group is a bit mask of snapshots."""
         groups: defaultdict[tuple[Series, bool], int] = defaultdict(int)
         for place, snapshot in enumerate(needed.snapshots):
             groups[(snapshot.device, snapshot.prefix), await self._can_follow(snapshot)] |= 1 << place

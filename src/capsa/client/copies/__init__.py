@@ -1,7 +1,7 @@
-"""Copies of the owner's files.
+"""Count and verify the copies of the owner's files.
 
-`counts` is quick, and asks the home's node; `verification` has the members prove all blocks. `replication` checks that
-one claim can take the place of another. `targets` has the node update the disks and buckets that this home writes.
+`counts` is quick, and asks the local node; `verification` has the members prove all blocks. `replication` checks that
+one claim can replace another. `targets` has the node update this computer's disks and buckets.
 
 May use, of the packages beside it: `catalog`, `files`.
 """

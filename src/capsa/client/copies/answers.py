@@ -14,7 +14,7 @@ from capsa.core.messages import Message
 
 
 class Presence(Enum):
-    """What the answers say about a block."""
+    """Whether any node has a block, as far as the nodes' answers show."""
 
     HELD = auto()
     ABSENT = auto()
@@ -24,7 +24,7 @@ class Presence(Enum):
 
 
 class Answers(Struct, frozen=True):
-    """The answers to one request; blocks are named by their index in it."""
+    """The nodes' answers to a query about which blocks they have. Blocks are identified by their index in the query."""
 
     held: Mapping[bytes, set[int]]
     """The blocks that each node has."""

@@ -1,7 +1,8 @@
-"""Count the copies of versions: by the records of the home's node, or else by proofs from the members.
+"""Count the copies of versions, from the local node's records or else by asking the members for proof.
 
-The node has records of what this computer stored, and of what it inherited from those that the owner revoked. It
-watches the claims of the owner's other computers, and counts them as these do. Only reports go by those counts.
+The node has records of the files that this computer stored or inherited from revoked computers. It also watches the
+claims of the owner's other computers, and counts their copies as those computers do. Only reports use the watched
+counts.
 """
 
 from __future__ import annotations
@@ -32,28 +33,30 @@ from capsa.core.members.named_nodes import AwayLine
 from capsa.errors import UnknownKindError
 
 BATCH_MAX: Final = 1024
-"""Claims or blocks in one request."""
+"""The maximum number of claims or blocks in one request."""
 _LOOK_SECONDS: Final = 0.2
 
 
 class VersionCopies(Struct, frozen=True):
-    """The copies of a version's worst block; both counts include the home's own.
-
-    `offline` of the durable ones are on nodes that do not answer, which are among those of `away`. If it is
-    `offloaded`, all copies are on other nodes. If it is `counted`, the node has records of all its blocks.
-    """
+    """How many copies a file version has, judged by its least replicated block."""
 
     version: VersionEntry
     durable: int
+    """The number of existing copies, including the local copy."""
     wanted: int
+    """The number of copies that the version should have, including the local copy."""
     offline: int = 0
+    """How many of the existing copies are on nodes that do not answer."""
     away: tuple[AwayLine, ...] = ()
+    """The nodes that do not answer, which include the holders of the offline copies."""
     offloaded: bool = False
+    """Whether the version has no local copy."""
     counted: bool = False
+    """Whether the local node has records of all the version's blocks."""
     is_safe_on_targets: bool = False
-    """Whether targets take the place of members, and are enough for the version."""
+    """Whether backup targets are used instead of other members, and hold enough copies of the version."""
     is_in_conflict: bool = False
-    """Whether it is one of several conflicting versions. Only listings, which have the key's history, set this."""
+    """Whether the version conflicts with another version of its path. Only listings set this."""
 
     @property
     def under_replicated(self) -> bool:
@@ -62,7 +65,7 @@ class VersionCopies(Struct, frozen=True):
 
     @property
     def needed(self) -> int:
-        """Return the number of copies on nodes that reports ask for."""
+        """The number of copies on nodes below which reports warn. It is lowered if targets hold enough copies."""
         return min(self.durable, self.wanted) if self.is_safe_on_targets else self.wanted
 
     @property
@@ -77,7 +80,9 @@ class VersionCopies(Struct, frozen=True):
 
 
 async def is_own(link: ControlClient, device: NodeId, *, home: NodeId) -> bool:
-    """Whether this `home` is to keep a copy of what a device stored: it is that device, or the owner revoked that."""
+    """Whether this computer (`home`) is responsible for a device's files: it is that device, or the device is
+    revoked.
+    """
     with suppress(UnknownKindError):  # a node of an older capsa still runs
         return device == home or (await link.ask(TellDevice(device), DeviceReport)).revoked
     return False
@@ -100,11 +105,12 @@ async def ask_copies(
     watched: bool = False,
     without: Collection[NodeId] = (),
 ) -> list[VersionCopies]:
-    """Return the copies of these versions, in order; the node's records are counted `without` some nodes.
+    """Count the copies of each version, in order. The node's records of the holders in `without` are ignored.
 
-    For versions that this `home` put or inherited, the node knows the holders. For others, the members `prove` the
-    first block: to prove all blocks every day would keep their disks busy. Without `prove`, they count as 0 of 0,
-    or as the node has `watched` them.
+    The local node (`home`) knows the holders of the versions that it stored or inherited. For other versions, the
+    members prove only the root block, because proving all blocks every day would keep their disks busy. If `prove` is
+    false, these versions count as 0 of 0 copies, unless `watched` allows the counts that the node keeps for the owner's
+    other computers.
     """
     found: dict[ClaimId, VersionCopies] = {}
     for batch in batched(versions, BATCH_MAX):
@@ -126,7 +132,10 @@ async def ask_copies(
 async def ask_watched(
     link: ControlClient, versions: Sequence[VersionEntry], *, home: NodeId
 ) -> dict[ClaimId, VersionCopies]:
-    """Return the copies of those versions that other computers than `home` stored, and that its node knows in full."""
+    """Return the local node's counts of copies for versions that the owner's other computers stored, by claim.
+
+    Versions whose claims the node does not know completely are left out.
+    """
     found: dict[ClaimId, VersionCopies] = {}
     with suppress(UnknownKindError):  # a node of an older capsa still runs
         for batch in batched([version for version in versions if version.dot.device != home], BATCH_MAX):
@@ -188,7 +197,7 @@ async def each_copies(
     prove: bool = True,
     watched: bool = False,
 ) -> AsyncIterator[VersionCopies]:
-    """Yield the copies of all files below a prefix, in the order of their keys: of the current versions, or of all.
+    """Yield the copy counts of the files below a prefix, in path order: of their current versions, or of all.
 
     `prove` and `watched` are as for `ask_copies`.
     """
@@ -199,7 +208,7 @@ async def each_copies(
 
 
 def with_conflicts(found: list[VersionCopies], views: Iterable[PathView]) -> list[VersionCopies]:
-    """Return the copies of versions with `is_in_conflict`, given the views of their keys."""
+    """Return the copy counts with `is_in_conflict` set for the versions that `views` shows to be in conflict."""
     claims = {
         one.claim for view in views if (hidden := conflicting_versions(view)) for one in (view.versions[0], *hidden)
     }
@@ -207,21 +216,24 @@ def with_conflicts(found: list[VersionCopies], views: Iterable[PathView]) -> lis
 
 
 class Holdings(Struct):
-    """What the members proved of some `blocks`: how many each node holds, and the copies of the worst one."""
+    """Accumulates the nodes' proofs that they store a set of blocks."""
 
     blocks: int = 0
+    """The number of blocks that were asked about."""
     least: int = 0
+    """The lowest number of proven copies of any block."""
     holders: Counter[NodeId] = field(default_factory=Counter)
+    """The number of blocks that each node has proven."""
     drops_local_copies: bool = False
     on_targets: int = 0
-    """How many of the blocks that count as the home's are only on its targets."""
+    """How many of the blocks that count as local are only on this computer's targets."""
     silent: dict[bytes, str] = field(default_factory=dict)
     """The names of the nodes that did not answer."""
 
     async def ask(self, link: ControlClient, blocks: Sequence[BlockId], *, here_only: bool = False) -> list[int]:
-        """Ask all members for proof of 1 to `LIST_MAX` more blocks; return the copies of each.
+        """Ask all members to prove between 1 and `LIST_MAX` further blocks, and return each block's number of copies.
 
-        With `here_only`, ask the home's node alone.
+        With `here_only`, only the local node is asked.
         """
         proven = [0] * len(blocks)
         reply = await link.ask(Holders(tuple(blocks), here_only), HoldersReply)

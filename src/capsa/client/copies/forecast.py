@@ -1,4 +1,4 @@
-"""Find out what would be left of versions without some nodes: by the home's records, else by proof of every block."""
+"""Predict which copies of versions would remain if some nodes left, from local records or by proof of each block."""
 
 from __future__ import annotations
 
@@ -26,11 +26,11 @@ Question: TypeAlias = Callable[[tuple[BlockId, ...]], Message]
 
 
 class Remains(Struct, frozen=True):
-    """What would be left of a version."""
+    """The copies of a version that would remain if certain nodes left the network."""
 
     copies: VersionCopies
     readable: bool = True
-    """Whether each block is on a node that answers, maybe on one that is to go."""
+    """Whether every block is on a reachable node now, including the nodes that would leave."""
     is_lost: bool = False
     """Whether a block is certainly on no node that stays. Otherwise, a version without copies is only unchecked."""
     silent: frozenset[str] = frozenset()
@@ -42,16 +42,18 @@ class Remains(Struct, frozen=True):
 
 
 class _Proof(Struct):
-    """The copies of a version's worst block so far: on all nodes that answer, and on those that stay."""
+    """The running result of verifying a version's blocks: the lowest numbers of copies found so far."""
 
     version: VersionEntry
     now: int = LIST_MAX
+    """The lowest number of copies of a block on all reachable nodes."""
     left: int = LIST_MAX
+    """The lowest number of copies of a block on the reachable nodes that would stay."""
     is_lost: bool = False
     silent: set[str] = field(default_factory=set)
 
     def remains(self, rule: CopyRule, watched: VersionCopies | None) -> Remains:
-        """Return the result. All copies count, also those beyond the wanted number."""
+        """Return the copies that would remain, counting even those beyond the wanted number."""
         wanted = count_proven(self.version, self.left, rule, watched).wanted
         copies = VersionCopies(self.version, self.left, wanted)
         return Remains(copies, self.now > 0, self.is_lost, frozenset(self.silent))
@@ -60,10 +62,10 @@ class _Proof(Struct):
 async def forecast(
     link: ControlClient, versions: Sequence[VersionEntry], *, home: NodeId, without: Collection[NodeId]
 ) -> list[Remains]:
-    """Return what would be left of each version, in order.
+    """Return the copies of each version that would remain if the nodes in `without` left.
 
-    Records are believed where they leave a copy that answers. They know nothing of other computers' files, nor of
-    blocks that other claims keep.
+    The local node's records are trusted if they show a remaining copy that is online. Otherwise the members are asked,
+    because the records cover neither other computers' files nor blocks that other claims keep.
     """
     records = await ask_copies(link, versions, home=home, prove=False, without=without)
     doubtful = [one.version for one in records if not one.present]
@@ -80,7 +82,7 @@ async def forecast(
 
 
 async def _find_fully_counted(link: ControlClient, own: Sequence[VersionEntry], home: NodeId) -> set[ClaimId]:
-    """Return the claims of those versions whose receipts all count. Those of a long-absent holder do not."""
+    """Return the claims of the versions whose copy counts include all known holders, even long-absent holders."""
     receipts = await ask_replication(link, (version.claim for version in own))
     return {
         one.version.claim
@@ -97,7 +99,7 @@ async def prove_remains(
     without: Collection[NodeId] = (),
     question: Question = Holders,
 ) -> list[Remains]:
-    """Ask the members for all blocks of versions, those of many small ones together; return the results in order."""
+    """Ask the members about every block of the versions, and return the copies outside the nodes in `without`."""
     proofs, waiting = [_Proof(version) for version in versions], list[tuple[_Proof, BlockId]]()
 
     async def ask() -> None:

@@ -39,7 +39,7 @@ _CENSUS_PAUSE_SECONDS: Final = 1.0
 
 
 async def ask_summary(link: ControlClient) -> GradeSummary:
-    """Return what the home's node knows of the owner's claims; `UnknownKindError` if it is too old for that."""
+    """Ask the local node how well the owner's claims are replicated. Raises `UnknownKindError` if it is too old."""
     return await _with_coverage(link, await link.ask(SummarizeGrades(), GradeSummary))
 
 
@@ -53,7 +53,10 @@ async def wait_for_census(link: ControlClient) -> None:
 
 
 async def cached_summary(link: ControlClient) -> GradeSummary:
-    """Return the summary without waiting for members. Of a node that is too old for it, assume that copies lack."""
+    """Return the local node's replication summary without waiting for members.
+
+    If the node is too old to answer, the summary says that copies are missing.
+    """
     with suppress(UnknownKindError):
         return await _with_coverage(link, await link.ask(SummarizeGrades(at_once=True), GradeSummary))
     return GradeSummary(Grade.SHORT)
@@ -78,7 +81,10 @@ async def _with_coverage(link: ControlClient, summary: GradeSummary) -> GradeSum
 async def ask_replication(
     link: ControlClient, claims: Iterable[ClaimId], blocks: Mapping[ClaimId, int] | None = None
 ) -> dict[ClaimId, Replication]:
-    """Return how claims are replicated. One of which the node knows fewer than its `blocks` counts as missing."""
+    """Return how well each claim is replicated.
+
+    `blocks` has the expected number of blocks of each claim. A claim counts as missing if the node knows fewer.
+    """
     found: dict[ClaimId, Replication] = {}
     for some in batched(dict.fromkeys(claims), LIST_MAX):
         reply, least = Grades(()), tuple(blocks.get(claim, 1) if blocks else 1 for claim in some)
@@ -89,7 +95,7 @@ async def ask_replication(
 
 
 async def locate_versions(link: ControlClient, versions: Sequence[VersionEntry], *, home: NodeId) -> list[Replication]:
-    """Return where each version is kept, in order. For those of other computers than `home`, the node looks first."""
+    """Return where each version is stored. For other computers' versions, wait until the node has asked the members."""
     if any(version.dot.device != home for version in versions):
         await wait_for_census(link)
     blocks = {version.claim: version.blocks for version in versions if version.dot.device != home}
@@ -98,7 +104,7 @@ async def locate_versions(link: ControlClient, versions: Sequence[VersionEntry],
 
 
 async def _estimate(link: ControlClient, claims: Sequence[ClaimId], grades: Sequence[Grade]) -> list[Replication]:
-    """Return what a running node of an earlier release can tell. Its counts leave out holders that are long absent."""
+    """Estimate the replication of claims from a node of an earlier release, which ignores long-absent holders."""
     reply, found = await link.ask(Copies(tuple(claims)), CopiesReply), []
     released = (await link.ask(FindReleased(tuple(claims)), ReleasedFound)).indexes if grades else ()
     for place, (durable, wanted) in enumerate(zip(reply.durable, reply.wanted, strict=True)):
@@ -116,10 +122,11 @@ async def _estimate(link: ControlClient, claims: Sequence[ClaimId], grades: Sequ
 
 
 async def find_irreplaceable(link: ControlClient, changes: Collection[Sequence[ClaimId]]) -> set[ClaimId]:
-    """Return the old claims that must stay. Each change is an old claim, then those that are to keep its data.
+    """Return the old claims that cannot be released yet, because their replacements have too few copies.
 
-    This is the check before every automatic release. An old claim may go only if, in each of its changes, one of the
-    others is live and has on other computers the lesser of its goal and the old claim's copies.
+    Each item of `changes` is an old claim followed by the claims that are to keep its data. This check precedes every
+    automatic release. An old claim may go only if, in each of its items, one replacement is live and has either its
+    wanted number of remote copies or as many as the old claim.
     """
     found = await ask_replication(link, (claim for change in changes for claim in change))
     return {old for old, *others in changes if not any(found[new].can_replace(found[old]) for new in others)}
@@ -132,16 +139,17 @@ async def do_all_answer(link: ControlClient) -> bool:
 
 
 class ToldBlocks(Struct, frozen=True):
-    """The ids and sizes of the blocks that one part has of the claim at a `place` among those that were asked for."""
+    """The ids and sizes of the blocks that one signed claim part lists for a claim."""
 
     place: int
+    """The index of the claim among the requested claims."""
     blocks: Sequence[tuple[BlockId, int]] = ()
     is_offloaded: bool = False
     is_damaged: bool = False
 
 
 async def tell_blocks(link: ControlClient, claims: Sequence[ClaimId]) -> AsyncIterator[ToldBlocks]:
-    """Yield the blocks of up to `LIST_MAX` claims, as far as the home's node has their parts."""
+    """Yield the blocks of up to `LIST_MAX` claims, from the claim parts that the local node has."""
     part = first = 0
     while True:
         reply = await link.ask(TellBlocks(tuple(claims), part, first), ClaimBlocks)

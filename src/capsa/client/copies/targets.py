@@ -1,4 +1,4 @@
-"""Have the home's node work on targets, and ask it which claims depend on one."""
+"""Have the local node run tasks on backup targets, and ask it which claims depend on a target."""
 
 from __future__ import annotations
 
@@ -39,7 +39,10 @@ async def ask_borrowing_claims(link: ControlClient) -> set[bytes]:
 
 
 async def end_borrowing(link: ControlClient, entropy: Entropy, is_borrowing: Callable[[], Awaitable[bool]]) -> bool:
-    """Update one target after another for as long as something `is_borrowing`; return whether it no longer is."""
+    """Update the targets until this computer no longer depends on another computer's data on a shared target.
+
+    `is_borrowing` checks for that dependency. Returns whether it has ended.
+    """
     if not await is_borrowing():
         return True
     for line in (await link.ask(ListTargets(), Targets)).lines:

@@ -48,9 +48,9 @@ R = TypeVar("R")
 async def find_holdings(
     link: ControlClient, file: Cap | VersionEntry, *, shape: Shape = DEFAULT_SHAPE, here_only: bool = False
 ) -> Holdings:
-    """Ask the members for proof of all blocks of a file, in batches. Raises as `ControlClient.ask`.
+    """Ask the members to prove that they store all blocks of a file. Raises the errors of `ControlClient.ask`.
 
-    With `here_only`, the home alone is asked for the blocks, though the tree may come from others.
+    With `here_only`, only the local node is asked, though the file's tree may be fetched from other nodes.
     """
     holdings = Holdings()
     async for batch in abatched(block_ids(link, file, shape=shape), LIST_MAX):
@@ -72,7 +72,7 @@ async def count_holdings(
 async def prove_each(
     link: ControlClient, versions: Sequence[VersionEntry], *, home: NodeId, shape: Shape = DEFAULT_SHAPE
 ) -> list[VersionCopies]:
-    """Prove the copies of those versions that this home lacks, or that another device put.
+    """Count by proof the copies of the versions that the local node lacks, or that another device stored.
 
     For the others, the node's records are right. A version that no node has counts as 0 copies. The records also stand
     in for a proof if the pages that list the blocks of a version are on a target that cannot be read now.
@@ -100,7 +100,10 @@ async def prove_each(
 async def _count_on_targets(
     link: ControlClient, unread: Mapping[VersionEntry, DiskError], *, home: NodeId
 ) -> list[VersionCopies]:
-    """Do as `prove_each` by the node's records. Raises the error of a version that is neither on a target nor lost."""
+    """Count copies from the node's records, for versions whose trees could not be read because of a disk error.
+
+    Raises that error if a version is neither on a target nor known to be lost.
+    """
     counted = []
     for version, known in zip(unread, await locate_versions(link, list(unread), home=home), strict=True):
         if not (known.targets or known.is_lost_at_nodes):
@@ -112,7 +115,10 @@ async def _count_on_targets(
 
 
 async def _once_a_pack(work: Callable[[VersionEntry], Awaitable[R]], versions: Sequence[VersionEntry]) -> list[R]:
-    """Return the result of `work` for each version; one stands for all in the same pack that are kept alike."""
+    """Return the result of `work` for each version, calling it only once for small files that share a pack.
+
+    The files must also have the same writer and the same number of copies.
+    """
     kinds = [
         (one.root, one.dot.device, one.copies) if one.packing and one.blocks == 1 else at
         for at, one in enumerate(versions)
@@ -123,7 +129,7 @@ async def _once_a_pack(work: Callable[[VersionEntry], Awaitable[R]], versions: S
 
 
 async def find_copies(link: ControlClient, versions: Sequence[VersionEntry], *, home: NodeId) -> list[VersionCopies]:
-    """Return the copies of versions, in order: by the node's records; other devices' without any by proof."""
+    """Count the copies of each version from the local node's records, or by proof where it has no records."""
     found = await ask_copies(link, versions, home=home, prove=False)
     unknown = [copies.version for copies in found if not copies.counted]
     found += await ask_copies(link, [version for version in unknown if version.dot.device == home], home=home)
@@ -133,19 +139,20 @@ async def find_copies(link: ControlClient, versions: Sequence[VersionEntry], *, 
 
 
 class VerifiedVersion(Struct):
-    """The findings for one version: blocks that lack copies, blocks that are lost, and damaged copies.
-
-    `key` is empty for metadata. `copies` are those of the worst block. If it is in no catalog, `snapshot` has the id of
-    a snapshot that needs it.
-    """
+    """The result of verifying the copies of one file version, or of metadata, which has an empty path."""
 
     key: str = ""
     copies: CopyStatus = CopyStatus(0, 0)
+    """The copies of the least replicated block."""
     blocks: int = 0
     missing: int = 0
+    """The number of blocks that have too few copies."""
     lost: int = 0
+    """The number of blocks that have no copy."""
     damaged: int = 0
+    """The number of damaged copies that were found."""
     snapshot: str = ""
+    """The id of a snapshot that needs the version, if the version is not in the catalog."""
     unchecked: int = 0
     """How many blocks may be only on targets that cannot be read now."""
 
@@ -163,7 +170,7 @@ class VerifiedVersion(Struct):
 
 
 class CopyVerifier:
-    """Verifies versions. `away` nodes did not answer, and `sampled` ones did not read whole blocks."""
+    """Verifies that the holders of file versions still have their blocks, and optionally repairs missing copies."""
 
     def __init__(
         self,
@@ -181,12 +188,14 @@ class CopyVerifier:
         self._progress = progress
         self._shape = shape
         self.away: dict[NodeId, AwayLine] = {}
+        """The nodes that did not answer."""
         self.sampled: dict[NodeId, AwayLine] = {}
+        """The nodes that checked only samples instead of reading whole blocks."""
 
     async def verify(self, versions: AsyncIterator[VersionEntry]) -> AsyncIterator[VerifiedVersion]:
-        """Yield the findings for each version, in order.
+        """Verify the copies of each version, and yield the results in order.
 
-        The node has records of the versions that this home stored or inherited; the trees of the others are walked.
+        The node has records of the versions that this computer stored or inherited; the trees of the others are walked.
         """
         async for batch in abatched(versions, BATCH_MAX):
             for found in await self.verify_versions(batch):
@@ -208,7 +217,9 @@ class CopyVerifier:
     async def verify_pages(
         self, found: VerifiedVersion, batch: Sequence[tuple[NodeId, ClaimId, BlockId]], copies: int
     ) -> None:
-        """Add the findings for up to `BATCH_MAX` pages, each given with its device and its claim."""
+        """Verify up to `BATCH_MAX` metadata pages, given with their devices and claims, and add the results to
+        `found`.
+        """
         known = await self._verify_claims([claim for _, claim, _ in batch])
         others: defaultdict[NodeId, list[tuple[ClaimId, BlockId]]] = defaultdict(list)
         for place, (device, claim, block) in enumerate(batch):
@@ -220,7 +231,7 @@ class CopyVerifier:
             await self._verify_blocks(found, blocks, device, copies)
 
     async def _verify_claims(self, claims: Sequence[ClaimId]) -> dict[int, list[Finding]]:
-        """Return the findings for those claims of which the home's node knows all parts, by their places."""
+        """Verify the claims that the local node knows completely, and return the results by index in `claims`."""
         found: defaultdict[int, list[Finding]] = defaultdict(list)
         damaged: set[int] = set()
         part = index = 0

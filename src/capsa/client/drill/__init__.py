@@ -1,4 +1,4 @@
-"""A drill: the `trial` of a recovery, over a `link` that asks only the other members.
+"""Test restores (drills): `trial` simulates a recovery, over a `link` that fetches only from other computers.
 
 May use, of the packages beside it: `catalog`, `copies`, `gets`, `listings`, `needs`, `scan`.
 """

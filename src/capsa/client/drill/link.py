@@ -1,4 +1,4 @@
-"""A link over which readers see the network as a new computer would, and leave nothing in the home."""
+"""A connection through which readers see the network as a new computer would, without storing anything locally."""
 
 from __future__ import annotations
 
@@ -19,15 +19,15 @@ from capsa.runtime import in_parallel
 
 M = TypeVar("M", bound=Message)
 Turn: TypeAlias = Callable[[], AbstractAsyncContextManager[object]]
-"""Is entered for each fetch from the others, and may hold it up."""
+"""Returns a context manager that wraps each remote fetch of a test restore, and may delay it."""
 
 
 class DrillLink(ControlClient):
-    """Stands for the node of a new computer. It passes on only questions that change nothing.
+    """Simulates the node of a new computer during a test restore. It forwards only read-only requests.
 
-    A block counts once it has come from another node, and is added to `proven`. After that, the home's copy will do,
-    which has the same bytes. With `at_home`, it does from the start. With the id of a `target`, that target takes the
-    place of the other nodes.
+    Each block must first come from another node, and is then added to `proven`. After that, the identical local copy is
+    used. With `at_home`, local copies are used from the start. If `target` is the id of a target, that target replaces
+    the other nodes.
     """
 
     def __init__(
@@ -46,7 +46,7 @@ class DrillLink(ControlClient):
         self._at_home = at_home
         self._target = target
         self.heads: Sequence[Head] = ()
-        """Those that the new computer would know."""
+        """The catalog heads that the simulated new computer would know."""
         self.missing: dict[BlockId, bool] = {}
         """The blocks that `gather` did not get, and whether all nodes answered."""
 
@@ -75,7 +75,9 @@ class DrillLink(ControlClient):
         return {}
 
     async def gather(self, blocks: Iterable[BlockId]) -> dict[BlockId, bool]:
-        """Fetch those of these blocks that are not proven; return those that did not come, as in `missing`."""
+        """Fetch the blocks that were not fetched before; return the missing blocks, each with whether all nodes
+        answered.
+        """
         missing: dict[BlockId, bool] = {}
 
         async def fetch(block: BlockId) -> None:

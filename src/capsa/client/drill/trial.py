@@ -51,21 +51,20 @@ _Piece: TypeAlias = tuple[VersionEntry, VersionEntry, Sequence[range]]
 
 
 class DrillOrder(Struct, frozen=True):
-    """What to try: a sample of `size` bytes, or everything if that is None; `progress` is told of the bytes.
-
-    `proven` is for a drill of several tries: it has what came back in the earlier ones, and is added to.
-    """
+    """The options of a test restore."""
 
     size: int | None = SAMPLE_SIZE
+    """The size of the sample to restore, in bytes; None restores everything."""
     seed: bytes = b""
     proven: set[bytes] | None = None
+    """The ids of the data that earlier attempts of the same test restore have fetched. Each attempt adds to the set."""
     turn: Turn = nullcontext
     on_miss: Callable[[Miss], None] = lambda miss: None
     progress: Progress = ignore_progress
 
 
 class Trial:
-    """One try, from the other members or else from one `target`.
+    """One attempt at a test restore, from the other members or from one backup target.
 
     `reader_on` returns a reader of files that takes its blocks from a link.
     """
@@ -97,10 +96,16 @@ class Trial:
         """The snapshots that the target is known to lack, because their content is only on other targets."""
         self._stored = self._files = self._size = self._missing = self._unlisted = 0
         self.suspects: dict[str, int] = {}
-        """Where the first lost files failed, as `Sample` takes them."""
+        """For the first lost files, by the hex id of their root page, the offset at which reading failed.
+
+        See `Sample`.
+        """
 
     async def run(self, suspects: Mapping[str, int]) -> Drill:
-        """Return what came back; raises what the link to the home's node does, and if the target cannot be read."""
+        """Run the test restore, and return its result.
+
+        Errors of the local node and of an unreadable target are raised.
+        """
         known = [Head.parse(signed, self._owner.network) for signed in await ask_heads(self._link)]
         question: Callable[[bytes], Message] = HearElsewhere
         if target := self._target:  # the owner's other computers need not use it
@@ -145,10 +150,12 @@ class Trial:
             self._missed[miss.reason].append(miss)
         self._order.on_miss(miss)
 
-    # --- the lists of files
+    # --- the catalog and snapshots
 
     async def _read_catalog(self, known: list[Head], *, all_answered: bool) -> CurrentContents:
-        """Read the catalog by the others' heads, and name what it lacks of that by the heads `known` here."""
+        """Read the catalog from the remote heads, and report the files that it lacks compared with the local heads
+        `known`.
+        """
         came = self._others.heads
         read = [*newest(came).values(), *(head for head in known if head in came)]  # both sides of a fork, too
         there = await CurrentContents(self._others, self._owner, [head.signed for head in read]).read()
@@ -178,7 +185,10 @@ class Trial:
         return there
 
     async def _why(self, *, lost: bool) -> Outcome:
-        """Return why pages of a list did not come. While anything waits for its first copy, they may be among that."""
+        """Classify why pages of the catalog or of a snapshot could not be fetched.
+
+        While any data still waits for its first remote copy, the pages count as waiting rather than lost.
+        """
         if not lost:
             return Outcome.UNREACHABLE
         if self._target:  # its state is written after all that it names
@@ -273,7 +283,9 @@ class Trial:
         return Outcome.PASSED
 
     async def _collect(self, version: VersionEntry, root: Root, parts: Sequence[range]) -> bool:
-        """Fetch the chunks that can be had today; return whether all have come by now."""
+        """Fetch the reachable chunks of a file; return whether this and earlier attempts have together fetched them
+        all.
+        """
         marks = {mark_of(version, start): start for part in parts for start in part[:: root.chunk_size]}
         for mark, start in marks.items():
             try:
@@ -293,13 +305,16 @@ class Trial:
         return not any(entry.dot in removal.removes for removal in view.removals)
 
     async def _is_written_off(self, record: VersionEntry) -> bool:
-        """Whether the schedule of a revoked computer is lost here, too: no command lists it, or could remove it."""
+        """Whether a missing schedule record is ignored, because its computer is revoked and it is lost locally too.
+
+        No command lists such a record, or could remove it.
+        """
         revoked = (await self._link.ask(TellDevice(record.dot.device), DeviceReport)).revoked
         return revoked and any((await self._home.gather([BlockId(record.root)])).values())
 
 
 def _reason_of(error: Exception) -> Outcome:
-    """Return what an error of a reader means; raise it if the home's own node has gone, which says nothing."""
+    """Classify a read error as unreachable or lost data. A lost connection to the local node is raised again."""
     if isinstance(error, LostConnectionError):
         raise error
     return Outcome.UNREACHABLE if isinstance(error, UnreachableError) else Outcome.LOST

@@ -1,8 +1,9 @@
-"""The third stage: compress and encrypt files, and hand their blocks to the home's node.
+"""The third stage of a backup: compress and encrypt files, and send their blocks to the local node.
 
-`sender` takes a batch. It leaves files to the `pack_writer`, which deduplicates by the `piece_index` and has an
-`outbox`, or gives them blocks of their own (`sealer`, `upload`). `intake` does the latter for bytes that programs send.
-`local_copy_dropper` drops the local copy, and `roots` reads and rewrites root pages. `compression` uses all cores.
+- `sender` takes a batch of files, and has each file either packed or stored in blocks of its own.
+- `pack_writer` writes packs. It deduplicates with `piece_index`, uses `compression`, and sends through `outbox`.
+- `sealer` and `upload` store a file in blocks of its own. `intake` does so for streams that programs send.
+- `local_copy_dropper` drops local copies, and `roots` reads and rewrites the root pages of files.
 
 May use, of the packages beside it: `catalog`, `claim`, `commit`, `copies`, `files`, `needs`, `scan`.
 """

@@ -13,7 +13,7 @@ from capsa.core.ids import Buffer
 from capsa.runtime import Lane, Workers, in_parallel
 
 _JOB_SIZE: Final = 256 * 1024
-"""The bytes of one job. They take some milliseconds, which is far longer than handing them to a thread."""
+"""The number of bytes that one job compresses. That takes milliseconds, far longer than the handover to a thread."""
 _THOROUGH_SIZE_MIN: Final = 24 * 1024
 """The smallest chunk, in bytes, for which the slower compression level saves enough space."""
 
@@ -26,9 +26,9 @@ class ParallelCompressor:
         self._idle = deque[tuple[Compressor, Compressor]]()
 
     async def compress(self, chunks: Mapping[bytes, Buffer], *, quickly: bool = False) -> dict[bytes, bytes]:
-        """Return the content that a pack stores for each of some named chunks.
+        """Compress chunks in parallel, and return their stored forms under the same names.
 
-        Large files are compressed `quickly`, because compression is most of their cost.
+        `quickly` selects the faster compression level. Large files use it, because compression is most of their cost.
         """
 
         async def run(job: Sequence[Buffer]) -> list[bytes]:

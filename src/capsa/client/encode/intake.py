@@ -1,6 +1,6 @@
-"""Encrypt bytes as they arrive in the event loop, send them to the home, and make a new version of them.
+"""Encrypt a stream of bytes as it arrives in the event loop, and store it on the local node as a new file version.
 
-No thread waits for a sender, and all senders share one set of buffers: only a slow one gets buffers of its own.
+No thread waits for a sender. All senders share one pool of buffers, and only a slow sender gets buffers of its own.
 """
 
 from __future__ import annotations
@@ -32,35 +32,39 @@ from capsa.core.ids import Buffer, ClaimId
 from capsa.runtime import Lane, Workers
 
 PLAIN_BUFFERS: Final = 24
-"""Chunks that are being filled or encrypted, of all senders together. Further senders wait, in turn."""
+"""The number of plaintext chunk buffers that all concurrent uploads share. Further uploads wait for a buffer."""
 LOAN_SECONDS: Final = 3.0
-"""A sender that needs longer to fill its buffers keeps them, and the others get new ones."""
+"""How long an upload may take to fill pooled buffers. After that, it keeps them, and the pool gets new buffers."""
 FILE_MODE: Final = 0o644
 FOLDER_MODE: Final = 0o755
 
 Observer: TypeAlias = Callable[[Buffer], object]
-"""Sees all bytes in order, maybe on a thread: it computes sums."""
+"""A callback that gets all bytes of an upload in order, possibly in a worker thread, to compute checksums."""
 
 
 @dataclass(frozen=True, slots=True)
 class Destination:
-    """Where and how a new version is stored, under which `claim`; its `secret` is the owner's, unless it is private."""
+    """The path, claim and storage options of a new file version."""
 
     key: str
     claim: ClaimId
     copies: int
     secret: bytes = field(repr=False)
+    """The secret from which encryption keys are derived: the owner's convergence secret, unless the file is private."""
     retain_until: int = 0
 
 
 class Content(Struct, frozen=True):
-    """The bytes of a file: all of them `inline`, or its `chunks`, which are at home; and their BLAKE3."""
+    """The received content of a file."""
 
     inline: bytes = b""
+    """The whole content of a small file."""
     chunks: Sequence[BlockRef] = ()
+    """The chunks of a large file, which are already on the local node."""
     digest: bytes = b""
+    """The BLAKE3 hash of a large file."""
     head: bytes = b""
-    """The first bytes, which tell its type."""
+    """The first bytes of the file, from which its media type is detected."""
 
     @property
     def size(self) -> int:
@@ -68,7 +72,7 @@ class Content(Struct, frozen=True):
 
 
 class IntakeRoom:
-    """What all senders of one program share."""
+    """The buffer pools and other state that all concurrent uploads of one process share."""
 
     def __init__(self, shape: Shape) -> None:
         self.shape = shape
@@ -78,14 +82,20 @@ class IntakeRoom:
         self._last_ns = 0
 
     def unique_time(self, now: float) -> int:
-        """Return about this Unix time in nanoseconds, never the same twice in a row: labels belong to a root page."""
+        """Convert a Unix time to nanoseconds, adjusted so that consecutive calls never return the same value.
+
+        Labels are attached to a file's root page, so two uploads of the same content must get different root pages.
+        """
         wanted = int(now * 1e9)
         self._last_ns = self._last_ns + 1 if 0 <= self._last_ns - wanted < 10**9 else wanted
         return self._last_ns
 
 
 class _Loan:
-    """Buffers that count against a pool until they are given back, or for `LOAN_SECONDS` while they are filled."""
+    """Buffers borrowed from a pool.
+
+    If they are not filled within `LOAN_SECONDS`, they stop counting against the pool.
+    """
 
     def __init__(self, pool: Buffers, buffers: Sequence[bytearray]) -> None:
         self._pool = pool
@@ -93,7 +103,7 @@ class _Loan:
         self.filling = asyncio.get_running_loop().call_later(LOAN_SECONDS, self.end)
 
     def end(self, sending: asyncio.Task[None] | None = None) -> None:
-        """Give them back, once; they are used again only after a `sending` that went well."""
+        """Return the buffers to the pool, at most once. They are reused only if the task `sending` has succeeded."""
         self.filling.cancel()
         if self._buffers:
             is_done = sending is not None and not sending.cancelled() and sending.exception() is None
@@ -102,7 +112,7 @@ class _Loan:
 
 
 class Intake:
-    """Takes in the bytes of one file, or of one part of it."""
+    """Receives, encrypts and stores the bytes of one uploaded file, or of one part of a multipart upload."""
 
     def __init__(self, catalog: Catalog, destination: Destination, room: IntakeRoom, workers: Workers) -> None:
         self._link = catalog.recorder.link
@@ -113,10 +123,15 @@ class Intake:
         self._to = destination
         self._rest = memoryview(b"")
         self.is_open = False
-        """Whether the claim is noted in the home's journal."""
+        """Whether the upload's claim is recorded in the journal of unfinished puts."""
 
     async def take(self, pieces: AsyncIterator[Buffer], observe: Observer) -> Content:
-        """Take a whole file; the blocks of a large one are pending under the claim. Raises what `pieces` raises."""
+        """Receive a whole file from `pieces`.
+
+        A large file's chunks are stored on the local node, but not yet claimed.
+
+        Errors of `pieces` are raised.
+        """
         first = bytearray()
         async for piece in pieces:
             if len(first) + len(piece) > self._room.shape.inline_max:
@@ -133,18 +148,18 @@ class Intake:
         return Content(chunks=chunks, digest=digest.digest(), head=head)
 
     async def open(self) -> None:
-        """Note the claim in the home's journal, unless that was done."""
+        """Record the upload's claim in the journal of unfinished puts, unless it is recorded already."""
         if not self.is_open:
             await self._journal.note_open([self._to.claim])
             self.is_open = True
 
     async def give_up(self) -> None:
-        """Have the home free what was taken, if it is not to be recorded."""
+        """Abandon the upload, and have the local node free its blocks."""
         if self.is_open:
             await self._signer.give_up([self._to.claim])
 
     async def take_part(self, pieces: AsyncIterator[Buffer], observe: Observer) -> list[BlockRef]:
-        """Take bytes in chunks of their own, however few they are; they are at home when this returns."""
+        """Store a stream on the local node as encrypted chunks, however short it is, and return references to them."""
         refs, to, room = list[BlockRef](), self._to, self._room
         upload = Upload(self._link, self._signer, OpenClaim(to.claim, to.copies), part_blocks=sys.maxsize)
         sending: asyncio.Task[None] | None = None
@@ -199,14 +214,15 @@ class Intake:
     # --- a version
 
     def folder(self, mtime_ns: int) -> Arrival:
-        """Return an empty folder."""
+        """Return a new version for an empty folder, ready to be committed."""
         metadata = Metadata(name_on_page(last_part(self._to.key)), MEDIA_TYPE_FOLDER, mtime_ns, FOLDER_MODE)
         return self._arrival(folder_root(metadata, self._room.shape))
 
     async def file(self, content: Content, mtime_ns: int) -> Arrival:
-        """Return a file with this content; `NoHolderError` if it wants copies, and no holder takes its chunks.
+        """Return a new file version with the received content, ready to be committed.
 
-        The blocks of a very large one are claimed.
+        Raises `NoHolderError` if the file needs copies and no holder accepts its chunks. The blocks of a very large
+        file are claimed at once.
         """
         name, shape, to = last_part(self._to.key), self._room.shape, self._to
         media_type = media_type_of(name, content.head or content.inline)

@@ -1,4 +1,4 @@
-"""Put files without a local copy: store a window of bytes, have the node shed it, and only then store the next."""
+"""Put files without keeping a local copy: store a window of data, drop its local copy, and only then store more."""
 
 from __future__ import annotations
 
@@ -27,15 +27,15 @@ Put: TypeAlias = Callable[[Iterable[Job], PutOptions, Progress], AsyncIterator[S
 
 
 class Claiming(Protocol):
-    """The blocks of a large file so far."""
+    """An upload of a large file whose blocks can be claimed before the file is complete."""
 
     async def claim_above(self, size: int, /) -> bool:
-        """Claim them if they have `size` bytes, or are many; return whether they were."""
+        """Claim the blocks sent so far if they total `size` bytes or are numerous; return whether it did so."""
         ...
 
 
 class LocalCopyDropper:
-    """Frees the home's store of what a put brings, as soon as other nodes have proven their copies."""
+    """Deletes the local copies of a put's files as soon as their remote copies are verified."""
 
     def __init__(self, recorder: Recorder, roots: RootReader) -> None:
         self._recorder = recorder
@@ -51,7 +51,7 @@ class LocalCopyDropper:
     async def put(
         self, put: Put, jobs: Iterable[Job], options: PutOptions, progress: Progress
     ) -> AsyncIterator[Stored]:
-        """Store files by way of `put`, one batch after the other. Under an older node they keep their local copy."""
+        """Store files in batches by calling `put`, and drop each batch's local copies, unless the node is too old."""
         if (room := await ask_room(self._link)) is None:
             async for stored in put(jobs, replace(options, local_copy=True), progress):
                 yield stored
@@ -93,7 +93,9 @@ class LocalCopyDropper:
         return replace(stored, local=False, durable=stored.durable - 1, wanted=stored.wanted - 1)
 
     async def make_room(self, upload: Claiming, claim: ClaimId) -> None:
-        """Claim and shed the blocks of a large file so far, if they fill the window."""
+        """Claim the blocks of a large file that were sent so far, and drop their local copies, if they fill the
+        window.
+        """
         if await upload.claim_above(self._window):
             self._next_parts[claim] = await self._drop_local_copies([claim], self._next_parts.get(claim, 0))
 

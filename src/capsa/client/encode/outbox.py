@@ -1,4 +1,4 @@
-"""Send sealed packs to the home, make sure of those that are used again, and claim the packs of a version."""
+"""Send finished packs to the local node, check that deduplicated packs still exist, and claim a version's packs."""
 
 from __future__ import annotations
 
@@ -20,13 +20,13 @@ from capsa.core.messages import LIST_MAX
 from capsa.errors import DiskError
 
 _HANDED_AT_ONCE: Final = 2
-"""Packs on their way to the home. Its node has some more on their way to the holders."""
+"""The maximum number of packs in transit to the local node, which has some more in transit to the holders."""
 _TAKEN_TOGETHER: Final = 4
-"""Packs that the node has in memory to check or fetch them."""
+"""The maximum number of packs that one request has the node verify or fetch, because it holds them in memory."""
 
 
 class Outbox:
-    """The packs of one batch of files on their way. Sends are `tasks`: once these have ended, the home has all."""
+    """Sends the packs of one batch of files to the local node. All have arrived once the task group has ended."""
 
     def __init__(
         self,
@@ -37,7 +37,7 @@ class Outbox:
         spread: bool,
         route: Route = Route.HOME,
     ) -> None:
-        """Without `spread`, only the home gets packs for now."""
+        """Send in tasks of the group `tasks`. If `spread` is false, the packs are not copied to other nodes yet."""
         self._link = link
         self._index = index
         self._tasks = tasks
@@ -47,13 +47,13 @@ class Outbox:
         self._sends: set[asyncio.Task[None]] = set()
         self._usable: dict[BlockId, bool] = {}
         self._first: dict[Pack, tuple[ClaimId, int]] = {}
-        """By pack that was not sent yet: the claim and the copies of the first version in it."""
+        """For each unsent pack, the claim and the number of copies of the first version in it."""
         self._rows: dict[Pack, list[Row]] = {}
         self.fresh: dict[bytes, Piece] = {}
-        """By name: the pieces that are not in the index yet."""
+        """The new pieces that are not in the deduplication index yet, by their names in that index."""
 
     def expect(self, piece: Piece, claim: ClaimId, copies: int, name: bytes = b"") -> None:
-        """Note a new piece of a version; once its pack is at home, the index has it under this `name`."""
+        """Register a new piece. Once its pack is sent, the piece is added to the deduplication index under `name`."""
         self._first.setdefault(piece.pack, (claim, copies))
         if name:
             self._rows.setdefault(piece.pack, []).append((name, piece))
@@ -79,11 +79,11 @@ class Outbox:
             self._slots.release()
 
     async def wait(self) -> None:
-        """Wait until the home has the packs that are under way."""
+        """Wait until the local node has all packs that are being sent."""
         await asyncio.gather(*self._sends)
 
     async def secure(self, packs: Iterable[tuple[BlockId, ClaimId]]) -> None:
-        """Have the home keep packs that a claim is about to use again, if need be after fetching them."""
+        """Have the local node keep existing packs that deduplication is about to reuse, fetching them if necessary."""
         unknown = {pack: claim for pack, claim in packs if pack not in self._usable}
         for some in batched(unknown, LIST_MAX):
             wanted = await self._link.ask(Offer(unknown[some[0]], tuple(some), route=self._route), Wanted)
@@ -95,12 +95,12 @@ class Outbox:
                     self._usable |= {pack: size > 0 for pack, size in zip(taken, reply.sizes, strict=True)}
 
     def is_usable(self, pack: BlockId) -> bool:
-        """Whether the home has a pack that was secured."""
+        """Whether `secure` found a pack available, so that new files may refer to it."""
         return self._usable.get(pack, False)
 
 
 class PackClaim:
-    """The packs of one version, each once, and how many bytes of them it needs."""
+    """Collects the packs that one file version refers to, in order to claim each once, and counts the bytes it uses."""
 
     def __init__(self, signer: Signer, outbox: Outbox, claim: OpenClaim, *, wait: bool) -> None:
         self._signer = signer
@@ -112,26 +112,31 @@ class PackClaim:
         self.size = self.new_bytes = 0
 
     def add(self, pieces: Iterable[Piece]) -> None:
-        """Add pieces of the version."""
+        """Record that the version uses these pieces, so that their packs are claimed."""
         for piece in pieces:
             self.size += piece.stored
             if piece.pack.id not in self._claimed:
                 self._unclaimed[piece.pack.id or piece.pack] = piece.pack
 
     def add_new(self, piece: Piece, name: bytes = b"") -> None:
-        """Note that a piece was written for this version; `name` as for `Outbox.expect`."""
+        """Record a piece that was newly written for this version.
+
+        `name` is its name in the deduplication index, if any.
+        """
         self.new_bytes += piece.stored
         self._outbox.expect(piece, self.open.id, self.open.copies, name)
 
     async def add_tree(self, tree: PackedTree, packer: Packer) -> None:
-        """Add what the version's tree got since the last call, and send the packs that are full."""
+        """Record the pieces that were added to the file's Merkle tree since the last call, and send the full packs."""
         self.add(pieces := tree.take_pieces())
         for page in (piece for piece in pieces if not piece.digest):
             self.add_new(page)
         await self._outbox.send(packer)
 
     async def claim_above(self, size: int | None = None) -> bool:
-        """Claim the sealed packs, if they have `size` bytes or half fill a part; return whether they did."""
+        """Claim the finished packs now if they total `size` bytes or fill half a claim part; return whether it did
+        so.
+        """
         if 2 * len(self._unclaimed) < PART_BLOCKS_MAX and (
             size is None or sum(pack.size for pack in self._unclaimed.values()) < size
         ):
@@ -142,14 +147,16 @@ class PackClaim:
         return True
 
     def take_among(self, packs: Container[BlockId]) -> SizedBlocks:
-        """Return the unclaimed packs that are among `packs`, which the caller claims."""
+        """Remove and return the unclaimed packs that are in `packs`. The caller must claim them."""
         taken = [pack for pack in self._unclaimed.values() if pack.id in packs]
         self._unclaimed = {name: pack for name, pack in self._unclaimed.items() if pack.id not in packs}
         self._claimed.update(pack.id for pack in taken)
         return [(pack.id, pack.size) for pack in taken]
 
     def finish(self) -> int:
-        """Leave the last packs, all of them sealed, for the claim to be signed; return the number of all packs."""
+        """Add the remaining packs, which must be finished, to the unsigned claim; return the version's number of
+        packs.
+        """
         self._add_sealed()
         return len(self._claimed)
 

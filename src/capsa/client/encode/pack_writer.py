@@ -40,23 +40,26 @@ from capsa.errors import CapsaError
 from capsa.runtime import Entropy, Lane, Workers, flat_task_group
 
 _INLINE_SIZE_MAX: Final = 4096
-"""Longer content is a chunk beside its root page: a copy of the file under another name or time shares it."""
+"""The largest content, in bytes, that is stored inside a packed file's root page.
+
+Longer content is a separate chunk, which copies of the file with other names or times can share.
+"""
 _READ_TOGETHER: Final = 4 * 1024 * 1024
 """The bytes of the files that one job reads."""
 STREAMS_AT_ONCE: Final = 6
 """How many incompressible files are sent concurrently. Each takes up to 6 MiB of memory, and they share disk syncs."""
 _HOLES_TOGETHER: Final = 128
-"""Chunks of zeros in one portion. They are neither read nor cut."""
+"""The maximum number of zero chunks of a sparse file in one step. They are neither read nor chunked."""
 _MEDIA: Final = ("video/", "audio/mpeg", "audio/mp4", "image/jpeg", "image/heic")
 _ARCHIVES: Final = ("application/x-tar",)
-"""These are cut even if they begin with what does not shrink."""
+"""The media types that are chunked and packed even if the beginning of the file is incompressible."""
 
 P = ParamSpec("P")
 R = TypeVar("R")
 
 
 class _Small(Struct, frozen=True):
-    """A small file, a link or a folder that was read; the index may know its content by `name`."""
+    """A small file, link or folder that was read into memory. `name` is its name in the deduplication index."""
 
     task: Task
     source: Source
@@ -67,7 +70,7 @@ class _Small(Struct, frozen=True):
 
 
 class _Medium(Struct, frozen=True):
-    """A file that is too long for one chunk beside its root page, and short enough to be read and cut in one go."""
+    """A file that is too large to be stored inline, but small enough to be read and chunked in one step."""
 
     task: Task
     opened: Opened
@@ -77,7 +80,7 @@ class _Medium(Struct, frozen=True):
 
 
 class _Portion(Struct, frozen=True):
-    """The next chunks of a file, and where they are added."""
+    """The next chunks of a file, with the Merkle tree and the claim to which they are added."""
 
     chunks: Sequence[_Chunk]
     tree: PackedTree
@@ -95,11 +98,14 @@ class _Packed(Struct, frozen=True):
 
 _Twin: TypeAlias = tuple[Piece, PackedRoot]
 _Chunk: TypeAlias = tuple[memoryview, bytes, bytes]
-"""Plain bytes, their digest, and their name in the index."""
+"""A chunk's plaintext, its hash, and its name in the deduplication index."""
 
 
 class PackWriter:
-    """Stores files in packs; leaves those to the `plain` sender that do not shrink, or that it has stored before."""
+    """Stores files in packs, with compression and deduplication.
+
+    Large incompressible files, and files that were stored unpacked before, are passed to the sender `plain`.
+    """
 
     def __init__(
         self,
@@ -122,7 +128,7 @@ class PackWriter:
         self._has_learnt = False
 
     async def send(self, tasks: Sequence[Task], options: PutOptions, progress: Progress) -> list[Draft | Stored]:
-        """Send files as `Sender.send` does, in any order."""
+        """Pack files and send them to the local node; return a draft to commit or an error for each, in any order."""
         if not self._has_learnt and any(one.size is None or one.size >= TWIN_SIZE_MIN for one in tasks):
             await self.index.learn(await self.recorder.contents())
             self._has_learnt = True
@@ -137,7 +143,7 @@ class PackWriter:
 
 
 class _Batch:
-    """Files that share packs."""
+    """Packs one batch of files, which share their packs."""
 
     def __init__(self, writer: PackWriter, outbox: Outbox, options: PutOptions, progress: Progress) -> None:
         self._writer = writer
@@ -153,12 +159,12 @@ class _Batch:
         self._packed: list[_Packed] = []
         self._others: list[Draft | Stored] = []
         self._chunks: dict[tuple[Packer, bytes], Piece] = {}
-        """Those of small files, by packer and digest."""
+        """The chunks of this batch's small files, by packer and content hash, for deduplication within the batch."""
         self._always_cut_max = self._shape.chunk_size // 4 - 1
         """The size in bytes up to which a file is packed even if it cannot be compressed."""
         self._sampler = Compressor()
         self._sources: set[Source] = set()
-        """Those that are open, unless a task of their own streams them."""
+        """The open files that this batch has to close. A file that a separate task streams is not included."""
         self._streams = asyncio.Semaphore(STREAMS_AT_ONCE)
 
     async def pack(self, tasks: Sequence[Task], group: asyncio.TaskGroup) -> None:
@@ -183,7 +189,10 @@ class _Batch:
             await self._outbox.send(packer)
 
     async def finish(self) -> list[Draft | Stored]:
-        """Return the outcomes, once the home has all packs."""
+        """Index the packed files, and return each file's draft or error.
+
+        Call this once the local node has all packs.
+        """
         drafts = [self._draft(one) for one in self._packed]
         large = [one.entry for one in drafts if one.entry.size > self._shape.inline_max]
         await self._index.note(
@@ -197,7 +206,10 @@ class _Batch:
         return task.draft(packed.describe(root.cap), claim.open, claim.finish(), claim.new_bytes, packing)
 
     def _packer(self, task: Task, kind: Kind = Kind.FILE) -> Packer:
-        """Return the packer for what is kept alike. Links and folders lie apart: a restore reads them last."""
+        """Return the packer for files with this task's number of copies and retention.
+
+        Links and folders get separate packs, because a restore reads them last.
+        """
         group = task.policy.copies, task.policy.retain_until, kind is Kind.FILE
         if group not in self._packers:
             self._packers[group] = Packer(self._secret, self._writer.entropy.take(ENTROPY_SIZE), self._shape)
@@ -249,7 +261,9 @@ class _Batch:
             await self._outbox.send(packer)
 
     async def _without_plain_twins(self, files: Sequence[_Small], known: dict[bytes, Piece]) -> Sequence[_Small]:
-        """Store those files as blocks of their own that are stored as the very same block; return the others."""
+        """Reuse the block of each small file that is already stored as an identical unpacked block; return the other
+        files.
+        """
         twins: dict[str, tuple[Task, SealedFile]] = {}
         for one in files:
             if (twin := known.get(one.name)) is not None and not twin.stored:
@@ -262,7 +276,10 @@ class _Batch:
         return [one for one in files if one.task.key not in twins]
 
     async def _find_twins(self, files: Sequence[_Small], known: dict[bytes, Piece]) -> dict[bytes, _Twin]:
-        """Return, by name, the root pages of packed files with the same content, whose packs the home has now."""
+        """Find stored packed files with the same content as these small files; return their root pages by index name.
+
+        Only files whose packs are available on the local node are returned.
+        """
         claims = {one.name: one.task.opening.claim for one in files if one.name in known and known[one.name].stored}
         await self._outbox.secure((known[name].pack.id, claim) for name, claim in claims.items())
         twins: dict[bytes, _Twin] = {}
@@ -304,7 +321,10 @@ class _Batch:
         return added
 
     def _chunk_of(self, file: Content, packer: Packer, contents: dict[bytes, bytes], new: list[Piece]) -> Piece:
-        """Return the one chunk of a small file: that of an equal file in the same packer, or a `new` one."""
+        """Return a small file's only chunk, reusing that of an equal file in the packer.
+
+        A new chunk is added to `new`.
+        """
         if (chunk := self._chunks.get((packer, file.digest))) is None:
             new.append(chunk := packer.add_content(contents[file.digest], file.size, file.digest))
             self._chunks[packer, file.digest] = chunk
@@ -361,7 +381,10 @@ class _Batch:
             self._streams.release()
 
     def _is_worth_cutting(self, source: Source, media_type: str, head: memoryview) -> bool:
-        """Whether a large file is packed. Films and photos gain nothing, and are faster in blocks of their own."""
+        """Whether to chunk and pack a large file.
+
+        Videos and photos gain nothing, and are faster in blocks of their own.
+        """
         if len(head) <= self._always_cut_max or media_type in _ARCHIVES or source.is_mostly_holes:
             return True
         return not media_type.startswith(_MEDIA) and self._sampler.may_shrink(head)
@@ -370,7 +393,10 @@ class _Batch:
         return [] if source.size is None else self._index.kin_names(task.key, source.size, source.mtime_ns or 0)
 
     async def _learn_kin(self, files: Sequence[tuple[Task, Opened]]) -> list[bool]:
-        """Have the index know the chunks of related files; return which files seem to be stored unpacked."""
+        """Load the chunks of similar stored files into the deduplication index.
+
+        Returns for each file whether it seems to be stored already, unpacked.
+        """
         named = [(task, self._kin_names(task, opened.source)) for task, opened in files]
         known = await self._index.find(name for _, names in named for name in names)
         return [await self._learn_from(task, [known[one] for one in names if one in known]) for task, names in named]
@@ -386,7 +412,7 @@ class _Batch:
         return False
 
     async def _cut(self, task: Task, opened: Opened, metadata: Metadata, group: asyncio.TaskGroup) -> None:
-        """Pack each portion of a file while the next one is read and cut."""
+        """Chunk and pack a large file. Each portion is packed while the next portion is read and chunked."""
         source, packer, claim = opened.source, self._packer(task), self._claim(task)
         reading, tree = (
             _Reading(source, Cutter(self._secret, self._shape), self._index, self._shape),
@@ -407,7 +433,7 @@ class _Batch:
         await self._add_root(task, opened, last, metadata, digest)
 
     async def _add_root(self, task: Task, opened: Opened, last: _Portion, metadata: Metadata, digest: bytes) -> None:
-        """End a file whose `last` chunks were added."""
+        """Finish a file by writing its root page, after its last chunks were added."""
         root = last.tree.finish(metadata, digest)
         await last.claim.add_tree(last.tree, self._packer(task))
         describe = opened.seal_options.describer(opened.source, metadata, last.tree.size, digest)
@@ -416,7 +442,9 @@ class _Batch:
     async def _prepare(
         self, portions: Sequence[_Portion], packer: Packer, *, quickly: bool = False
     ) -> tuple[dict[bytes, Piece], dict[bytes, bytes]]:
-        """Return, by name, the pieces of those chunks that are stored already, and the others in compressed form."""
+        """Deduplicate and compress chunks; return the existing pieces and the compressed new chunks, both by index
+        name.
+        """
         chunks = {name: plain for one in portions for plain, _, name in one.chunks}
         claims = {name: one.claim.open.id for one in portions for _, _, name in one.chunks}
         fresh = {name: piece for name in chunks if (piece := self._outbox.fresh.get(name)) and packer.may_name(piece)}
@@ -447,7 +475,7 @@ class _Batch:
 
 
 class _Reading:
-    """Reads, cuts and hashes one file. Runs on a lane."""
+    """Reads one file, splits it into content-defined chunks, and hashes them. It runs in a worker thread."""
 
     def __init__(self, source: Source, cutter: Cutter, index: PieceIndex, shape: Shape) -> None:
         self._source = source
@@ -487,7 +515,10 @@ def _name_chunk(plain: memoryview, index: PieceIndex) -> _Chunk:
 def _add_chunks(
     portion: _Portion, packer: Packer, known: dict[bytes, Piece], contents: dict[bytes, bytes]
 ) -> dict[bytes, Piece]:
-    """Add chunks to their tree, and pack those that are not `known`; return these, which are known from now on."""
+    """Add chunks to their file's tree, and pack those that are not in `known`; return the new pieces.
+
+    The new pieces are also added to `known`.
+    """
     new: dict[bytes, Piece] = {}
     for plain, digest, name in portion.chunks:
         if name not in known:

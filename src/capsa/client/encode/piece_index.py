@@ -1,7 +1,7 @@
-"""The index of pieces: where a chunk or a small file with a certain digest is stored already, by any computer.
+"""The deduplication index: where any of the owner's computers has stored a chunk or small file with a given hash.
 
-The home's node keeps it, and can read none of it. It only gives hints: it may be deleted or outdated at any time, a
-pack is claimed before it is relied on, and reading needs no index. What it lacks is learnt from the catalog.
+The local node stores the index, but cannot decrypt it. The index only gives hints: it may be deleted or outdated at any
+time, a pack is claimed before it is relied on, and reading needs no index. Missing rows are rebuilt from the catalog.
 """
 
 from __future__ import annotations
@@ -37,19 +37,25 @@ from capsa.errors import DiskError
 from capsa.runtime import Entropy
 
 TWIN_SIZE_MIN: Final = 256
-"""Smaller files are not looked up: their rows would take as much room as they do."""
+"""The size in bytes below which files are not deduplicated, because an index row would be as large as the file."""
 _SIMILAR_PACKS: Final = 8
-"""Few files are larger than so many packs: two of about one size may well be versions of each other."""
+"""The file size, in packs, above which files of similar size or the same name are candidates for deduplication.
+
+Such large files are rare, so two of them may well be versions of each other.
+"""
 _NONCE_SIZE: Final = 12
 _NOTHING: Final = Piece(Pack(), b"", 0, 0)
 _PLACE: Final = msgspec.msgpack.Decoder(tuple[bytes, int, bytes, int, int])
 
 Row: TypeAlias = tuple[bytes, Piece]
-"""A name, and the chunk or root page that it stands for; the root of a file that is not packed is `stored` as 0."""
+"""A row of the deduplication index: a hashed name, and the location of a chunk or of a file's root page.
+
+For the root of an unpacked file, `Piece.stored` is 0.
+"""
 
 
 class PieceIndex:
-    """Reads and writes the index through the home's node."""
+    """Reads and writes the encrypted deduplication index, which the local node stores."""
 
     def __init__(self, link: ControlClient, owner: Owner, entropy: Entropy, shape: Shape) -> None:
         self._link = link
@@ -63,17 +69,17 @@ class PieceIndex:
     # --- names
 
     def chunk_name(self, digest: bytes) -> bytes:
-        """Return the name of the chunk with this digest."""
+        """Return the keyed hash under which the index stores the chunk with this digest."""
         return self._name(b"c" + digest)
 
     def file_name(self, digest: bytes) -> bytes:
-        """Return the name of the root page of a small file with this digest."""
+        """Return the keyed hash under which the index stores the root page of a small file with this digest."""
         return self._name(b"f" + digest)
 
     def kin_names(self, key: str, size: int, mtime_ns: int) -> list[bytes]:
-        """Return the names of the roots of large files that may have the same chunks as one that was not read yet.
+        """Return the index names under which to find stored files that may share chunks with a large, unread file.
 
-        The first two stand for files that are probably equal to it.
+        They are derived from its size, time and name. The first two find files that are probably identical.
         """
         hints = [f"t{size} {mtime_ns}", f"n{size} {last_part(key)}", f"s{size}"]
         if size >= _SIMILAR_PACKS * self._shape.pack_size:
@@ -86,7 +92,7 @@ class PieceIndex:
     # --- rows
 
     async def find(self, names: Iterable[bytes]) -> dict[bytes, Piece]:
-        """Return what is known of these names. A piece comes without its length and digest."""
+        """Look up names in the index, and return the pieces found. The pieces lack their length and digest."""
         found: dict[bytes, Piece] = {}
         for some in batched(dict.fromkeys(names), LIST_MAX):
             reply = await self._link.ask(FindPieces(tuple(some)), PiecesFound)
@@ -96,7 +102,7 @@ class PieceIndex:
         return found
 
     async def note(self, rows: Iterable[Row]) -> None:
-        """Remember pieces whose packs are sealed, in place of what their names stood for."""
+        """Write rows to the index, replacing rows with the same names. The pieces' packs must be finished."""
         for some in batched(rows, LIST_MAX):
             random = self._entropy.take(_NONCE_SIZE * len(some))
             values = [self._seal(*row, random[_NONCE_SIZE * at :][:_NONCE_SIZE]) for at, row in enumerate(some)]
@@ -116,7 +122,7 @@ class PieceIndex:
     # --- learning
 
     def rows_of(self, version: VersionEntry) -> list[Row]:
-        """Return the rows by which a version is found."""
+        """Return the index rows by which later puts find this version as a duplicate or a similar file."""
         if version.kind is not Kind.FILE or version.is_snapshot or version.size < TWIN_SIZE_MIN:
             return []
         cap = version.cap
@@ -133,7 +139,7 @@ class PieceIndex:
         return self._name(b"k" + cap.root + cap.key), _NOTHING
 
     async def learn_chunks(self, cap: Cap) -> None:
-        """Add the chunks of a packed file, once, as far as its pages can be had."""
+        """Add the chunks of a packed file to the index, unless that was done before or its pages are unavailable."""
         done = self.learnt_row(cap)
         if await self.find([done[0]]):
             return
@@ -145,9 +151,11 @@ class PieceIndex:
             await self.note([done])
 
     async def learn(self, contents: CatalogView) -> None:
-        """Add the versions that other computers stored since the last call; this one's, too, if the index is new.
+        """Index the versions that other computers have stored since the last call, and this computer's if the index is
+        new.
 
-        The chunks of the others' files are learnt only when a file seems related: their pages may have to be fetched.
+        The chunks of other computers' files are indexed only when a new file seems related, because their pages may
+        have to be fetched.
         """
         own = self._name(b"own")
         has_own = bool(await self.find([own]))
@@ -183,6 +191,9 @@ class PieceIndex:
 
 @contextmanager
 def unless_hint_is_unreadable() -> Iterator[None]:
-    """Go on if stored data cannot be read now, as on an unplugged target: what it has is then stored again."""
+    """Suppress errors from reading a candidate for deduplication, as on an unplugged target.
+
+    Its data is stored again.
+    """
     with unless_unreadable(), suppress(DiskError):
         yield

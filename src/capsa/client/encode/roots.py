@@ -1,4 +1,4 @@
-"""Read the root pages of stored versions, tell the private ones, and encrypt new root pages in the same way."""
+"""Read the root pages of stored files, detect private files, and encrypt new root pages with the same privacy."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ from capsa.errors import CapsaError, FormatError, IntegrityError
 from capsa.runtime import Entropy, Lane, Workers
 
 ROOTS_SIZE: Final = 16 * 1024 * 1024
-"""Bytes of root pages in memory together; each is there twice."""
+"""The maximum total size of the root pages that are read together, in bytes. They take twice that in memory."""
 _SEARCHED_AT_ONCE: Final = 32
 
 
@@ -40,7 +40,7 @@ class RootReader:
         self._shape = shape
 
     async def read(self, versions: Sequence[VersionEntry]) -> dict[bytes, Root]:
-        """Return the roots by the claims of their versions, without those that are not available at once."""
+        """Return the root pages of the versions by claim id, omitting those that are not immediately available."""
         roots: dict[bytes, Root] = {}
         packed: defaultdict[BlockId, list[VersionEntry]] = defaultdict(list)
         for version in (one for one in versions if one.packing):
@@ -59,11 +59,13 @@ class RootReader:
         return roots
 
     async def fetch(self, version: VersionEntry) -> Root:
-        """Return one root, from whichever node has it; raises as `ControlClient.fetch`."""
+        """Fetch and decrypt a version's root page from any node. Raises the errors of `ControlClient.fetch`."""
         return self._parse(version, await self._link.fetch(BlockId(version.root)))
 
     async def search(self, versions: Sequence[VersionEntry]) -> dict[bytes, Root]:
-        """Return roots as `read` does, but ask all nodes for the missing ones, for as long as that finds some."""
+        """Return the root pages of the versions by claim id, asking all nodes for missing pages until a batch finds
+        none.
+        """
         roots = await self.read(versions)
 
         async def add(version: VersionEntry) -> None:
@@ -79,7 +81,7 @@ class RootReader:
         return roots
 
     async def find_private(self, versions: Sequence[VersionEntry]) -> set[str]:
-        """Return the keys of those versions that are private, as far as any node gives their root pages.
+        """Return the paths of the versions that are encrypted with a random secret, judged by the available root pages.
 
         The journal remembers them, so that a daily private put does not read the root page of each unchanged file.
         """
@@ -118,5 +120,8 @@ def is_private(convergence: bytes, root: Root, cap: Cap) -> bool:
 
 
 def seal_like(convergence: bytes, entropy: Entropy, root: Root, before: Root, cap: Cap) -> SealedPage:
-    """Encrypt a root page like the one `before` it, which `cap` opens: a private file stays private."""
+    """Encrypt a file's new root page, with a random secret if its previous root page was private.
+
+    `before` is the previous root page, and `cap` is its cap.
+    """
     return seal_page(entropy.take(SECRET_SIZE) if is_private(convergence, before, cap) else convergence, root)

@@ -1,4 +1,4 @@
-"""Cut a source into chunks, encrypt them, and compute the ids of the blocks. Synchronous; runs on lanes."""
+"""Split a file into fixed-size chunks, encrypt them, and compute the block ids. This code runs in worker threads."""
 
 from __future__ import annotations
 
@@ -50,29 +50,28 @@ class Chunk(Struct, frozen=True):
 
 
 class SealedFile(Struct, frozen=True):
-    """An encrypted file: its cap, the pages not yet returned (the root last), and the fields for the catalog.
-
-    `fingerprint` is that of the source, unless it is racy (`Fingerprint.is_racy`). `growing`: the source had more bytes
-    than were read.
-    """
+    """An encrypted file, with its cap and the fields for its catalog entry."""
 
     cap: Cap
     pages: tuple[SealedPage, ...]
+    """The pages of the file's Merkle tree that have yet to be sent, with the root last."""
     kind: Kind
     size: int
     digest: bytes
     media_type: str
     mtime_ns: int
     fingerprint: Fingerprint | None = None
+    """The source file's fingerprint; None if it is too recent to reveal later changes (`Fingerprint.is_racy`)."""
     growing: bool = False
+    """Whether the source file had more bytes than were read."""
 
     @classmethod
     def of(cls, root: Root, page: SealedPage) -> SealedFile:
-        """Return the file of a root, and of the page that it was encrypted to."""
+        """Describe an encrypted file, given its root page in plain and in encrypted form."""
         return cls(page.cap, (page,), root.kind, root.size, root.digest, root.media_type, root.mtime_ns)
 
     def entry(self, key: str, claim: OpenClaim, *, blocks: int) -> VersionEntry:
-        """Return its version under a key, to be added to the catalog."""
+        """Return the catalog entry that stores this file under a path."""
         return VersionEntry(
             key=key,
             dot=UNPLACED,
@@ -93,19 +92,19 @@ class SealedFile(Struct, frozen=True):
 
 @dataclass(frozen=True, slots=True, repr=False)
 class SealOptions:
-    """How to encrypt a file; `name` is the last part of its key.
-
-    `now_ns` dates a stream; it is a moment before the source was opened. `folder_metadata` as for a `Job`.
-    """
+    """The parameters for encrypting one file."""
 
     secret: bytes
     name: str
+    """The last component of the file's stored path."""
     now_ns: int
+    """A Unix time from just before the source was opened. It is the modification time of a stream."""
     shape: Shape
     folder_metadata: bool = False
+    """Whether only the metadata of a non-empty folder is stored."""
 
     def metadata(self, source: Source, head: bytes) -> Metadata:
-        """Return the root's fields for a source that begins with `head`."""
+        """Return the name, media type, time and mode for a file's root page. `head` is the file's first bytes."""
         mtime_ns = source.mtime_ns if source.mtime_ns is not None else self.now_ns
         return Metadata(name_on_page(self.name), self._media_type(source.kind, head), mtime_ns, source.mode)
 
@@ -124,7 +123,7 @@ class SealOptions:
     def describer(
         self, source: Source, metadata: Metadata | Root, size: int, digest: bytes
     ) -> Callable[[Cap], SealedFile]:
-        """Return what makes the file of a source that was read to its end, given its cap."""
+        """Return a function that builds the `SealedFile` of a completely read source, once its cap is known."""
         fingerprint = source.fingerprint
         return partial(
             SealedFile,
@@ -158,7 +157,7 @@ class SecondReading:
         self._buffer = memoryview(bytearray(min(size, READ_SIZE)))
 
     def step(self) -> bool:
-        """Read on; return whether there is more."""
+        """Read and hash the next part of the file, and return whether more remains."""
         stop = min(self._size, self._read + STEP_SIZE)
         while self._read < stop:
             count = self._source.read_again(self._buffer[: stop - self._read], self._read)
@@ -243,7 +242,9 @@ class FileSealer:
         return chunks
 
     def seal(self, chunks: Sequence[Chunk], buffers: Sequence[bytearray]) -> tuple[list[Block], list[SealedPage]]:
-        """Encrypt each chunk into a buffer, and take its memory back; return the blocks, and completed pages."""
+        """Encrypt each chunk into a buffer, and recycle its plaintext buffer; return the blocks and completed tree
+        pages.
+        """
         blocks, pages = [], []
         for chunk, buffer in zip(chunks, buffers, strict=True):
             block, ref = seal_chunk(chunk, buffer, self._options.secret)

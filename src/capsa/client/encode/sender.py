@@ -1,4 +1,4 @@
-"""Encrypt files and send their blocks to the home: small files together, each large file as a stream."""
+"""Encrypt files and send their blocks to the local node: small files together, and each large file as a stream."""
 
 from __future__ import annotations
 
@@ -32,11 +32,14 @@ from capsa.errors import CapsaError, NoSpaceError
 from capsa.runtime import Clock, Lane, Workers, flat_task_group
 
 FILES_TOGETHER: Final = 256
-"""Files that are opened and, if small, encrypted in one job."""
+"""The maximum number of files that one job in a worker thread opens and, if they are small, encrypts."""
 SIZE_TOGETHER: Final = 1792 * 1024
-"""Their bytes: once encrypted, they fit into 2 MiB. Larger messages would take long to be passed on."""
+"""The maximum total size of the small files in one message, which then fits into 2 MiB after encryption.
+
+Larger messages would take long to be forwarded.
+"""
 SENT_AT_ONCE: Final = 3
-"""Batches under way at once."""
+"""The maximum number of batches of files that are sent concurrently."""
 
 P = ParamSpec("P")
 R = TypeVar("R")
@@ -44,11 +47,12 @@ _Found: TypeAlias = "SealedFile | Opened | CapsaError"
 
 
 class Draft(Arrival, kw_only=True):
-    """A file of a put whose blocks are at home. `fingerprint` and `growing` are as in `SealedFile`."""
+    """A file of a put whose blocks are on the local node, and that has yet to be committed to the catalog."""
 
     policy: StoragePolicy
     fingerprint: Fingerprint | None
     growing: bool
+    """Whether the source file had more bytes than were read."""
 
     @property
     def key(self) -> str:
@@ -75,7 +79,7 @@ class Task(Struct, frozen=True):
     def draft(
         self, file: SealedFile, claim: OpenClaim, blocks: int, new_bytes: int, packing: Packing | None = None
     ) -> Draft:
-        """Return the file once its blocks are at home."""
+        """Return the uncommitted version for this task's file, once its blocks are on the local node."""
         entry = file.entry(self.key, claim, blocks=blocks)
         entry = describe(with_packing(entry, packing) if packing else entry, self.opening.job.attributes)
         return Draft(entry, claim, new_bytes, policy=self.policy, fingerprint=file.fingerprint, growing=file.growing)
@@ -93,7 +97,7 @@ class Opened(Struct, frozen=True):
 
 
 class Sender:
-    """Encrypts files and sends their blocks to the home."""
+    """Encrypts files, and sends their blocks to the local node."""
 
     def __init__(
         self,
@@ -115,7 +119,7 @@ class Sender:
         self._shape = shape
         self._buffers = Buffers(BUFFERS, sealed_size(shape.chunk_size))
         self._per_message = 1
-        """Blocks in a message at the end of the last file: the next one begins with as many."""
+        """The number of blocks per message that the last file ended with, and that the next file starts with."""
 
     async def send(
         self,
@@ -124,10 +128,10 @@ class Sender:
         progress: Progress,
         pack: PackSend | None = None,
     ) -> list[Draft | Stored]:
-        """Send the files' blocks to the home and, as far as they can be reached, to their holders.
+        """Encrypt files, and send their blocks to the local node and to the reachable holders.
 
-        Returns, in order, a draft to be recorded or the error of each file. While some files are sent, the next ones
-        are encrypted. If the home has no room, all of them are given up. All but private ones are left to `pack`.
+        Returns a draft to commit or an error for each file, in order. Encryption and sending overlap. If the local disk
+        is full, all files are abandoned. If `pack` is given, it stores all files that are not private.
         """
         openings = await self._open(jobs, packed=pack is not None)
         tasks = [Task(opening, policy) for opening, (_, policy) in zip(openings, jobs, strict=True)]
@@ -186,7 +190,10 @@ class Sender:
     def read_all(
         self, tasks: Sequence[Task], read: Callable[[Task, Opened], R], size_max: int
     ) -> list[R | Opened | CapsaError]:
-        """Open files in one job, and `read` those of up to `size_max` bytes; return the error of a failed one."""
+        """Open files, and call `read` on those of up to `size_max` bytes.
+
+        Returns for each file the result of `read`, the open file if it is larger, or its error.
+        """
         found: list[R | Opened | CapsaError] = []
         for task in tasks:
             try:
@@ -286,7 +293,7 @@ class Sender:
             await sending
 
     async def reading(self, fn: Callable[P, R], *args: P.args, **kwargs: P.kwargs) -> R:
-        """Run a job for one file; an error fails only that file."""
+        """Run a blocking read in a worker thread. An error becomes a `FileFailedError`, which fails only that file."""
         try:
             return await self._workers.run(Lane.SEAL, fn, *args, **kwargs)
         except CapsaError as error:
@@ -298,9 +305,10 @@ def _seal_small(task: Task, opened: Opened) -> SealedFile:
 
 
 def in_batches(sizes: Sequence[int | None], small_max: int, size_max: int = SIZE_TOGETHER) -> Iterator[slice]:
-    """Yield slices of files, given their sizes, that are opened in one job each.
+    """Split a list of file sizes into slices with a bounded number of files and bytes.
 
-    A file larger than `small_max` bytes, or of unknown size, stays open until it is streamed, and counts as so many.
+    A file that is larger than `small_max` bytes, or of unknown size, counts as `small_max`, because it is streamed
+    later.
     """
     start = total = 0
     for index, size in enumerate(sizes):

@@ -1,6 +1,7 @@
-"""Send the blocks of one claim to the home: several at a time, counted, and claimed in parts on the way.
+"""Send the blocks of one claim to the local node concurrently, and sign claim parts as they fill up.
 
-The number of buffers limits memory: a block is encrypted into one of `BUFFERS`, which is reused when the home has it.
+Memory use is bounded: each block is encrypted into one of `BUFFERS` buffers, which is reused once the node has the
+block.
 """
 
 from __future__ import annotations
@@ -28,7 +29,7 @@ from capsa.net.rpc import RequestLimiter
 from capsa.runtime import Lane, Workers, flat_task_group
 
 BUFFERS = 6 * BATCH_MAX
-"""Chunks under way, of all files together."""
+"""The maximum number of encrypted chunks in transit, for all files together."""
 _IDLE_BUFFERS = 3 * BATCH_MAX
 
 T = TypeVar("T")
@@ -51,7 +52,7 @@ class Buffers:
         return [self._free.pop() if self._free else bytearray(self._size) for _ in range(count)]
 
     def give(self, buffers: Sequence[bytearray], reusable: bool) -> None:
-        """Give back what one `take` returned. Those that may still be in use are not `reusable`."""
+        """Return the buffers of one `take` to the pool. `reusable` must be false if they may still be in use."""
         if reusable:
             self._free += buffers
         self._room.leave(len(buffers))
@@ -61,13 +62,14 @@ class Buffers:
 
 
 class Upload:
-    """Sends blocks within a context: `add` them inside; after leaving it without an error, the home has them all.
+    """An async context manager that sends one claim's blocks. After a clean exit, the local node has them all.
 
-    Full parts are signed on the way. The last blocks stay `unsigned` in the claim, to be signed with those of others.
+    Full claim parts are signed on the way. The last blocks stay unsigned, to be signed together with those of other
+    files.
 
-    Without `wait`, only the home has the blocks, and its node makes the copies afterwards; without `spread`, when
-    they are claimed. With `ask_first`, only blocks that it lacks are sent. The home may drop blocks before they are
-    claimed: then a `ChangedError` is raised, and the caller must begin again.
+    If `wait` is false, the node makes the remote copies in the background. If `spread` is false, it makes them when the
+    blocks are claimed. With `ask_first`, only the blocks that the node lacks are sent. If the node drops blocks before
+    they are claimed, `ChangedError` is raised, and the caller must start again.
     """
 
     def __init__(
@@ -94,9 +96,9 @@ class Upload:
         self._under_way: list[asyncio.Task[None]] = []
         self._ask_first = ask_first
         self._seems_stored = True
-        """Whether the home probably has the next block, too, so that asking is cheaper than sending."""
+        """Whether the local node probably has the next block already, so that asking is cheaper than sending."""
         self.per_message = per_message
-        """How many blocks the home wants in one message, as it said last."""
+        """The number of blocks per message that the local node last asked for."""
         self.blocks = 0
         self.new_bytes = 0
 
@@ -147,7 +149,7 @@ class Upload:
             self.add([Block.of(page)])
 
     async def claim_above(self, size: int) -> bool:
-        """Claim the blocks that were added, if they have `size` bytes or half fill a part; return whether they did."""
+        """Claim the added blocks now if they total `size` bytes or fill half a claim part; return whether it did so."""
         unsigned = self._claim.unsigned
         if sum(size for _, size in unsigned) < size and 2 * len(unsigned) < self._part_blocks:
             return False

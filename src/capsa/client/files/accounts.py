@@ -9,7 +9,7 @@ from capsa.platform.accounts import HAS_OWNERS, account_name, account_number, ow
 
 
 class Accounts:
-    """Looks up users and groups, each once: a name service may be slow. `tag` tells which of the two is meant."""
+    """Caches look-ups of users and groups by name and by number, because a name service may be slow."""
 
     def __init__(self) -> None:
         self.named = cache(_named)
@@ -24,10 +24,10 @@ def _named(tag: Tag, number: int) -> Account:
 
 
 def _number_of(tag: Tag, account: Account) -> int | None:
-    """Return the number that a stored account has here; None if it has none.
+    """Map a stored user or group to its numeric id on this computer; None if there is no match.
 
-    Where the name is unknown the stored number counts, unless it is that of another account than this one. A file
-    without an owner belongs to this account.
+    If the name is unknown here, the stored id is used, unless it belongs to a local account other than the current one.
+    A file without an owner gets the current account.
     """
     own = own_account(is_group=tag is not Tag.USER)
     if account == NO_OWNER:

@@ -71,9 +71,10 @@ async def blocks_of(cap: Cap, fetch: Fetch, shape: Shape) -> AsyncGenerator[Bloc
 async def block_ids(
     link: ControlClient, file: Cap | VersionEntry, *, shape: Shape = DEFAULT_SHAPE, whole: bool = False
 ) -> AsyncIterator[BlockId]:
-    """Yield the ids of `blocks_of`, some maybe repeated. A page that cannot be read comes last, before its error.
+    """Yield the ids of all blocks of a file, possibly with repeats.
 
-    If a later capsa stored the file, yields only those that this one can find; with `whole`, raises `FormatError`.
+    The id of an unreadable page is yielded last, before its error is raised. For a file in a newer format, only the
+    blocks that can be found are yielded; with `whole`, `FormatError` is raised instead.
     """
     if isinstance(file, VersionEntry) and file.packing and file.blocks == 1:  # no need to fetch a whole pack
         yield file.root
@@ -97,7 +98,7 @@ async def block_ids(
 
 @contextmanager
 def unless_unreadable() -> Iterator[None]:
-    """Go on after the context if blocks are missing, a later capsa stored them, or the node is too old."""
+    """Suppress the errors that mean that blocks are missing or in a newer format, or that the node is too old."""
     try:
         yield
     except LostConnectionError:

@@ -1,4 +1,4 @@
-"""Paths on the disk: convert file names between Python's form and the form in keys.
+"""Convert file names between their form on the local disk and their form in stored paths.
 
 Python decodes names by the locale's encoding. capsa decodes them as UTF-8, whatever the locale is. On Windows, a name
 that the system cannot hold is escaped on its way to the disk, and unescaped on its way back.
@@ -31,22 +31,22 @@ def encode_name(name: str) -> bytes:
 
 
 def encode_path(path: str) -> bytes:
-    """Return the same for names with `/` between them, such as the target of a link."""
+    """Return the bytes to store for a path on disk with `/` as its separator, such as the target of a link."""
     return SEPARATOR.encode().join(map(encode_name, path.split(SEPARATOR)))
 
 
 def own_part(path: PurePath) -> str:
-    """Return the part of a key for a path's last name. The root of a drive or of a share is named after that."""
+    """Convert a local path's last name to a component of a stored path. A drive's or share's root gets its name."""
     return part_of(last_name(path))
 
 
 def part_of(name: str) -> str:
-    """Return the part of a key that stands for a file's name."""
+    """Convert a file name on disk to a component of a stored path."""
     return name if name.isascii() and name.isprintable() else spell(encode_name(name))
 
 
 def name_of(part: str) -> str:
-    """Return the name on the disk for a part of a key, or the relative path for several."""
+    """Convert one or more components of a stored path to a name or relative path on disk."""
     if HAS_WINDOWS_NAMES:
         names = unspell(part).split(SEPARATOR.encode())
         return SEPARATOR.join(name.decode() if name in (b".", b"..") else decode_name(name) for name in names)
@@ -59,7 +59,10 @@ def target_of(text: str) -> str:
 
 
 def decode_folder(path: bytes) -> str:
-    """Return the stored path of a folder on any system as text; below `~`, with names that this disk can hold."""
+    """Decode a folder's recorded location, which may come from another system.
+
+    On Windows, the names below `~` are escaped so that this disk can hold them.
+    """
     text = as_text(path)
     if not (HAS_WINDOWS_NAMES and text.startswith("~")):
         return text
@@ -68,7 +71,7 @@ def decode_folder(path: bytes) -> str:
 
 
 def as_text(stored: bytes) -> str:
-    """Return stored bytes that are not for this disk as `os.fsdecode` does in POSIX: unescaped, and without failing."""
+    """Decode bytes as `os.fsdecode` does on POSIX, without escaping. The result is not for use as a name on disk."""
     return stored.decode(sys.getfilesystemencoding(), "surrogateescape")
 
 
@@ -91,7 +94,7 @@ def hint_on_name(error: OSError) -> Hint:
 
 
 def status_of(path: str | os.PathLike[str], *, follow: bool = True) -> Status | None:
-    """Return what a path leads to; None if that is unknown: reading it will say why."""
+    """Return the `stat` result of a path, or None on any error, which a later read will report."""
     try:
         return read_status(path, follow=follow)
     except OSError:

@@ -19,7 +19,7 @@ from capsa.errors import FormatError
 
 DEFAULT_MEDIA_TYPE: Final = "application/octet-stream"
 HEAD_SIZE: Final = 8192
-"""First bytes of a file that are examined."""
+"""The number of bytes at the start of a file from which its media type is detected."""
 
 _COMPRESSED: Final = {
     "gzip": "application/gzip",
@@ -93,7 +93,7 @@ def _valid(media_type: str | None) -> str | None:
 
 
 def _by_name(name: str) -> str | None:
-    """Decide by the last two extensions at most, of which the last may be a compression's. Most files share theirs."""
+    """Guess a media type from the last two extensions of a name, so that most files share a cached result."""
     if name.startswith("."):  # a leading dot begins no extension
         return _by_extensions(name)
     return _by_extensions(".".join(["name", *name.rsplit(".", 2)[1:]]))
@@ -135,7 +135,10 @@ def _by_magic(head: bytes, confidence_min: float) -> str | None:
 
 @cache
 def _signatures() -> list[tuple[slice, set[bytes]]]:
-    """Return how the signatures begin at each position: some 70 look-ups, where puremagic compares 1,400 rows."""
+    """Return the first bytes of all known magic numbers by offset, as a quick filter before calling puremagic.
+
+    The filter needs some 70 look-ups, whereas puremagic compares 1,400 rows.
+    """
     from puremagic.main import magic_footer_array, magic_header_array
 
     places: defaultdict[tuple[int, int], set[bytes]] = defaultdict(set)

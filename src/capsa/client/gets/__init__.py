@@ -1,6 +1,7 @@
-"""Get files and folders: from `blocks` to files on the disk. Begin with `reader` for a file, `restore` for a folder.
+"""Fetch stored files and folders, and write them to disk. Begin with `reader` for a file, or `restore` for a folder.
 
-Both write a `target_file`. A restore follows an `order`, and writes one `batch` after the other into a `target_tree`.
+`target_file` writes one file. For a folder, `order` chooses the order of the files, `batch` restores a group of them,
+and `target_tree` creates them below the destination.
 
 May use, of the packages beside it: `catalog`, `claim`, `files`, `scan`.
 """

@@ -31,9 +31,9 @@ _REPORTED_MAX: Final = 10_000
 _PIECE_SIZE: Final = 4 * 1024 * 1024
 _FILES_TOGETHER: Final = 64
 _AHEAD: Final = 3
-"""Pieces of a large file, or groups of small ones, that are fetched at once."""
+"""The number of concurrent reads, each of a part of a large file or of a group of small files."""
 _MODES: Final = {Kind.FILE: stat.S_IFREG | 0o600, Kind.FOLDER: stat.S_IFDIR | 0o700, Kind.LINK: stat.S_IFLNK | 0o777}
-"""Types, and the permissions without which the person could not use what was extracted."""
+"""The file type bits and minimum permissions of archive members, so that the user can open the extracted files."""
 
 
 class _Piece(Struct, frozen=True):
@@ -46,7 +46,7 @@ class _Piece(Struct, frozen=True):
 
 
 class _LargeFile(Struct):
-    """A member whose header and first bytes are `written`."""
+    """A large archive member that is partly written, with its running checksums. `written` counts its bytes."""
 
     member: Member
     written: int = 0
@@ -55,10 +55,11 @@ class _LargeFile(Struct):
 
 
 class Archiver:
-    """Makes one archive. Names are the keys without the prefix `base`.
+    """Streams stored files as one ZIP archive, named by their paths without the prefix `base`.
 
-    A file that cannot be read ends it with that error, unless it is `lenient`: then a text in the archive names the
-    file. Another member's files are not `trusted`: their links are left out in the same way, since they may lead out.
+    An unreadable file ends the archive with its error. With `lenient`, it is listed in a text file in the archive
+    instead. `trusted` is false for another member's files: their links are left out and listed too, because they may
+    point outside the folder.
     """
 
     def __init__(self, blocks: ManyBlocks, workers: Workers, base: str, *, trusted: bool, lenient: bool) -> None:
@@ -100,7 +101,7 @@ class Archiver:
             yield data
 
     def report(self, line: str) -> None:
-        """Say in the archive that something is not in it."""
+        """Add a line to the archive's list of omitted files."""
         self.left_out += 1
         if len(self._report) < _REPORTED_MAX:
             self._report.append(f"{line}\n")
@@ -183,7 +184,7 @@ class Archiver:
         return Member(name, size, mode, version.mtime_ns // 10**9)
 
     def _leave_out(self, version: VersionEntry, why: str) -> list[bytes]:
-        """Report a file; return the bytes that end its member, if that was begun."""
+        """List a file as omitted; return the bytes that end its archive member, if that was already begun."""
         large, self._large, self._given_up = self._large, None, version
         self.report(f"{version.key.removeprefix(self._base)}: {why}")
         return [] if large is None else [self._layout.abandon(large.member, large.crc, large.written)]

@@ -35,14 +35,19 @@ PRIVILEGED: Final = " (needs --privileged)"
 _SET_ID: Final = stat.S_ISUID | stat.S_ISGID
 _REMOVED: Final = (b"user.", b"system.posix_acl_")
 _REMOVED_PRIVILEGED: Final = (*_REMOVED, b"trusted.", b"security.capability")
-"""What a file loses if it did not have it; other attributes, such as SELinux's, are the system's to give."""
+"""The prefixes of the extended attributes that a privileged restore removes if the stored file lacked them.
+
+Other attributes, such as SELinux labels, are left to the system.
+"""
 
 
 class AttributeRules(Struct, frozen=True):
-    """How attributes are restored: owners by their `numeric_ids`, and whether those that need to be `privileged`."""
+    """The options for restoring owners, permissions and extended attributes."""
 
     numeric_ids: bool = False
+    """Whether owners are restored by their stored numeric ids instead of their names."""
     privileged: bool = False
+    """Whether to restore attributes that grant privileges, such as setuid bits and capabilities."""
     accounts: Accounts = field(default_factory=Accounts)
     user: int = field(default_factory=own_account)
     """The number of the user who restores."""
@@ -53,16 +58,15 @@ class AttributeRules(Struct, frozen=True):
 
 
 class Outfit(Struct):
-    """The time and permissions that one restored file is to get; its `attributes`, if any, count before the `mode`.
-
-    `lacking` names what could not be restored.
-    """
+    """The metadata to apply to one restored file."""
 
     mtime_ns: int
     mode: int
     attributes: Attributes | None = None
+    """The stored owner, permissions and extended attributes. If present, they take precedence over `mode`."""
     rules: AttributeRules | None = None
     lacking: list[str] = field(default_factory=list)
+    """Descriptions of the attributes that could not be restored."""
 
     @property
     def is_sparse(self) -> bool:
@@ -78,7 +82,10 @@ class Outfit(Struct):
         return stored.mode & MODE_MAX
 
     def put_on(self, target: Target, *, permissions: bool = True) -> None:
-        """Set the time and, with `permissions`, all else; a link at a path is not followed. Raises `OSError`."""
+        """Apply the metadata to a file, without following links; only its time if `permissions` is false.
+
+        Raises `OSError`.
+        """
         if permissions and self.attributes is not None and self.rules is not None:
             if HAS_OWNERS:
                 self._set_attributes(target, self.attributes, self.rules)
@@ -93,7 +100,9 @@ class Outfit(Struct):
                 self.lacking.append("modification time")
 
     def _set_on_windows(self, target: Target, stored: Attributes) -> None:
-        """Make a file read-only if it was, and name all else: it inherits its permissions from the target folder."""
+        """Restore the read-only flag, and list the other attributes as not restored: Windows files inherit
+        permissions.
+        """
         set_mode(target, stored.mode)
         if stored.user != NO_OWNER:
             self.lacking += [f"owner {stored.user.name or stored.user.number}"]
@@ -102,7 +111,11 @@ class Outfit(Struct):
         self.lacking += dict.fromkeys("ACL" if is_acl(name) else as_text(name) for name in names)
 
     def _set_attributes(self, target: Target, stored: Attributes, rules: AttributeRules) -> None:
-        """Set the owner first, which ends setuid and capabilities; and the mode last, which an ACL changes."""
+        """Restore a file's owner, extended attributes and mode.
+
+        The owner comes first, because changing it clears setuid bits and capabilities. The mode comes last, because
+        setting an ACL changes it.
+        """
         found, mode = _status(target), stat.S_IMODE(stored.mode)
         user, group = rules.number_of(Tag.USER, stored.user), rules.number_of(Tag.GROUP, stored.group)
         is_same = (user, group, mode) == (found.st_uid, found.st_gid, stat.S_IMODE(found.st_mode))
