@@ -1,6 +1,6 @@
-"""The session pool of a node: at most one session with each peer, opened on demand and used both ways.
+"""A node's session pool: at most one session with each peer, opened on demand and used in both directions.
 
-Callers choose the peers. `Pool._stands` alone decides which of two sessions with one peer stays.
+The callers choose which peers to connect to. If two sessions with one peer exist, `Pool._stands` decides which stays.
 """
 
 from __future__ import annotations
@@ -42,17 +42,20 @@ from capsa.net.transports.table import cost_of
 from capsa.runtime import Entropy, loop_time, shielded
 
 HANDSHAKE_TIMEOUT_SECONDS: Final = 10.0
-"""From accepting a connection to the peer's hello."""
+"""The time that a peer has, after its connection is accepted, to finish the handshake and send its hello."""
 JOINER_SECONDS: Final = 60.0
-"""How long a session for admission lasts. One invite can open any number: of too many, the oldest ends."""
+"""The lifetime of a session with a node that is still joining.
+
+One invite can open any number of such sessions, so the oldest is also closed when there are too many.
+"""
 DIAL_TIMEOUT_SECONDS: Final = 10.0
-"""From dialling an address to the peer's hello."""
+"""The time limit for dialling an address, including the handshake and the peer's hello."""
 SESSIONS_MAX: Final = 256
-"""If more are open, idle ones are closed, the longest idle first."""
+"""The number of open sessions above which idle ones are closed, the least recently used first."""
 SIMULTANEOUS_SECONDS: Final = 10.0
-"""Two sessions opened within this time, dialled from both sides, are simultaneous dials."""
+"""The interval within which two sessions that were dialled in opposite directions count as a simultaneous open."""
 SHUT_OUT_SECONDS: Final = 60.0
-"""How long it counts that a member hung up; a node dials it again sooner."""
+"""How long a member's hang-up after the handshake is remembered as a rejection. Redials happen more often."""
 VERSION: Final = 1
 
 SessionMaker: TypeAlias = Callable[[Callable[[ChannelOwner], Channel], Codec, Handler], Session]
@@ -64,19 +67,23 @@ def _nothing(session: Session) -> None: ...
 
 
 def _end_old(old: Session, new: Session) -> None:
-    """End the old session: the peer was restarted."""
+    """Abort a peer's old session after the peer has restarted. This is the default for `on_rival`."""
     old.abort()
 
 
 class Pool(Server):
-    """All sessions of a node. `run` owns every task; nothing works before it runs, and its end closes everything.
+    """Dials and accepts a node's encrypted sessions, and keeps one with each peer.
 
-    `on_open` is called for each greeted session that stays, `on_close` when such a session ended. A peer that is not
-    admitted yet gets a session too, but is not listed in `sessions`; the handler decides what it may ask. `on_rival` is
-    called with the old and the new session when a peer's place is taken by one with another boot id, and must end the
-    old one, at once or after a question. `keep` tells whose idle session stays open whatever their number. `worked`
-    remembers the addresses at which nodes answered. `greet` makes our hello (default: the version and a random boot
-    id). `make_session` is called for each connection, either way.
+    Nothing works before `run` has started, and cancelling `run` closes everything. A peer that is not a member yet gets
+    a session too, but is not listed in `sessions`; `handler` decides which requests it may make.
+
+    - `on_open` is called for each session that is kept after the exchange of hellos, and `on_close` when it ends.
+    - `on_rival` is called with the old and the new session when a peer reconnects with another boot id. It must end the
+      old session, at once or after probing it.
+    - `keep` returns whether a node's idle session must stay open even when there are too many sessions.
+    - `worked` records the addresses at which nodes have answered.
+    - `greet` builds our hello. By default, that has the protocol version and a random boot id.
+    - `make_session` creates the session for each dialled or accepted connection.
     """
 
     def __init__(
@@ -122,7 +129,7 @@ class Pool(Server):
         self._memory = BulkMemory()
         self._shut_out_until = float("-inf")
         self.suspension = ""
-        """Why no session opens; empty unless it is suspended."""
+        """The reason that was given to `suspend`; empty while the pool is not suspended."""
         self.sessions: Mapping[NodeId, Session] = MappingProxyType(self._sessions)
         """The session with each admitted peer."""
 
@@ -130,17 +137,19 @@ class Pool(Server):
 
     @property
     def is_shut_out(self) -> bool:
-        """Whether no member talks to this node, and one hung up once it knew who asked, as with a revoked one."""
+        """Whether this node seems to be revoked: it has no session, and a member recently hung up after identifying
+        it.
+        """
         return not self._sessions and loop_time() < self._shut_out_until
 
     def suspend(self, reason: str) -> None:
-        """End all sessions, and open none until `resume`; dials fail with this sentence."""
+        """Abort all sessions, and open none until `resume` is called. Dials fail with `reason` as their message."""
         self.suspension = reason
         for session in list(self._opened_at):
             session.abort()
 
     def resume(self) -> None:
-        """Open sessions again."""
+        """Allow new sessions again after `suspend`."""
         self.suspension = ""
 
     def _check_suspension(self) -> None:
@@ -152,11 +161,13 @@ class Pool(Server):
         return await self._listen(self._transport(address), address, self._accept)
 
     async def dial(self, address: str, *, expect: NodeId | None = None, turn: asyncio.Lock | None = None) -> Session:
-        """Dial an address; return the greeted session with the node that answers.
+        """Dial an address, exchange hellos, and return the session with the node that answers.
 
-        If both nodes dialled at the same time, this may be the other session. Raises `UnreachableError`, `UsageError`,
-        `ProtocolError`, and `NotMemberError` if the other side is not a member or not `expect`. Cancellation leaves
-        nothing open. Of several dials with one `turn`, one at most has a session: it keeps the lock.
+        If both nodes dial at the same time, the other node's session may be returned. Of several dials that share the
+        lock `turn`, at most one succeeds, and it keeps the lock. Cancellation leaves nothing open.
+
+        Raises `NotMemberError` if the other side is not a member, or is not the node in `expect`. Also raises
+        `UnreachableError`, `UsageError` and `ProtocolError`.
         """
         async with self._proven(address, expect) as session:
             turn = turn or asyncio.Lock()
@@ -169,10 +180,11 @@ class Pool(Server):
                 raise
 
     async def meet(self, address: str, *, may_replace: bool = True) -> Session:
-        """Dial an address of an unknown node, as `dial`; if that node is connected by a cheaper one, keep that.
+        """Dial an address without knowing which node is there, and return a session with that node.
 
-        A node that is not admitted yet gets a session, too, in which it may ask for that. Without `may_replace`, any
-        usable session is kept, and so are its long calls.
+        An existing session is kept if it uses a cheaper transport. If `may_replace` is False, any usable session is
+        kept, so that its long calls continue. A node that is not a member yet gets a session too, in which it may ask
+        for admission.
         """
         async with self._proven(address, None, joiners=True) as session, self._greeting(session.peer.node):
             current = self._sessions.get(session.peer.node) if may_replace else self.current(session.peer.node)
@@ -204,13 +216,13 @@ class Pool(Server):
         return stands
 
     async def check(self, address: str, *, expect: NodeId) -> None:
-        """Raise as `dial` unless this node answers at an address; its sessions stay as they are."""
+        """Test that the expected node answers at an address, without affecting its sessions. Raises like `dial`."""
         async with self._proven(address, expect) as session:
             session.abort()
 
     @asynccontextmanager
     async def _proven(self, address: str, expect: NodeId | None, *, joiners: bool = False) -> AsyncIterator[Session]:
-        """Connect, and let the other side prove who it is; an error in the context ends the session."""
+        """Dial an address, and yield the session once the peer is authenticated. An error in the body aborts it."""
         await self._running.wait()
         self._check_suspension()
         transport = self._transport(address)
@@ -239,11 +251,10 @@ class Pool(Server):
         return None if session is None or session.closed or session.retiring else session
 
     async def session(self, node: NodeId, addresses: Sequence[str]) -> Session:
-        """Return the open session with `node`, or a new one by that of `addresses` that answers first.
+        """Return the open session with a node, or dial its addresses and return the first session that succeeds.
 
-        Those at which it answered before are tried after these.
-        Callers that wait for the same node share one attempt, which continues if one of them is cancelled. Raises
-        `UnreachableError` if no address works.
+        Addresses at which the node has answered before are tried after the given ones. Concurrent callers share one
+        attempt, which continues if one of them is cancelled. Raises `UnreachableError` if no address works.
         """
         await self._running.wait()
         if (current := self.current(node)) is not None:
@@ -257,7 +268,10 @@ class Pool(Server):
         return await shielded(dial)
 
     async def redial(self, node: NodeId, addresses: Sequence[str], former: Sequence[str] = ()) -> Session:
-        """Open a session as `dial`, by what answers first; it replaces one. `former` ones are tried last."""
+        """Open a new session with a node by racing its addresses, and replace any existing session.
+
+        The addresses in `former` are tried after the other direct ones.
+        """
         known = [one for one in (*addresses, *former) if self.can_dial(one)]
         ordered = order_addresses(known or addresses, worked=self._worked.last(node), former=former)
         if not ordered:
@@ -272,7 +286,7 @@ class Pool(Server):
     # --- dialling --------------------------------------------------------------------------------
 
     async def _race(self, node: NodeId, addresses: Sequence[str], dial: asyncio.Future[Session]) -> None:
-        """Open a session for all that wait for one."""
+        """Dial a node's addresses, and complete the future `dial`, for which all callers wait, with the outcome."""
         try:
             resolve(dial, await self.redial(node, addresses, self._worked.former(node, addresses)))
         except CapsaError as error:
@@ -309,7 +323,7 @@ class Pool(Server):
         return session.channel
 
     async def _welcome(self, session: Session) -> None:
-        """Serve an accepted connection to its end; without a greeting in time it ends early."""
+        """Serve an accepted connection until it ends. It is aborted if the peer does not send its hello in time."""
         loop = asyncio.get_running_loop()
         alarms = [loop.call_later(HANDSHAKE_TIMEOUT_SECONDS, self._give_up, session)]
         try:
@@ -373,7 +387,7 @@ class Pool(Server):
         return await self._handler(session, message, payload)
 
     def _greeted(self, session: Session, hello: Hello) -> Session:
-        """List the session of a peer that has said hello, and return the one that stays.
+        """Register a session whose peer has sent its hello, and return the session that is kept for that peer.
 
         Raises `RefusedError` if the peer speaks another version of the protocol.
         """
@@ -412,10 +426,10 @@ class Pool(Server):
         return session
 
     def _stands(self, new: Session, current: Session) -> bool:
-        """Whether `new` replaces `current`, a session with the same peer.
+        """Whether a new session should replace the current session with the same peer.
 
-        It does, unless both were dialled at the same time from both sides, and `current` by the lower node id. A peer
-        that dials anew, or has restarted, found the old session dead.
+        It normally should, because a peer only dials again if it has restarted or found the old session dead. If both
+        sides have dialled at the same time, the session that the lower node id has dialled wins.
         """
         assert new.hello is not None and current.hello is not None
         if current.closed or current.retiring or new.dialled == current.dialled or new.hello.boot != current.hello.boot:

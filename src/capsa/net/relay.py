@@ -1,7 +1,8 @@
-"""Pass on connections between two members that cannot connect to each other (capsa.core.peers.relays).
+"""Relay connections between two members that cannot reach each other directly (`capsa.core.peers.relays`).
 
-The relay cannot read them. It keeps at most `PIECES_MAX` pieces for each direction; a piece is answered once the other
-end has read it, so that a slow reader slows down the sender, and fills no memory here.
+The relay cannot decrypt the traffic. It buffers at most `PIECES_MAX` pieces for each direction, and acknowledges a
+piece only once the other end has read it. A slow reader therefore slows down the sender, and does not fill the relay's
+memory.
 """
 
 from __future__ import annotations
@@ -31,11 +32,11 @@ from capsa.net.session import Session
 
 OFFER_SECONDS: Final = 5.0
 PASSED_AT_ONCE: Final = HANDLERS_MAX // 2
-"""Pieces that one node is given at once: it answers other requests beside them, even if it cannot read any."""
+"""The maximum number of relayed pieces in flight to one node, which leaves it handlers for its other requests."""
 
 
 class _Passed:
-    """A connection that is passed on: the sessions with its two ends, and the pieces that came from each."""
+    """A connection that this node relays: the sessions with its two ends, and the pieces in flight from each."""
 
     def __init__(self, opener: Session, target: Session) -> None:
         self.ends = (opener, target)
@@ -46,7 +47,10 @@ class _Passed:
 
 
 class Relay:
-    """Passes on at most `limit` connections at once, half of them for one node; `sessions` are those with members."""
+    """Forwards traffic between other members, for at most `limit` connections, of which one node may open half.
+
+    `sessions` returns this node's current sessions with members.
+    """
 
     def __init__(self, sessions: Callable[[], Mapping[NodeId, Session]], *, limit: int, spawn: Spawn) -> None:
         self._sessions = sessions
@@ -59,7 +63,7 @@ class Relay:
         return len(self._passed)
 
     async def open(self, session: Session, message: OpenRelayed, payload: memoryview) -> Answer:
-        """Connect a member to another one, both of which have a session with this node that no other passes on."""
+        """Handle a member's request for a relayed connection to another member. Both need a direct session with us."""
         number = message.connection
         target = self._sessions().get(NodeId(message.target))
         if not self._limit or is_relayed(session.remote) or number in self._passed:
@@ -82,12 +86,12 @@ class Relay:
         return Pong(), ()
 
     def holds(self, session: Session, number: bytes) -> bool:
-        """Whether this node passes on the connection of this number for that session."""
+        """Whether this node relays the connection with the id `number`, and `session` is one of its ends."""
         passed = self._passed.get(number)
         return passed is not None and session in passed.ends
 
     async def pass_on(self, session: Session, message: Relayed, payload: memoryview) -> Answer:
-        """Pass on bytes, and answer when they were read."""
+        """Forward a piece of a relayed connection to the other end, and reply once that end has read it."""
         number = message.connection
         if not self.holds(session, number):
             raise NotFoundError("The relayed connection is over.")
@@ -108,12 +112,12 @@ class Relay:
         return Pong(), ()
 
     def ended(self, session: Session, message: EndRelayed) -> None:
-        """One end ended a connection: tell the other."""
+        """Handle the notice that one end has closed a relayed connection, and notify the other end."""
         if self.holds(session, message.connection):
             self._end(message.connection, tell=(self._passed[message.connection].other(session),))
 
     def closed(self, session: Session) -> None:
-        """A session ended, and with it the connections that it carried."""
+        """End all relayed connections of a session that has closed, and notify their other ends."""
         for number in [number for number, passed in self._passed.items() if session in passed.ends]:
             self._end(number, tell=(self._passed[number].other(session),))
 

@@ -1,7 +1,6 @@
-"""Connections through a member that passes them on: `relay://RELAY/NODE` (capsa.core.peers.relays).
+"""The transport for `relay://RELAY/NODE`, which reaches a node through another member (`capsa.core.peers.relays`).
 
-A `Transport` over the messages of the sessions that this node has with others. What passes connections on is
-`capsa.net.relay`.
+The bytes travel as messages in this node's session with the relay. `capsa.net.relay` implements the relay's side.
 """
 
 from __future__ import annotations
@@ -34,16 +33,16 @@ from capsa.runtime import Entropy
 
 OPEN_SECONDS: Final = 8.0
 PIECE_SECONDS: Final = 30.0
-"""How long a piece may take after it has left."""
+"""The timeout for the acknowledgement of a relayed piece, counted from when the piece has been sent."""
 _ROOM_SIZES: Final = (32 * 1024, PIECES_MAX * PIECE_SIZE_MAX)
-"""How many unanswered bytes keep the next piece back, on the slowest line and on a fast one."""
+"""The smallest and the largest send window of a relayed connection, in unacknowledged bytes."""
 _FAST_SECONDS: Final = 2.0
-"""A piece that is answered sooner makes room for more."""
+"""The send window grows if a piece is acknowledged within this time."""
 _SLOW_SECONDS: Final = 3.0
-"""And one that takes longer, for less: an answer should not wait behind a long queue."""
+"""The send window is halved if an acknowledgement takes longer than this, so that the queue stays short."""
 
 Spawn: TypeAlias = Callable[[Coroutine[Any, Any, None]], None]
-"""Runs something in a task that has an owner."""
+"""A function that starts a coroutine as a supervised background task."""
 
 
 async def tell_end(session: Session, number: bytes) -> None:
@@ -53,7 +52,7 @@ async def tell_end(session: Session, number: bytes) -> None:
 
 
 class _Piece:
-    """Bytes that came, and the answer that waits until they were read."""
+    """Bytes that have arrived through a relay, and a future that completes once the receiver has read them."""
 
     __slots__ = ("data", "read")
 
@@ -63,7 +62,10 @@ class _Piece:
 
 
 class RelayedConnection:
-    """One end; `begin` connects the receiver. `relay` is the session with the member that passes on the bytes."""
+    """One end of a `Connection` through a relay. `relay` is the session with the member that forwards the bytes.
+
+    Call `begin` to hand the connection to its receiver.
+    """
 
     def __init__(
         self, receiver: Receiver, relay: Session, number: bytes, node: NodeId, spawn: Spawn, on_end: Callable[[], None]
@@ -88,7 +90,7 @@ class RelayedConnection:
         self._reading = False
         self._scheduled = False
         self.closing = False
-        """Whether this side ends it in order."""
+        """Whether this side has called `close`."""
         self._over = False
 
     def begin(self) -> None:
@@ -153,7 +155,7 @@ class RelayedConnection:
         self._close_if_sent()
 
     def _adapt(self, size: int, seconds: float) -> None:
-        """Keep more or less under way, now that a piece of this size took so long."""
+        """Grow or shrink the send window, according to how long the acknowledgement of a piece has taken."""
         least, most = _ROOM_SIZES
         if seconds < _FAST_SECONDS:
             self._room = min(most, self._room + size)
@@ -171,7 +173,7 @@ class RelayedConnection:
     # --- receiving -------------------------------------------------------------------------------
 
     async def take(self, position: int, data: memoryview) -> None:
-        """Take bytes that the relay passed on, in any order; return once they were read."""
+        """Queue received bytes at their stream offset, in any order, and wait until the receiver has read them."""
         known = position < self._received or position in self._pieces
         if known or len(self._pieces) >= PIECES_MAX or not 0 < len(data) <= PIECE_SIZE_MAX:
             error = ProtocolError("A relay passed on bytes that cannot belong to the connection.")
@@ -187,7 +189,7 @@ class RelayedConnection:
             self._loop.call_soon(self._deliver)
 
     def _deliver(self) -> None:
-        """Have the receiver read what came in order; what came early waits."""
+        """Pass the queued pieces to the receiver in stream order, up to the first gap."""
         self._scheduled = False
         while self._reading and not self._over and (piece := self._pieces.pop(self._received, None)) is not None:
             buffer = self._receiver.get_buffer()
@@ -204,7 +206,7 @@ class RelayedConnection:
     # --- the end ---------------------------------------------------------------------------------
 
     def ended(self, error: Exception | None = None) -> None:
-        """Handle the end that the relay reported, or that of the session with it."""
+        """Clean up and notify the receiver after the connection, or the session with its relay, has ended."""
         if self._over:
             return
         self._over = True
@@ -218,17 +220,18 @@ class RelayedConnection:
             self._loop.call_soon(self._receiver.disconnected, error)
 
     def _finish(self, error: Exception | None = None) -> None:
-        """End it from this side."""
+        """End the connection from this side, and notify the relay."""
         if not self._over:
             self._spawn(tell_end(self.relay, self._number))
             self.ended(error)
 
 
 class RelayedTransport:
-    """A `Transport` through the members with which this node has a session, in `sessions`.
+    """A `Transport` that tunnels connections through the members with which this node has a session.
 
-    It listens at `relay://HERE/HERE`, for what any of them passes on. `on_failed` gets the address of a connection
-    that was not made, or that this side did not close: the relay may have changed or held back bytes.
+    Listening at `relay://HERE/HERE`, with this node's id, accepts connections from all relays. `on_failed` is called
+    with the address of each connection that could not be opened, or that this side did not close, because the relay may
+    have changed or withheld bytes.
     """
 
     scheme: Final = SCHEME
@@ -295,30 +298,30 @@ class RelayedTransport:
     # --- called by sessions ----------------------------------------------------------------------
 
     async def offered(self, session: Session, message: OfferRelayed, payload: memoryview) -> Answer:
-        """Accept a connection from `origin`."""
+        """Handle a relay's offer of an incoming connection from the node `message.origin`."""
         if self._accept is None or is_relayed(session.remote) or message.connection in self._connections:
             raise RefusedError("This node does not accept the relayed connection.")
         self._connect(self._accept(), session, message.connection, NodeId(message.origin)).begin()
         return Pong(), ()
 
     def holds(self, session: Session, number: bytes) -> bool:
-        """Whether this node is an end of the connection of this number, which that session carries."""
+        """Whether this node is an end of the relayed connection with the id `number`, and `session` is its relay."""
         connection = self._connections.get(number)
         return connection is not None and connection.relay is session
 
     async def take(self, session: Session, message: Relayed, payload: memoryview) -> Answer:
-        """Take bytes that have come."""
+        """Handle incoming bytes of a relayed connection, and reply once its receiver has read them."""
         if not self.holds(session, message.connection):
             raise NotFoundError("The relayed connection is over.")
         await self._connections[message.connection].take(message.position, payload)
         return Pong(), ()
 
     def ended(self, session: Session, message: EndRelayed) -> None:
-        """The other end, or the relay, ended a connection."""
+        """Handle the notice that the other end, or the relay, has ended a connection."""
         if self.holds(session, message.connection):
             self._connections[message.connection].ended()
 
     def closed(self, session: Session) -> None:
-        """A session ended, and with it what it carried."""
+        """Fail all connections that were relayed through a session that has closed."""
         for connection in [one for one in self._connections.values() if one.relay is session]:
             connection.ended(ConnectionResetError("the connection to the member that passes it on ended"))

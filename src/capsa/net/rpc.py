@@ -18,31 +18,31 @@ from capsa.core.wire.frames import SHORT_SIZE_MAX
 from capsa.errors import CapsaError
 
 REQUESTS_MAX: Final = 256
-"""Requests of one side whose answers have not left yet. One more ends the session, since honest callers wait."""
+"""The maximum number of unanswered requests in one direction. Honest callers wait, so one more ends the session."""
 REQUEST_BYTES_MAX: Final = 16 * 1024 * 1024
-"""Payload of unanswered requests, in bytes; beyond it, reading from the connection pauses."""
+"""The total payload size of unanswered requests above which a session pauses reading from its connection."""
 REPLY_BYTES_MAX: Final = 16 * 1024 * 1024
-"""Replies waiting to be sent, in bytes; beyond it, no further request is handled."""
+"""The total size of unsent replies above which a session starts no further request handler."""
 ANSWER_BYTES_MAX: Final = PAYLOAD_SIZE_MAX
-"""Answers known to be large that a caller has under way, in bytes.
+"""The maximum total size of the large replies that a caller may wait for at once.
 
-That is about what TCP lets be under way, too; more would only wait at the other side, and what is small behind it.
+That is about as much as TCP keeps in flight. More would only queue up at the other side, and delay small replies.
 """
 HANDLERS_MAX: Final = 64
-"""Requests being handled at once; the others wait."""
+"""The maximum number of requests that a session handles concurrently. Further requests wait."""
 
 Answer: TypeAlias = tuple[Message, Sequence[Buffer]]
 
 
 class Reply(Struct, frozen=True):
-    """An answer; the payload is the caller's own memory."""
+    """The reply to a call: a message and its payload, whose buffer the caller may keep."""
 
     body: Message
     payload: memoryview
 
 
 class RequestLimiter:
-    """Limits the requests under way, and their bytes together; others wait in order."""
+    """A first-come, first-served semaphore that limits both the number and the total size of requests in flight."""
 
     def __init__(self, count_max: int = REQUESTS_MAX, size_max: int = REQUEST_BYTES_MAX) -> None:
         self._count_left = count_max
@@ -57,14 +57,17 @@ class RequestLimiter:
         self._size_left -= size
 
     def enter_at_once(self, size: int) -> bool:
-        """Enter if that takes no waiting; return whether it did. If so, `leave` must follow."""
+        """Acquire a slot and `size` bytes without waiting, and return whether that worked.
+
+        If so, call `leave` later.
+        """
         free = not self._waiting and self._fits(size)
         if free:
             self._take(size)
         return free
 
     async def enter(self, size: int) -> None:
-        """Wait until a request of `size` bytes may go; `leave` must follow. Cancellation leaves nothing taken."""
+        """Wait for a slot and `size` bytes, which `leave` must release. If cancelled, nothing is acquired."""
         if self.enter_at_once(size):
             return
         turn: asyncio.Future[None] = asyncio.get_running_loop().create_future()
@@ -81,12 +84,12 @@ class RequestLimiter:
             raise
 
     def leave(self, size: int) -> None:
-        """End a request that still counts with `size`."""
+        """Release a request's slot, and the `size` bytes that it still holds."""
         self._count_left += 1
         self.give_back(size)
 
     def give_back(self, size: int) -> None:
-        """Let a request that is under way count with `size` bytes less."""
+        """Release `size` bytes of a request that is still in flight, but keep its slot."""
         self._size_left += size
         self._admit()
 
@@ -106,7 +109,7 @@ class RequestLimiter:
 
 
 class Gates:
-    """The limits for a caller's requests: one for all, and before it one for large answers."""
+    """The flow control for a session's outgoing calls: one limit on all requests, and one on large expected replies."""
 
     def __init__(self) -> None:
         self._requests = RequestLimiter()
@@ -127,7 +130,7 @@ class Gates:
             raise
 
     def leave(self, size: int, answer_size: int) -> None:
-        """End a request that entered with these sizes."""
+        """Release the capacity that `enter` has acquired with the same sizes."""
         self._requests.leave(size)
         if large := _large(answer_size):
             self._answers.leave(large)
@@ -140,5 +143,5 @@ class Gates:
 
 
 def _large(answer_size: int) -> int:
-    """Return what an answer counts for: nothing if it is short, since it then overtakes large ones."""
+    """Return the bytes that an expected reply counts towards the limit; 0 for a short one, which skips the queue."""
     return min(answer_size, PAYLOAD_SIZE_MAX) if answer_size > SHORT_SIZE_MAX else 0

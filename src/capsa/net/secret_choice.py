@@ -1,8 +1,8 @@
-"""Dial with the network secret that the other side knows, and have both sides go on with the newest.
+"""Choose the network secret for a handshake, and upgrade both sides to the newest secret after a rotation.
 
-A listener answers to any secret that it knows, and hangs up on others. So a dialler begins with the newest one, and
-falls back to older ones. If a session was opened with an old secret though both sides can take a newer one, it serves
-to hand that over, and nothing else; the dialler then begins anew.
+A listener accepts any secret that it knows, and hangs up on others. So a dialler begins with the newest secret, and
+falls back to older ones. If a session was opened with an old secret although both sides can use a newer one, it only
+serves to hand that secret over. The dialler then reconnects.
 """
 
 from __future__ import annotations
@@ -21,16 +21,19 @@ from capsa.net.identity import Authenticator, Standing
 from capsa.net.session import Session
 
 SECRETS_TRIED: Final = 4
-"""Secrets with which an address is dialled at a time; the next dial goes on with the others."""
+"""The maximum number of network secrets that one dial tries. The next dial continues with the remaining ones."""
 _ADDRESSES_MAX: Final = 1024
 
 
 class UnprovenError(LostConnectionError):
-    """What answered at an address hung up before it proved to be a node of this network."""
+    """The other side hung up during the handshake, before it had proved that it belongs to this network."""
 
 
 class SecretChooser:
-    """Chooses secrets, and hands over new ones. `make` returns a session that begins with a secret."""
+    """Finds a network secret that a peer accepts, and exchanges newer secrets with that peer.
+
+    `make` creates an unconnected session whose handshake will use the given secret.
+    """
 
     def __init__(self, authenticator: Authenticator, make: Callable[[bytes], Session]) -> None:
         self._authenticator = authenticator
@@ -39,9 +42,9 @@ class SecretChooser:
         """The secret to begin with at an address, where that is not the newest."""
 
     async def open(self, transport: Transport, address: str) -> Session:
-        """Dial an address; return the session once the other side has proven who it is.
+        """Dial an address with one secret after another, and return the session once the peer is authenticated.
 
-        Raises `UnprovenError` if it hangs up before, whatever secret is tried. Set a deadline.
+        Raises `UnprovenError` if the peer hangs up on each secret that is tried. The caller must set a timeout.
         """
         order = self._order(address)
         for secret in order[:SECRETS_TRIED]:
@@ -78,7 +81,10 @@ class SecretChooser:
                 del self._first[next(iter(self._first))]
 
     def greet(self, session: Session, theirs: Hello, ours: Hello) -> Hello:
-        """Return the answer to a hello: it tells a member that this session serves for a newer secret alone."""
+        """Return our reply to a peer's hello, with the feature `HAS_NEWER` if the session uses an outdated secret.
+
+        Such a session may then only exchange secrets. Raises `NotMemberError` if the secret has expired.
+        """
         match self._standing(session, theirs):
             case Standing.CURRENT:
                 return ours
@@ -92,15 +98,15 @@ class SecretChooser:
         return replace(ours, features=(*ours.features, HAS_NEWER))
 
     def check(self, session: Session, message: Message) -> None:
-        """Raise `NotMemberError` on a request for which a session is not good."""
+        """Raise `NotMemberError` if a session with an outdated secret makes any request but an exchange of secrets."""
         if session.outdated and not isinstance(message, GetSecrets | TakeSecret):
             raise NotMemberError("This session was opened with an old secret of the network.", "Connect again.")
 
     async def renew(self, session: Session, address: str, theirs: Hello, *, seconds: float, last: bool) -> bool:
-        """Whether a session that we dialled has to begin anew; both sides know a secret for that then.
+        """Exchange newer network secrets over a dialled session if needed, and return whether to reconnect.
 
-        Raises `NotMemberError` if no session is possible, as with a member that was revoked since it proved to be one,
-        or if this was the `last` attempt.
+        Raises `NotMemberError` if no session is possible, for example because the peer was revoked since the handshake.
+        It is also raised if another reconnection is needed although `last` is set.
         """
         standing, has_newer = self._standing(session, theirs), HAS_NEWER in theirs.features
         if standing is Standing.ENDED:

@@ -42,9 +42,9 @@ _MESSAGE_SIZES_MAX: Final = (
 _BUFFER_SIZE_MIN: Final = 16 * 1024
 _BUFFER_SIZE_MAX: Final = 256 * 1024
 _BEHIND_SIZE: Final = 8 * 1024
-"""Room behind a record, so that the same read brings the length of the next large one."""
+"""The extra buffer space after a large record, so that the same read also brings the next record's length."""
 FAST_RATE: Final = 16e6
-"""Bytes a second from which on records are large: one of them leaves within 65 ms."""
+"""The send rate, in bytes per second, from which large records are used. One of them then takes at most 65 ms."""
 _MEASURED_SECONDS: Final = 0.25
 _SLOW_SECONDS: Final = 0.25
 """If a write takes longer than this, the next ones are smaller."""
@@ -55,9 +55,11 @@ _LARGE_SIZE: Final = LARGE_PLAINTEXT_SIZE_MAX + 32 * 1024
 
 
 class SecureChannel(Channel):
-    """Noise_XXpsk0 over a connection; `static_private` is the process's key, `ephemeral_private` is used once.
+    """A channel that is authenticated and encrypted with the Noise protocol (pattern XXpsk0).
 
-    An initiator begins with `secret`, by default the newest; a responder takes any that its authenticator knows.
+    `static_private` is the process's key, and `ephemeral_private` must be used only once. An initiator uses `secret` as
+    the pre-shared key, by default the network's newest secret. A responder accepts any secret that its authenticator
+    knows.
     """
 
     def __init__(
@@ -90,7 +92,7 @@ class SecureChannel(Channel):
         self._step = 0
         self._memory = memory
         self._in = memoryview(bytearray(LENGTH_SIZE))
-        """The next handshake message, of which `_end_at` bytes have come."""
+        """The buffer for the next handshake message, of which `_end_at` bytes have arrived."""
         self._end_at = 0
         self._inbound: Inbound | None = None
         self._outbound: Outbound | None = None
@@ -142,7 +144,7 @@ class SecureChannel(Channel):
         self._write(memoryview(len(message).to_bytes(LENGTH_SIZE, "big") + message))
 
     def _handshake_landed(self, handshake: Handshake) -> None:
-        """Read exactly one handshake message, and no byte beyond it."""
+        """Process the next handshake message once it is complete. No byte beyond that message is ever read."""
         if self._end_at < len(self._in):
             return
         if len(self._in) == LENGTH_SIZE:
@@ -187,25 +189,25 @@ class SecureChannel(Channel):
 
 
 class Inbound:
-    """Opens the records that arrive, and hands their plaintext to the reader of frames."""
+    """The receiving half of a secure channel, which decrypts records and passes their plaintext to the frame reader."""
 
     def __init__(self, key: bytes, reader: FrameReader, memory: BulkMemory) -> None:
         self.opener = NoiseOpener(key)
         self.may_switch = True
-        """Whether an empty record announces large ones. It may come before the other side's hello is looked at."""
+        """Whether an empty record switches to large records. That may happen before the peer's hello is processed."""
         self._reader = reader
         self._memory = memory
         self._length_size = LENGTH_SIZE
         self._buffer = self._own = memoryview(bytearray(_BUFFER_SIZE_MIN))
         self._end = 0
-        """The bytes of `_buffer` up to here are the beginning of a record."""
+        """The number of bytes of an incomplete record at the start of `_buffer`."""
 
     def room(self) -> memoryview:
-        """Return where the next bytes are to land."""
+        """Return the buffer into which the next bytes from the connection are to be read."""
         return self._buffer[self._end :]
 
     def landed(self, size: int) -> None:
-        """Take `size` bytes from the start of `room`; `ProtocolError` if they are no records of this session."""
+        """Decrypt the records that `size` newly received bytes complete. Raises `ProtocolError` for invalid records."""
         data, start, end, awaited = self._buffer, 0, self._end + size, 0
         while (body := start + self._length_size) <= end:
             length = int.from_bytes(data[start:body], "big")
@@ -244,18 +246,18 @@ class Inbound:
 
 
 class Outbound:
-    """Seals waiting frames into records, as many for one write as suit the speed of the line.
+    """The sending half of a secure channel, which encrypts queued frames, and adapts its writes to the bandwidth.
 
-    Large writes and records cost less processor time, but a small message waits for the end of a write, and of a frame.
+    Large writes and records cost less CPU time, but a small message has to wait for the current write and frame to end.
     """
 
     def __init__(
         self, key: bytes, writer: FrameWriter, memory: BulkMemory, limited: LimitedConnection | None = None
     ) -> None:
-        """Write no more at once than a `limited` connection takes at that time."""
+        """Set up encryption with `key`. If the connection is throttled, pass it as `limited` to cap the write size."""
         self.sealer = NoiseSealer(key)
         self.may_switch = False
-        """Whether the other side takes large records."""
+        """Whether the other side accepts large records."""
         self._writer = writer
         self._memory = memory
         self._limited = limited
@@ -266,7 +268,7 @@ class Outbound:
         self._wrote_at = 0.0
 
     def next(self, now: float) -> memoryview:
-        """Return what to write next; empty when nothing is pending. `ProtocolError` when the key is used up."""
+        """Return the encrypted records for the next write, if any. Raises `ProtocolError` when the key is used up."""
         if not self._writer.pending:
             return self._own[:0]
         if self._limited is not None and (limit := self._limited.write_size_max) != self._limit:
@@ -281,7 +283,10 @@ class Outbound:
         return data
 
     def left(self, now: float) -> None:
-        """Note that the last write, which had clogged the connection, has left."""
+        """Adapt the write size to the time that the last write took.
+
+        Call this when the connection is writable again.
+        """
         took = now - self._wrote_at
         if took > _SLOW_SECONDS:
             self._size = min(max(self._size // 4, _WRITE_SIZE_MIN), self._size_max)
@@ -302,7 +307,7 @@ class Outbound:
         return self._fill(out, at, LARGE_PLAINTEXT_SIZE_MAX)
 
     def _fill(self, out: memoryview, at: int, plaintext_size_max: int) -> memoryview:
-        """Seal records into `out` from `at` on, while one of the usual size fits; return all that it holds then."""
+        """Encrypt queued frames into `out` from the offset `at`, while a normal record fits; return the filled part."""
         end = len(out) - self.sealer.length_size - TAG_SIZE
         last = end - min(PLAINTEXT_SIZE_MAX, end)
         while at <= last and (plaintext := self._writer.next(min(plaintext_size_max, end - at))):

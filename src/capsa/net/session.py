@@ -33,7 +33,7 @@ from capsa.net.rpc import (
 from capsa.runtime import shielded
 
 LIFETIME_SECONDS: Final = 24 * 3600.0
-"""After this a session is replaced by one with new keys."""
+"""The age at which a session is retired, so that it is replaced by a session with new keys."""
 RETIRE_GRACE_SECONDS: Final = 30.0
 """How long a retired session may take to finish what is under way."""
 _LINGER_SECONDS: Final = 1.0  # requests that are already on their way still get answers
@@ -41,17 +41,19 @@ _LINGER_SECONDS: Final = 1.0  # requests that are already on their way still get
 _log = logging.getLogger(__name__)
 
 Handler: TypeAlias = "Callable[[Session, Message, memoryview], Awaitable[Answer]]"
-"""Answers a request with a message and its payload, or raises. It gets the session, the request and its payload, whose
-memory it may keep. The payload that it returns must stay untouched. The caller gets the same `CapsaError` that it
-raises; other errors are logged, and reach the caller as a plain failure."""
+"""A function that answers a request. It gets the session, the message and its payload, and returns the reply's.
+
+It may keep the request's payload, but must not change the payload that it returns. A `CapsaError` that it raises is
+raised again at the caller. Other errors are logged, and reach the caller as a generic failure.
+"""
 
 MessageHandler: TypeAlias = "Callable[[Session, Any, memoryview], Awaitable[Answer]]"
-"""The same for one type of message."""
+"""A request handler like `Handler`, for one particular type of message."""
 Handlers: TypeAlias = "Mapping[type[Message], MessageHandler]"
 SLOWEST_RATE: Final = 4096
-"""A line counts as stalled below this many bytes a second."""
+"""The transfer rate, in bytes per second, below which a connection counts as stalled."""
 PATIENCE_SECONDS: Final = 300.0
-"""The longest time for bulk data: half of what a command waits for its node, which may wait for others."""
+"""The longest that a timeout is extended for a slow transfer. It is half of a command's timeout for its node."""
 
 
 class _Call:
@@ -77,10 +79,10 @@ class _Request:
 
 
 class MovingDeadline:
-    """Extends a deadline while data moves, until the bulk data has left or arrived: a slow line has long queues."""
+    """A context manager that extends a call's timeout while its bulk data keeps moving over a slow connection."""
 
     def __init__(self, deadline: asyncio.Timeout, seconds: float, moved: Callable[[], int]) -> None:
-        """Extend `deadline` by `seconds` while `moved` grows, the count of bytes in the direction of the bulk data."""
+        """Keep `deadline` about `seconds` ahead while data moves. `moved` returns the bytes transferred so far."""
         self._loop = asyncio.get_running_loop()
         self._deadline = deadline
         self._seconds = seconds
@@ -99,7 +101,10 @@ class MovingDeadline:
             self._timer = None
 
     def left(self) -> None:
-        """Wait only for the answer from now on: the bulk data has left, maybe long after the call was given up."""
+        """Extend the deadline one last time, for the reply, because the request's payload has been sent.
+
+        This does nothing if the call has already ended.
+        """
         if self._timer is not None:
             self._put_off(self._loop.time() + self._seconds)
             self.__exit__()
@@ -119,21 +124,24 @@ class MovingDeadline:
 
 
 class Session:
-    """One session with one peer. Made before its connection: `channel` is the connection's receiver."""
+    """Carries concurrent requests and replies, in both directions, over one connection to a peer.
+
+    A session is created before its connection. Pass its attribute `channel` to the transport as the receiver.
+    """
 
     def __init__(self, channel: Callable[[ChannelOwner], Channel], codec: Codec, handler: Handler) -> None:
         self.channel = channel(self)
         self.hello: Hello | None = None
-        """What the peer said first, where sessions begin with a greeting."""
+        """The peer's hello message; None until it has arrived, or if this kind of session has none."""
         self.dialled = False
         """Whether this side dialled."""
         self.retiring = False
-        """Whether it takes no new work, and ends once idle."""
+        """Whether the session is being phased out: it should get no new calls, and closes once it is idle."""
         self.outdated = False
-        """Whether an old secret of the network opened it, so that it serves only to ask for the newest."""
+        """Whether the session was opened with an old network secret, and so may only exchange newer secrets."""
         loop = asyncio.get_running_loop()
         self.used_at = loop.time()
-        """When a request last passed, either way (`loop.time()`)."""
+        """The event loop's time at which a request was last sent or received."""
         self._loop = loop
         self._codec = codec
         self._handler = handler
@@ -168,25 +176,28 @@ class Session:
 
     @property
     def remote(self) -> str:
-        """Return the other end's address, for people."""
+        """Return the other end's address, for display."""
         return self.channel.remote
 
     @property
     def closed(self) -> bool:
-        """Whether it is over."""
+        """Whether the session has ended."""
         return self._ended.done()
 
     @property
     def idle(self) -> bool:
-        """Whether nothing is under way in either direction."""
+        """Whether no request is outstanding in either direction."""
         return not self._calls and not self._handled
 
     async def opened(self) -> Peer:
-        """Wait for the end of the handshake; raises what ended it. Set a deadline."""
+        """Wait for the handshake, and return the peer's identity or raise the failure.
+
+        The caller must set a timeout.
+        """
         return await shielded(self._opened)
 
     async def wait_closed(self) -> None:
-        """Wait for the end."""
+        """Wait until the session has ended."""
         await shielded(self._ended)
 
     async def call(
@@ -198,16 +209,18 @@ class Session:
         while_moving: bool = False,
         answer_size: int = 0,
     ) -> Reply:
-        """Send a request with its payload (at most `PAYLOAD_SIZE_MAX` bytes); return the answer.
+        """Send a request with a payload of at most `PAYLOAD_SIZE_MAX` bytes, and return the reply.
 
-        Waits while too much is under way. Raises the error that the other side answered with, `DeadlineError` after
-        `timeout` seconds, and `LostConnectionError` when the session ends. After the last two, the request may have
-        been handled or not; the caller decides whether to repeat it. The buffers of `payload` stay untouched until the
-        call returns. Cancellation withdraws a request that has not begun to leave.
+        The call waits while too many requests are in flight. The buffers of `payload` must stay unchanged until it
+        returns. Cancellation withdraws a request whose transmission has not begun.
 
-        `while_moving` extends the deadline while bulk data moves on a slow line (`MovingDeadline`): that of the
-        payload until it has left, or that of the answer to a request without one. `answer_size` is the approximate size
-        of a large answer; smaller calls overtake those that wait for one.
+        Raises the error that the other side has replied with, `DeadlineError` after `timeout` seconds, and
+        `LostConnectionError` when the session ends. After the last two, the request may or may not have been handled,
+        and the caller decides whether to repeat it.
+
+        `while_moving` extends the timeout while the payload is still being sent over a slow connection, or while the
+        reply to a request without a payload is arriving (`MovingDeadline`). `answer_size` is the expected size of a
+        large reply. Calls with small replies overtake those that wait for a large one.
         """
         size = sum(memoryview(part).nbytes for part in payload)
         assert size <= PAYLOAD_SIZE_MAX, size
@@ -224,17 +237,18 @@ class Session:
             raise DeadlineError(f"No answer came within {timeout:g} seconds.") from None
 
     def close(self) -> None:
-        """End in order: what is queued still leaves; unanswered calls fail."""
+        """Close the session after sending the queued messages. Unanswered calls fail."""
         self.channel.close()
 
     def abort(self, error: CapsaError | None = None) -> None:
-        """End now."""
+        """Close the session at once, dropping the queued messages. `error` is reported as the reason."""
         self.channel.abort(error)
 
     def retire(self, *, spare: bool = False) -> None:
-        """Take no new work, and end once idle, after `RETIRE_GRACE_SECONDS` at the latest.
+        """Phase the session out: close it once it is idle, or after `RETIRE_GRACE_SECONDS` at the latest.
 
-        One that retires only as a `spare`, since another replaces it, does not end between two close requests.
+        Set `spare` if the only reason is that another session replaces it. It then stays open while requests follow
+        each other closely.
         """
         self._spare = spare and (self._spare or not self.retiring)
         if not self.retiring and not self.closed:
@@ -347,7 +361,7 @@ class Session:
             del reply  # its error's traceback refers to this frame, and so to the payload
 
     def _forget(self, request: int, outgoing: Outgoing) -> None:
-        """Withdraw a request without a waiting caller; if it has begun to leave, it counts until it is answered."""
+        """Withdraw a cancelled request. If its transmission has begun, it keeps its slot until it is answered."""
         call = self._calls.get(request)
         if call is not None and self.channel.withdraw(outgoing):
             del self._calls[request]
@@ -434,7 +448,7 @@ class Session:
         self.channel.send(answer, lambda: self._replied(number, size))
 
     def _replied(self, number: int, size: int) -> None:
-        """Stop counting a request whose answer has left. This limits peers that ask and never read."""
+        """Stop counting a request once its reply is sent. Counting it until then limits peers that never read."""
         del self._handled[number]
         self._reply_bytes -= size
         self._start_handlers()

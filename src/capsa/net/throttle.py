@@ -1,7 +1,7 @@
-"""Limit what a node sends to and receives from other nodes, over all transports and connections together.
+"""Limit a node's upload and download bandwidth, over all transports and connections together.
 
-A connection sends or reads a small portion, and then waits until that is paid for at the limited rate. Since all share
-one account, busy connections take turns, and one that was idle does not wait.
+After a connection has sent or read a small portion, it pauses for the time that these bytes take at the limited rate.
+All connections share one budget, so busy connections alternate, and a connection that was idle does not wait.
 """
 
 from __future__ import annotations
@@ -13,34 +13,34 @@ from typing import Final
 from capsa.net.base import Connection, Listener, Receiver, ReceiverFactory, Transport
 
 PORTION_SECONDS: Final = 0.05
-"""How long the line is taken by one portion: small messages wait for that of each busy connection."""
+"""The time that one portion takes at the limited rate. Small messages wait for one portion per busy connection."""
 _PORTION_SIZES: Final = (1024, 256 * 1024)
 _BURST_SECONDS: Final = 0.25
-"""How much unused time counts later, so that a busy loop loses none of the rate."""
+"""The maximum credit for unused bandwidth, in seconds, so that a busy event loop still reaches the full rate."""
 
 
 class RateLimit:
-    """The bytes a second that connections share in one direction; 0 is no limit."""
+    """A bandwidth limit in bytes per second that all connections share in one direction. 0 means unlimited."""
 
     def __init__(self, rate: int) -> None:
         self.change(rate)
 
     def change(self, rate: int) -> None:
-        """Go by this rate from now on, in open connections too."""
+        """Set a new rate in bytes per second, which also applies to open connections."""
         self.rate = rate
         self._paid_at = float("-inf")
         smallest, largest = _PORTION_SIZES
         self.portion = min(max(int(rate * PORTION_SECONDS), smallest), largest) if rate else largest
-        """Most bytes to move at once."""
+        """The maximum number of bytes that a connection sends or reads at a time."""
 
     def spend(self, size: int, now: float) -> float:
-        """Count `size` bytes that move `now`; return when they are paid for, and the connection may go on."""
+        """Charge `size` transferred bytes to the limit, and return the time at which the connection may continue."""
         self._paid_at = max(self._paid_at, now - _BURST_SECONDS) + (size / self.rate if self.rate else 0)
         return self._paid_at
 
 
 class LimitedConnection:
-    """A `Connection` to its receiver, and the `Receiver` of the connection that carries its bytes."""
+    """Throttles a connection by standing between it and its receiver, as both a `Receiver` and a `Connection`."""
 
     def __init__(self, receiver: Receiver, upload: RateLimit | None, download: RateLimit | None) -> None:
         self._receiver = receiver
@@ -58,7 +58,7 @@ class LimitedConnection:
 
     @property
     def write_size_max(self) -> int | None:
-        """Return how much to write at once, so that small messages need not wait long; None: as much as usual."""
+        """Return the largest write that does not delay small messages for long; None if uploads are not limited."""
         return self._upload.portion if self._upload is not None and self._upload.rate else None
 
     # --- Connection ------------------------------------------------------------------------------
@@ -133,7 +133,7 @@ class LimitedConnection:
         return bool(self._left) or self._clogged or self._sending is not None
 
     def _send(self, limit: RateLimit) -> None:
-        """Send what is left, until that has to wait."""
+        """Send the rest of the last write in portions, until the rate limit or backpressure requires a pause."""
         while self._left and not self._clogged and self._sending is None:
             portion, self._left = self._left[: limit.portion], self._left[limit.portion :]
             self._clogged = not self._inner.write(portion)
@@ -170,7 +170,7 @@ class LimitedConnection:
 
 
 class LimitedTransport:
-    """A `Transport` whose connections keep to the limits."""
+    """A `Transport` wrapper that applies shared upload and download limits to all its connections."""
 
     def __init__(self, inner: Transport, upload: RateLimit | None, download: RateLimit | None) -> None:
         self._inner = inner
@@ -187,7 +187,7 @@ class LimitedTransport:
 
 
 class _LimitedTransports(Mapping[str, Transport]):
-    """A view of a table of transports. A copy would make the table search for all plug-ins."""
+    """A lazy, throttled view of a table of transports. A copy would make the table search for all plug-ins."""
 
     def __init__(self, inner: Mapping[str, Transport], upload: RateLimit, download: RateLimit | None) -> None:
         self._inner = inner
@@ -206,7 +206,10 @@ class _LimitedTransports(Mapping[str, Transport]):
 def limit_transports(
     transports: Mapping[str, Transport], *, upload: int | RateLimit, download: int
 ) -> Mapping[str, Transport]:
-    """Return transports that together keep to these bytes a second; 0 is no limit. A `RateLimit` may change."""
+    """Wrap transports so that they share upload and download limits, in bytes per second. 0 means unlimited.
+
+    Pass a `RateLimit` as `upload` to be able to change that limit later.
+    """
     if not upload and not download:
         return transports
     limits = (upload if isinstance(upload, RateLimit) else RateLimit(upload), RateLimit(download) if download else None)

@@ -1,4 +1,7 @@
-"""TLS below a transport, for what lies between two nodes: they prove who they are above it, with or without TLS."""
+"""TLS contexts and error messages for the transports that use TLS.
+
+TLS only serves to pass through proxies and firewalls. Nodes always authenticate each other in the layer above it.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +18,7 @@ from capsa.errors import UsageError
 from capsa.platform.machine.network import authority_bundles, stored_authorities
 
 HANDSHAKE_SECONDS: Final = 10.0
-"""How long the other side may take for its part of a TLS handshake, or of its end."""
+"""The timeout for a TLS handshake, and for a TLS shutdown."""
 
 _EXPIRED: Final = ("its certificate has expired", "Renew it on that server. If this computer's clock is wrong, set it.")
 _UNKNOWN: Final = (
@@ -33,7 +36,7 @@ _FAULTS: Final = {
     62: _OTHER_NAME,
     64: _OTHER_NAME,
 }
-"""By OpenSSL's codes (X509_V_ERR_…): what is wrong with a server's certificate, and what to do."""
+"""A description and a hint for each of OpenSSL's certificate verification errors (`X509_V_ERR_*`)."""
 _PHRASES: Final = {
     "not yet valid": _FAULTS[9],
     "has expired": _EXPIRED,
@@ -43,22 +46,22 @@ _PHRASES: Final = {
     "Hostname Verification": _OTHER_NAME,
     "handshake failed": ("TLS failed there", "Check that this port is one for TLS."),
 }
-"""The same, by what libraries with a TLS of their own say."""
+"""A description and a hint for each phrase in the TLS errors of libraries that have their own TLS, such as gRPC."""
 
 
 class TlsFiles(Struct, frozen=True):
-    """Files in PEM format; empty where none is given.
-
-    `certificate` and `key` are shown to those who connect. `authorities` are trusted besides the system's.
-    """
+    """The paths of the PEM files for TLS. A path is empty if that file is not configured."""
 
     certificate: str = ""
+    """The certificate chain that a listener presents to its clients."""
     key: str = ""
+    """The certificate's private key. If it is empty, the key must be in the certificate's file."""
     authorities: str = ""
+    """The certificate authorities that are trusted in addition to those of the system."""
 
 
 def server_context(files: TlsFiles, address: str) -> ssl.SSLContext:
-    """Return how to listen with TLS; raises `UsageError` without a certificate that can be used."""
+    """Return the TLS context for a listener. Raises `UsageError` if there is no usable certificate."""
     if not files.certificate:
         raise UsageError(
             f"{address} needs a certificate.",
@@ -77,9 +80,9 @@ def server_context(files: TlsFiles, address: str) -> ssl.SSLContext:
 
 
 def client_context(files: TlsFiles) -> ssl.SSLContext:
-    """Return how to connect with TLS; raises `UsageError` if the given authorities cannot be read.
+    """Return the TLS context for outgoing connections. Raises `UsageError` if the authorities cannot be read.
 
-    It is the same one until the authorities' files change. The first call may take 0.2 s: call it in a thread.
+    The context is cached until the authorities' files change. The first call may take 0.2 s, so call it in a thread.
     """
     bundle = _other_bundle()
     read = files.authorities, bundle, ssl.get_default_verify_paths().cafile
@@ -87,7 +90,9 @@ def client_context(files: TlsFiles) -> ssl.SSLContext:
 
 
 def _other_bundle() -> str:
-    """Return the system's file of authorities if OpenSSL finds none, and no variable tells it where to look."""
+    """Return the path of the system's CA bundle if OpenSSL finds no authorities by itself; otherwise an empty
+    string.
+    """
     known = ssl.get_default_verify_paths()
     is_set = known.openssl_cafile_env in os.environ or known.openssl_capath_env in os.environ
     if is_set or known.cafile or _hashed(known.capath):
@@ -96,13 +101,16 @@ def _other_bundle() -> str:
 
 
 def _hashed(folder: str | None) -> list[Path]:
-    """Return the authorities in a folder, under the names by which OpenSSL looks for them."""
+    """Return the CA certificates in a folder that have OpenSSL's hashed file names."""
     return sorted(Path(folder).glob("*.[0-9]")) if folder else []
 
 
 @lru_cache(maxsize=4)
 def _client_context(authorities: str, bundle: str, _versions: tuple[object, ...]) -> ssl.SSLContext:
-    """Make a context, which takes 20 ms or more: the system's authorities are read."""
+    """Create and cache a client context, which takes 20 ms or more.
+
+    `_versions` only serves as part of the cache key.
+    """
     context = ssl.create_default_context()
     # The same in every Python. From 3.13 on, the default refuses an authority that plain `openssl req -x509` made.
     context.verify_flags = context.verify_flags & ~ssl.VERIFY_X509_STRICT | ssl.VERIFY_X509_PARTIAL_CHAIN
@@ -121,7 +129,7 @@ def _client_context(authorities: str, bundle: str, _versions: tuple[object, ...]
 
 
 def _version(path: str) -> tuple[int, ...]:
-    """Return what changes along with a file; nothing if there is none."""
+    """Return a fingerprint of a file's metadata that changes with the file; empty if the file does not exist."""
     try:
         status = Path(path).stat()
     except OSError:
@@ -151,7 +159,7 @@ def read_authorities(files: TlsFiles) -> bytes:
 
 
 def explain_text(text: str) -> tuple[str, str] | None:
-    """Return what is wrong with a certificate by the words of such a library, and what to do; None if nothing is."""
+    """Return a description and a hint for a library's error text about TLS; None if it is no known TLS error."""
     return next((fault for phrase, fault in _PHRASES.items() if phrase in text), None)
 
 

@@ -1,4 +1,4 @@
-"""One small HTTP request to a URL that is a secret: no error repeats any part of it. No redirect is followed."""
+"""Send one small HTTP request to a webhook. Its URL is a secret, so no error quotes it. No redirect is followed."""
 
 from __future__ import annotations
 

@@ -1,5 +1,8 @@
-"""Have the router forward a port: find the `gateway`, and ask it by `pcp` (with NAT-PMP) or `upnp`, over a `link`.
+"""Ask the local router to forward a port, by PCP, NAT-PMP or UPnP.
 
-No library does this here. None on PyPI that is kept speaks PCP; miniupnpc lacks wheels for current Pythons, and its
+`gateway` finds the router, `link` exchanges datagrams and HTTP requests with it, `pcp` and `upnp` implement the
+protocols, and `mapping` keeps a port mapping alive.
+
+No library is used. No maintained package on PyPI speaks PCP; miniupnpc lacks wheels for current Pythons, and its
 binding has no pinholes; async-upnp-client takes 14 MB of memory.
 """

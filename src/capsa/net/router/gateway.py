@@ -14,7 +14,10 @@ _ARP_SECONDS: Final = (0.02, 0.2, 0.8)
 
 
 def find_gateway() -> Gateway | None:
-    """Return the present router, as `RouterLink.find`. If the system has forgotten it, it gets an empty datagram."""
+    """Return the router of the default route; None if there is none, or if it cannot be identified.
+
+    If the router is not in the ARP cache, an empty datagram is sent to it, so that the system looks it up.
+    """
     tables = system_tables()
     router, interface = tables.default_route()
     if not router:

@@ -19,7 +19,7 @@ _HTTP_SECONDS: Final = 5.0
 
 
 class SystemRouterLink:
-    """A `RouterLink`."""
+    """A `RouterLink` that talks to the real router through the operating system's sockets."""
 
     def __init__(self, workers: Workers) -> None:
         self._workers = workers
@@ -79,7 +79,10 @@ class SystemRouterLink:
 
 @contextmanager
 def _socket_to(hop: Hop, port: int, kind: socket.SocketKind) -> Iterator[tuple[socket.socket, Any]]:
-    """Yield a socket at the address to be mapped, as routers demand, and the router's; errors become silence."""
+    """Yield a socket that is bound to the local address to be mapped, as routers require, and the router's address.
+
+    Socket errors in the body are raised as the `MappingError` for a router that does not answer.
+    """
     try:
         family, *_, router = socket.getaddrinfo(hop.router, port, type=kind, flags=socket.AI_NUMERICHOST)[0]
         with socket.socket(family, kind) as line:

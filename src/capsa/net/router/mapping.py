@@ -15,13 +15,14 @@ _PROTOCOL_SECONDS: Final = 20.0
 
 
 class PortMapping:
-    """A mapping of one address family. `lease` is the last one granted, which counts while `outcome` is `OPEN`."""
+    """Creates, renews and removes one port mapping at the router, for either IPv4 or IPv6."""
 
     def __init__(self, link: RouterLink) -> None:
         self._link = link
         self._terms: tuple[Hop, bool] | None = None
         self._missed = False
         self.lease: Lease | None = None
+        """The last lease that the router has granted. It is only valid while `outcome` is `OPEN`."""
         self.outcome = Outcome.TRYING
 
     async def refresh(self, request: Request, ipv4: Hop) -> None:

@@ -29,7 +29,7 @@ _PMP_FAILURES: Final = {_UNSUPPORTED_VERSION: Outcome.SILENT, 3: Outcome.NO_ADDR
 
 
 async def map_by_pcp(link: RouterLink, request: Request) -> Lease:
-    """Make or renew a mapping; raises `MappingError`."""
+    """Create or renew a port mapping with PCP. Raises `MappingError`."""
     result, seconds, port, outer = await _ask_pcp(link, request, LEASE_SECONDS)
     ipv4 = outer.ipv4_mapped
     if result or not port or not seconds:
@@ -57,7 +57,7 @@ async def _remove_by_pcp(link: RouterLink, request: Request) -> None:
 
 
 async def _ask_pcp(link: RouterLink, request: Request, seconds: int) -> tuple[int, int, int, IPv6Address]:
-    """Return the result code, the lifetime, and the outer port and address."""
+    """Send a PCP MAP request, and return the result code, the granted lifetime, and the external port and address."""
     hop, subject = request.hop, (request.nonce, _TCP, request.port)
     # No outer address is suggested: miniupnpd refuses one that it no longer has.
     local, outer = map(IPv6Address, (hop.local, "::") if hop.is_ipv6 else (f"::ffff:{hop.local}", "::ffff:0.0.0.0"))
@@ -77,7 +77,7 @@ async def _ask_pcp(link: RouterLink, request: Request, seconds: int) -> tuple[in
 
 
 async def map_by_pmp(link: RouterLink, request: Request) -> Lease:
-    """Make or renew a mapping of IPv4; raises `MappingError`."""
+    """Create or renew an IPv4 port mapping with NAT-PMP. Raises `MappingError`."""
 
     async def ask(data: bytes, size: int) -> bytes:
         def fits(answer: bytes) -> bool:

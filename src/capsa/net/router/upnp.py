@@ -54,7 +54,10 @@ class _Service(Struct, frozen=True):
     path: str
 
     async def call(self, action: str, **arguments: object) -> dict[str, str]:
-        """Return the results of an action; raises `MappingError`. Routers need the arguments in the standard order."""
+        """Invoke a SOAP action, and return its results or raise `MappingError`.
+
+        Pass arguments in the standard order.
+        """
         listed = "".join(f"<{name}>{value}</{name}>" for name, value in arguments.items())
         body = _ENVELOPE.format(action=action, kind=self.kind, arguments=listed).encode()
         headers = {"Content-Type": 'text/xml; charset="utf-8"', "SOAPAction": f'"{self.kind}#{action}"'}
@@ -145,7 +148,7 @@ async def _delete(service: _Service, request: Request) -> None:
 
 
 async def _open_pinhole(service: _Service, request: Request) -> Lease:
-    """Open a pinhole; asking again extends it."""
+    """Open this computer's port in the router's IPv6 firewall. Calling this again extends the lease."""
     inner = {"InternalClient": request.hop.local, "InternalPort": request.port, "Protocol": _TCP}
     found = await service.call("AddPinhole", RemoteHost="", RemotePort=0, **inner, LeaseTime=LEASE_SECONDS)
     if not re.fullmatch("[0-9]{1,5}", number := found.get("UniqueID", "")):

@@ -1,5 +1,5 @@
-"""Transports: ordered bytes, both ways, over whatever carries them. `table` lists them by URL scheme; begin with `tcp`.
+"""The built-in transports, which carry a byte stream over TCP, WebSocket, HTTP, gRPC, QUIC or a Unix socket.
 
-Some share `stream` (asyncio's sockets), `queued` (a library's own streams), `urls` and `proxies`.
-Other packages add `plugins`.
+`table` lists them by URL scheme, and `tcp` is the one to read first. They share `stream` (for asyncio's sockets),
+`queued` (for a library's own streams), `urls` and `proxies`. `plugins` loads the transports of other packages.
 """

@@ -1,7 +1,7 @@
-"""gRPC: `grpc://host:port`, and `grpcs://` through TLS. It passes where services talk to each other.
+"""The gRPC transport, for networks that route gRPC between services: `grpc://host:port`, or `grpcs://` with TLS.
 
-A connection is one call of the method in `node.proto`, on an HTTP/2 connection of its own. The bytes travel in
-messages; how they are cut means nothing.
+A connection is one streaming call of the method in `node.proto`, on an HTTP/2 connection of its own. The boundaries
+between its messages have no meaning.
 """
 
 from __future__ import annotations
@@ -27,11 +27,11 @@ from capsa.net.transports.urls import Url, parse_web_address
 SERVICE: Final = "capsa.v1.Node"
 METHOD: Final = "Connect"
 DATA_SIZE_MAX: Final = 512 * 1024
-"""The most bytes in one message."""
+"""The maximum number of data bytes in one gRPC message."""
 SILENCE_SECONDS: Final = 20.0
-"""Between empty messages: proxies end calls that are silent for a minute, whatever HTTP/2 itself says."""
+"""The interval between empty keep-alive messages. Proxies end calls after a silent minute, despite HTTP/2 pings."""
 _WELCOME: Final = b""
-"""What the listening side says first, so that the other knows that it has reached a node."""
+"""The first message of the listening side, which tells the dialler that it has reached a capsa node."""
 _FIELD: Final = 0x0A  # the first field, of bytes
 _HEAD_SIZE: Final = 4  # of the longest message
 _HEAD_SIZE_MAX: Final = 6  # others may write the length with zeros in front
@@ -162,7 +162,7 @@ def decode(message: bytes) -> memoryview:
 
 
 class _GrpcConnection(QueuedConnection):
-    """One end of a call; `_run` carries its bytes."""
+    """A `Connection` over one end of a bidirectional gRPC streaming call."""
 
     piece_size = DATA_SIZE_MAX
 
@@ -183,7 +183,7 @@ class _GrpcConnection(QueuedConnection):
     # --- the call --------------------------------------------------------------------------------
 
     async def _run(self) -> None:
-        """Carry bytes until either side ends, and tell the receiver."""
+        """Send and receive until either side ends the call, and then notify the receiver."""
         self._alarm = self._loop.call_later(self._silence_seconds, self._break_silence)
         try:
             await self._begin()
@@ -231,22 +231,22 @@ class _GrpcConnection(QueuedConnection):
 
     @abstractmethod
     async def _begin(self) -> None:
-        """Do what comes before the first byte."""
+        """Perform this side's opening step, before any data is sent."""
 
     @abstractmethod
     async def _finish(self) -> None:
-        """End in order, now that all is sent."""
+        """End the call gracefully, after all data has been sent."""
 
 
 class _Accepted(_GrpcConnection):
-    """The end that listens."""
+    """The server's end of a gRPC connection."""
 
     @property
     def is_ending(self) -> bool:
         return self._ended
 
     async def run(self) -> None:
-        """Be the connection until it ends."""
+        """Hand the connection to its receiver, and serve the call until it ends."""
         import grpc
 
         self._receiver.connected(self)
@@ -262,7 +262,7 @@ class _Accepted(_GrpcConnection):
 
 
 class _Dialled(_GrpcConnection):
-    """The end that connects, and its channel."""
+    """The client's end of a gRPC connection, which also owns the gRPC channel."""
 
     def __init__(self, receiver: Receiver, remote: str, channel: Any, call: Any, silence_seconds: float) -> None:
         super().__init__(receiver, remote, call, silence_seconds)
@@ -312,7 +312,7 @@ class _GrpcListener:
 
 
 def _load(address: str) -> Any:
-    """Return the package; `UsageError` if it is not installed."""
+    """Import and return the `grpc` package. Raises `UsageError` if it is not installed."""
     for name, value in _ENVIRONMENT.items():
         os.environ.setdefault(name, value)
     try:
@@ -325,7 +325,10 @@ def _load(address: str) -> Any:
 
 
 def _proxy_options(url: Url) -> list[tuple[str, str | int]]:
-    """Return how to reach an address through the proxy for it; the library would use one for this computer, too."""
+    """Return the gRPC options that select or disable the proxy.
+
+    By default, gRPC would proxy even loopback addresses.
+    """
     proxy = proxy_for(url)
     if proxy is None:
         return [("grpc.enable_http_proxy", 0)]
@@ -334,7 +337,7 @@ def _proxy_options(url: Url) -> list[tuple[str, str | int]]:
 
 
 def _format_peer(peer: str, scheme: str) -> str:
-    """Return the URL of a peer as the library names it, such as `ipv6:%5B::1%5D:80`."""
+    """Convert gRPC's name for a peer, such as `ipv6:%5B::1%5D:80`, to a URL."""
     host, _, port = unquote(peer).partition(":")[2].rpartition(":")
     return format_address((host.strip("[]"), int(port)), scheme) if port.isdecimal() else ""
 
@@ -345,7 +348,7 @@ def _describe(error: Exception) -> str:
 
 
 def _explain(url: Url, code: str, details: str) -> tuple[str, str]:
-    """Return what to say of a call that failed with this status."""
+    """Return the error message and the hint for a dial that has failed with a gRPC status code."""
     if code == "UNIMPLEMENTED":
         reason, hint = "the server there is no node of capsa", "Check the address, and its proxy's settings."
     elif "HTTP/2" in details or "http2" in details:

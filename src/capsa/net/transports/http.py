@@ -1,9 +1,9 @@
-"""HTTP: `http://host:port/path`, and `https://` through TLS. It passes where nothing but web requests does.
+"""The HTTP transport, for networks that allow only web requests: `http://host:port/path`, or `https://` with TLS.
 
-A connection is a row of requests (docs/specifications/protocol.md): those for what the listening side sends are
-answered piece by piece for some seconds each, the others carry up to 512 KiB of what the connecting side sends. So it
-works through web servers that keep requests back until they are complete, and, once that is found out, the same for
-answers.
+A connection consists of many requests (docs/specifications/protocol.md). The dialler downloads by long polling, with
+responses that are streamed for some seconds each, and uploads in requests of up to 512 KiB. This works through web
+servers that buffer whole requests. If a server turns out to buffer responses too, the dialler asks for complete
+responses instead.
 """
 
 from __future__ import annotations
@@ -20,12 +20,12 @@ from capsa.net.transports.tcp import Connect, Listen, listen_at
 from capsa.net.transports.urls import parse_web_address
 
 FIRST_ANSWER_SECONDS: Final = 3.0
-"""How long the beginning of an answer may take before answers are asked for that are complete at once."""
+"""How long to wait for a streamed response to begin, before assuming that a proxy buffers responses."""
 _NAME_SIZE: Final = 16
 
 
 class HttpTransport:
-    """A `Transport` over HTTP; `https` with the given certificates. What lies below is as for WebSocket."""
+    """A `Transport` over HTTP or HTTPS requests. By default, it connects by TCP or through a proxy's tunnel."""
 
     def __init__(
         self,
@@ -64,7 +64,7 @@ class HttpTransport:
 
 
 class _Listener:
-    """A listener that ends what is left of its connections, too."""
+    """A wrapper of the TCP listener whose `close` also calls `on_close`, to end the idle HTTP streams."""
 
     def __init__(self, below: Listener, on_close: Callable[[], None]) -> None:
         self.address = below.address

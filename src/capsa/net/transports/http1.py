@@ -1,8 +1,10 @@
-"""HTTP/1.1 (RFC 9112) as both sides of the `http` transport use it, and proxies. Every part of a message has a limit.
+"""A strict HTTP/1.1 parser (RFC 9112) with size limits, for both sides of the `http` transport and for proxies.
 
-h11 parses and checks each head. It also accepts heads that a web server on the way may read differently, by which
-requests can be smuggled: these are refused here. Bodies do not pass through h11, which copies each byte three times,
-and refuses a space before a chunk's extension: they land in the receiver's buffer.
+h11 parses and checks each message head. It also accepts ambiguous heads that would allow request smuggling, and these
+are refused here. Bodies are read directly into the receiver's buffer, because h11 copies each byte three times, and
+refuses a space before a chunk's extension.
+
+In these modules, a stream is one TCP connection, and a connection is the byte stream that spans many requests.
 """
 
 from __future__ import annotations
@@ -21,41 +23,48 @@ from capsa.errors import ProtocolError
 from capsa.net.base import Connection, Receiver
 
 HEAD_SIZE_MAX: Final = 16 * 1024
-"""The most bytes of the head of a request or an answer, with its empty line."""
+"""The maximum size of an HTTP message's start line and headers, including the empty line after them."""
 _LINE_END: Final = b"\r\n"
 HEAD_END: Final = b"\r\n\r\n"
-"""The end of a head: an empty line."""
+"""The empty line that ends the headers of an HTTP message."""
 FIELD: Final = "Capsa"
-"""The field that tells the requests and answers of nodes from others."""
+"""The name of the HTTP header that marks the requests and responses of capsa nodes."""
 GREETING: Final = b"\n"
-"""The first byte of each answer with a body; it belongs to no data."""
+"""A marker byte at the start of each response body, which is not part of the data."""
 _LENGTH_DIGITS_MAX: Final = 15
 _CHUNK_LINE_MAX: Final = 256
 _CHUNK_LINE: Final = re.compile(rb"([0-9A-Fa-f]{1,8})[ \t]*(;[^\r\n]*)?")
 _HEAD_LINES: Final = re.compile(rb"(?:[!-~][\t -~\x80-\xff]*\r\n)+")
-"""No folded line, bare line feed or control character."""
+"""Matches header lines that have no line folding, bare line feed or control character."""
 _LENGTH: Final = re.compile(rb"\ncontent-length:[^\r]*", re.IGNORECASE)
 _ENDLESS: Final = 1 << 62
 
 
 class Head(NamedTuple):
-    """The head of a request, with `method` and `target`, or of an answer, with `status`. Field names are lower case."""
+    """The parsed start line and headers of an HTTP request or response."""
 
     version: str
     fields: Mapping[str, str]
+    """The headers, by their names in lower case."""
     method: str = ""
+    """The method of a request; empty for a response."""
     target: str = ""
+    """The path and query of a request; empty for a response."""
     status: str = ""
+    """The status code of a response; empty for a request."""
 
     @property
     def ends_stream(self) -> bool:
-        """Whether the sender takes or sends nothing after this message."""
+        """Whether the sender will close the TCP connection after this exchange, instead of keeping it alive."""
         connection = {word.strip() for word in self.fields.get("connection", "").lower().split(",")}
         return "close" in connection or (self.version == "1.0" and "keep-alive" not in connection)
 
 
 def parse_head(data: bytes, *, answer: bool) -> Head:
-    """Return the parts of a head without its empty line; raises `ProtocolError`, also for an answer with status 1xx."""
+    """Parse the start line and headers of a request, or of a response if `answer` is set.
+
+    `data` excludes the final empty line. Raises `ProtocolError` for an invalid head, and for a status of 1xx.
+    """
     parser = h11.Connection(h11.CLIENT if answer else h11.SERVER)
     parser.receive_data(data + HEAD_END)
     event = None
@@ -75,30 +84,31 @@ def parse_head(data: bytes, *, answer: bool) -> Head:
 
 
 class _Part(Enum):
-    """What of a message comes next."""
+    """The parser's state: which part of an HTTP message it expects next."""
 
     HEAD = auto()
     BODY = auto()
     CHUNK_LINE = auto()
     CHUNK_END = auto()
     BODY_END = auto()
-    """The empty line after the last chunk. Fields before it are refused."""
+    """The empty line after the last chunk. Trailer fields are refused."""
 
 
 class MessageStream(ABC):
-    """The receiver of a connection that carries HTTP messages; a subclass takes their parts.
+    """A `Receiver` that parses the HTTP messages of one TCP connection, and passes their parts to a subclass.
 
-    The bytes of a body land in the buffer that `_room` gives. While that is empty, or `_held` is set, little is read.
+    Body bytes are read into the buffer from `_room`. While that buffer is empty, or `_held` is set, parsing pauses and
+    only a small amount is read ahead.
     """
 
     _answers = False
-    """Whether answers come in rather than requests: these may end with the connection."""
+    """Whether the incoming messages are responses, whose bodies may be ended by closing the connection."""
 
     def __init__(self) -> None:
         self.over = False
-        """Whether nothing more is taken."""
+        """Whether the stream has ended, so that further input is ignored."""
         self.clogged = True
-        """Whether nothing should be written now."""
+        """Whether the underlying connection cannot accept a write now."""
         self._stream: Connection
         self._data = bytearray(HEAD_SIZE_MAX)
         self._start = self._end = 0  # of what was read and not taken yet
@@ -117,29 +127,29 @@ class MessageStream(ABC):
 
     @abstractmethod
     def _room(self) -> memoryview:
-        """Return a buffer for the next bytes of the body; empty while it takes none."""
+        """Return a buffer for the next bytes of the body, or an empty buffer to pause reading."""
 
     @abstractmethod
     def _landed(self, size: int) -> None:
-        """Take `size` bytes of the buffer last given."""
+        """Process `size` body bytes that have arrived in the buffer from `_room`."""
 
     @abstractmethod
     def _take_end(self) -> None:
-        """Take the end of a message."""
+        """Handle the end of the current HTTP message."""
 
     @abstractmethod
     def _fail(self, error: ProtocolError) -> None:
         """Handle bytes that are no valid message."""
 
     def write(self, data: bytes) -> None:
-        """Write, or keep the bytes while the stream is clogged: the end of a message cannot wait for its turn."""
+        """Write bytes, or buffer them under backpressure, so that the end of a message can always be written."""
         if self.clogged:
             self._unwritten += data
         else:
             self.clogged = not self._stream.write(memoryview(data))
 
     def close(self) -> None:
-        """End the stream in order, behind all that was written."""
+        """Close the TCP connection once all buffered bytes are written."""
         self.over = self._closing = True
         if not self._unwritten:
             self._stream.close()
@@ -149,7 +159,7 @@ class MessageStream(ABC):
         self._stream.abort()
 
     def read_on(self) -> None:
-        """Take what has come, as far as that goes now; then read more."""
+        """Parse as much of the buffered input as possible, and then pause or resume reading as needed."""
         try:
             while not self._held and not self.over and self._take():
                 pass
@@ -209,7 +219,7 @@ class MessageStream(ABC):
     # --- inside ----------------------------------------------------------------------------------
 
     def _take(self) -> bool:
-        """Take the next part; whether it was there."""
+        """Parse the next part of a message from the buffer, and return whether any progress was made."""
         if self._next is _Part.BODY and not self._left:
             self._next = _Part.CHUNK_END if self._chunked else _Part.HEAD
             if not self._chunked:
@@ -273,7 +283,10 @@ class MessageStream(ABC):
         return _ENDLESS if self._answers and not self._chunked else 0
 
     def _cut(self, end: bytes, size_max: int) -> bytes | None:
-        """Return what stands before `end`, at most `size_max` bytes, and pass over both; None if that has not come."""
+        """Consume the input up to the delimiter `end`, and return the bytes before it; None if it has not arrived.
+
+        Raises `ProtocolError` if more than `size_max` bytes precede the delimiter.
+        """
         at = self._data.find(end, self._start, min(self._end, self._start + size_max + len(end)))
         if at < 0:
             if self._end - self._start >= size_max + len(end):
@@ -285,13 +298,13 @@ class MessageStream(ABC):
 
 
 class HttpConnection(ABC):
-    """A `Connection` that consists of requests and answers, at either side."""
+    """The base class for both ends of a `Connection` that is tunnelled through HTTP requests and responses."""
 
     def __init__(self, remote: str = "", local: str = "") -> None:
         self.remote = remote
         self.local = local
         self.ended = False
-        """Whether nothing more is taken from either side; what was written may still be on its way."""
+        """Whether the connection accepts no more data in either direction. Written data may still be in transit."""
         self.over = False
         self._receiver: Receiver
         self._loop = asyncio.get_running_loop()
@@ -325,7 +338,9 @@ class HttpConnection(ABC):
         self.finish(None)
 
     def room(self) -> memoryview:
-        """Return the receiver's buffer; empty while it takes nothing."""
+        """Return the receiver's buffer for incoming bytes; empty while reading is paused or the connection has
+        ended.
+        """
         return memoryview(b"") if self._paused or self.ended else self._receiver.get_buffer()
 
     def landed(self, size: int) -> None:
@@ -333,12 +348,12 @@ class HttpConnection(ABC):
 
     @abstractmethod
     def flush(self) -> None:
-        """Send what is left, as far as that goes now."""
+        """Send as much of the pending data as is possible now."""
 
     @abstractmethod
     def finish(self, error: Exception | None) -> None:
-        """End now. A repeat does nothing."""
+        """End the connection at once, and report `error` to the receiver. Calling it again does nothing."""
 
     @abstractmethod
     def _resume(self) -> None:
-        """Have the stream that brings data read on."""
+        """Resume reading from the TCP connection that carries the incoming data."""

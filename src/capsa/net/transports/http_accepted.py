@@ -1,4 +1,4 @@
-"""The listening side of `http`: joins the requests that belong to one connection."""
+"""The server side of the `http` transport, which assembles connections from their individual requests."""
 
 from __future__ import annotations
 
@@ -13,15 +13,15 @@ from capsa.net.base import Connection, Receiver, ReceiverFactory
 from capsa.net.transports.http1 import FIELD, GREETING, Head, HttpConnection, MessageStream
 
 ANSWER_SECONDS: Final = 20.0
-"""How long an answer lasts at most: proxies end those that take a minute, or are silent for so long."""
+"""The maximum duration of a long-poll response. Proxies end responses that last, or are silent, for a minute."""
 NEXT_REQUEST_SECONDS: Final = 120.0
-"""How long the other side may take to ask for more once an answer is complete; it must have read all of that before."""
+"""The time that a client has to poll again after a response has ended. It must read the whole response first."""
 RETURN_SECONDS: Final = 5.0
-"""The same after it has ended the stream of that answer: it is likely to be gone."""
+"""The time that a client has to poll again after closing the TCP connection of its last poll. It is probably gone."""
 IDLE_SECONDS: Final = 60.0
-"""How long a stream may be without a request."""
+"""How long a TCP connection may stay open without a request."""
 IDLE_MAX: Final = 256
-"""How many streams may be without a request; beyond that, the oldest ends. Its client connects again."""
+"""The maximum number of idle TCP connections. Beyond it, the oldest is closed, and its client connects again."""
 
 _ORDER: Final = re.compile(r"([0-9a-f]{32}) (receive|fetch|send|end) ([0-9]{1,18})")
 _CHUNK_SIZE_MAX: Final = 1024 * 1024
@@ -37,7 +37,7 @@ _ANSWER: Final = (
 
 
 class Site:
-    """What the streams of a listener share: its connections, and which streams wait for a request."""
+    """The shared state of one HTTP listener: its tunnelled connections, and its idle TCP connections."""
 
     def __init__(self, accept: ReceiverFactory, path: str) -> None:
         self.accept = accept
@@ -47,12 +47,14 @@ class Site:
         self._closed = False
 
     def close(self) -> None:
-        """End the streams that wait for a request once no connection is left, since nothing new is accepted."""
+        """Mark the listener as closed, so that idle TCP connections are aborted once no tunnelled connection is
+        left.
+        """
         self._closed = True
         self._end_idle()
 
     def forget(self, name: str) -> None:
-        """Take the end of a connection."""
+        """Remove a tunnelled connection that has ended."""
         del self.connections[name]
         self._end_idle()
 
@@ -62,7 +64,7 @@ class Site:
                 visit.abort()
 
     def wait(self, visit: Visit) -> None:
-        """Let a stream wait for its next request, for a while."""
+        """Register a TCP connection as idle, and abort it unless a request arrives within `IDLE_SECONDS`."""
         if self._closed and not self.connections:
             visit.abort()
             return
@@ -71,14 +73,17 @@ class Site:
         self._idle[visit] = asyncio.get_running_loop().call_later(IDLE_SECONDS, visit.abort)
 
     def leave(self, visit: Visit) -> None:
-        """Stop the time limit of a stream that waits; a repeat does nothing."""
+        """Cancel the idle timeout of a TCP connection, if it has one."""
         alarm = self._idle.pop(visit, None)
         if alarm is not None:
             alarm.cancel()
 
 
 class Visit(MessageStream):
-    """A stream of requests. Proxies may mix those of several connections on one."""
+    """Serves the HTTP requests of one TCP connection.
+
+    A proxy may mix requests of several tunnelled connections on it.
+    """
 
     def __init__(self, site: Site) -> None:
         super().__init__()
@@ -94,7 +99,7 @@ class Visit(MessageStream):
     # --- answers ---------------------------------------------------------------------------------
 
     def begin_answer(self) -> None:
-        """Begin an answer that is written piece by piece."""
+        """Send the headers of a streamed response."""
         if self._chunks:
             self.write(f"{_ANSWER}Transfer-Encoding: chunked\r\n\r\n1\r\n".encode() + GREETING + b"\r\n")
         else:  # an old proxy, which takes everything up to the end of the stream
@@ -104,23 +109,23 @@ class Visit(MessageStream):
         self.write(b"".join((b"%x\r\n" % len(data), data, b"\r\n")) if self._chunks else bytes(data))
 
     def end_answer(self) -> None:
-        """End an answer that was written piece by piece."""
+        """Finish a streamed response."""
         if self._chunks:
             self.write(b"0\r\n\r\n")
         self._answered()
 
     def answer(self, data: bytes | memoryview) -> None:
-        """Give a complete answer."""
+        """Send a complete response, with `data` as its body."""
         self.write(b"".join((f"{_ANSWER}Content-Length: {len(data) + 1}\r\n\r\n".encode(), GREETING, data)))
         self._answered()
 
     def answer_over(self) -> None:
-        """Say that the connection has ended in order."""
+        """Respond with 410 Gone, which tells the client that the tunnelled connection was closed normally."""
         self.write(_OVER)
         self._answered()
 
     def _answered(self) -> None:
-        """Go on with the next request, which may have come already."""
+        """Continue with the next request after a response, or close the TCP connection if that was its last request."""
         self._connection = None
         if self._last:
             self.close()
@@ -131,7 +136,7 @@ class Visit(MessageStream):
                 asyncio.get_running_loop().call_soon(self.read_on)
 
     def _refuse(self) -> None:
-        """Answer as a web server without such a page."""
+        """Respond with a plain 404, as any web server would, and close the TCP connection."""
         self.write(_NOT_FOUND)
         self.close()
 
@@ -201,7 +206,7 @@ class Visit(MessageStream):
 
 
 class AcceptedHttp(HttpConnection):
-    """The `Connection` of the listening side. It writes while there is a request to answer."""
+    """The server's end of a `Connection` over HTTP. It can only send while the client has a poll request open."""
 
     def __init__(self, forget: Callable[[], object], remote: str, local: str) -> None:
         super().__init__(remote, local)
@@ -213,7 +218,8 @@ class AcceptedHttp(HttpConnection):
         self._written = False  # the other side was sent data
         self._inflow: Visit | None = None  # where data comes from
         self._received = 0
-        self._skipped = 0  # so many bytes come once more
+        # The number of bytes at the start of a repeated upload that were already received.
+        self._skipped = 0
         self._alarm: asyncio.TimerHandle | None = None
 
     def open(self, receiver: Receiver) -> None:
@@ -227,14 +233,19 @@ class AcceptedHttp(HttpConnection):
     # --- out: requests for data, and their answers -----------------------------------------------
 
     def asked(self, visit: Visit, number: int) -> bool:
-        """Whether this is the next request for data; or the first again, since its answer does not get through."""
+        """Whether a poll request has the expected sequence number.
+
+        The client may repeat its first poll if a proxy holds back the response. That response is then aborted.
+        """
         if number == 0 and self._asked == 1 and not self._written and self._answer is not None:
             answer, self._answer, self._asked = self._answer, None, 0
             answer.abort()
         return not self.over and self._answer is None and number == self._asked
 
     def give(self, visit: Visit, *, whole: bool) -> None:
-        """Answer with data from now on."""
+        """Start to answer a poll request with outgoing data: in one complete response if `whole` is set, or
+        streamed.
+        """
         self._asked += 1
         self._forget_answered()
         if self._closing and not self._left:
@@ -288,7 +299,7 @@ class AcceptedHttp(HttpConnection):
     # --- in: requests with data ------------------------------------------------------------------
 
     def sent_from(self, visit: Visit, number: int) -> bool:
-        """Take data from this byte of the stream on; false if some before it is missing."""
+        """Accept an upload request whose body starts at the stream offset `number`; False if that would leave a gap."""
         if self.over or number > self._received:
             return False
         if self._inflow is not None and self._inflow is not visit:
@@ -310,7 +321,7 @@ class AcceptedHttp(HttpConnection):
             super().landed(size)
 
     def taken(self, *, last: bool) -> None:
-        """Take the end of a request with data."""
+        """Handle the end of an upload request. If `last` is set, the client has closed the connection."""
         self._inflow = None
         if last:
             self.finish(None)
@@ -318,7 +329,7 @@ class AcceptedHttp(HttpConnection):
     # --- the end ---------------------------------------------------------------------------------
 
     def lost(self, visit: Visit, error: Exception | None) -> None:
-        """Take the end of a stream with a request under way. The other side repeats only those with data."""
+        """Handle a TCP connection that broke during a request. An upload is retried, but a lost poll is fatal."""
         if visit is self._inflow:
             self._inflow = None
         elif visit is self._answer:

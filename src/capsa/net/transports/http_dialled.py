@@ -1,4 +1,4 @@
-"""The connecting side of `http`: a row of requests for data, and a row of requests with data."""
+"""The client side of the `http` transport, which polls for incoming data and uploads outgoing data."""
 
 from __future__ import annotations
 
@@ -15,17 +15,17 @@ from capsa.net.transports.proxies import explain_status
 from capsa.net.transports.urls import Url
 
 BODY_SIZE_MAX: Final = 512 * 1024
-"""The most bytes in a request: nginx takes a MiB unless told otherwise."""
+"""The maximum size of a request's body. By default, nginx accepts up to 1 MiB."""
 AT_ONCE: Final = 8
-"""How many requests with data may be under way: more than a line of 50 ms and 300 Mbit/s holds."""
+"""The maximum number of pipelined uploads. That is enough to fill a link of 300 Mbit/s with a latency of 50 ms."""
 _TRIES: Final = 3
-"""How often a request is sent, each time on a new stream."""
+"""The maximum number of attempts for a request, each on a new TCP connection."""
 
 Connect = Callable[[Receiver], Awaitable[Connection]]
 
 
 class DialledHttp(HttpConnection):
-    """The `Connection` of the connecting side; its receiver has it once the node has answered."""
+    """The client's end of a `Connection` over HTTP. It is handed to its receiver once the node has responded."""
 
     def __init__(self, receiver: Receiver, url: Url, connect: Connect, name: str) -> None:
         super().__init__()
@@ -40,9 +40,10 @@ class DialledHttp(HttpConnection):
         self._sent = 0
 
     async def open(self, patience: float) -> None:
-        """Wait until the node answers; if that takes longer than `patience`, ask for complete answers.
+        """Send the first poll request, and wait until the node responds. Raises `UnreachableError`.
 
-        Raises `UnreachableError`.
+        If no response begins within `patience` seconds, a proxy seems to buffer it, and complete responses are
+        requested instead of streamed ones.
         """
         try:
             await self._asks.start()
@@ -55,7 +56,7 @@ class DialledHttp(HttpConnection):
             raise
 
     def request(self, order: str, number: int, body: memoryview) -> bytes:
-        """Return a request, ready to be sent."""
+        """Encode an HTTP request. `order` is the operation, and `number` is its sequence number or stream offset."""
         head = (
             f"POST {self.url.path or '/'} HTTP/1.1\r\nHost: {self.url.authority}\r\n"
             f"{FIELD}: {self._name} {order} {number}\r\nContent-Length: {len(body)}\r\n\r\n"
@@ -65,10 +66,10 @@ class DialledHttp(HttpConnection):
     def _resume(self) -> None:
         self._loop.call_soon(self._asks.read_on)
 
-    # --- for the rows ----------------------------------------------------------------------------
+    # --- for the request pipelines ---------------------------------------------------------------
 
     def greeted(self, connection: Connection) -> None:
-        """Take the beginning of an answer: there is a node, and it can be heard."""
+        """Mark the connection as open, and hand it to the receiver, when the node's first response begins."""
         if self._open:
             return
         self.remote, self.local = connection.remote, connection.local
@@ -116,7 +117,7 @@ class DialledHttp(HttpConnection):
 
 
 class RefusedStatusError(Exception):
-    """A proxy or web server answered, or the node has forgotten the connection."""
+    """An unexpected HTTP response has come, from a proxy or web server, or from a node that lost the connection."""
 
     def __init__(self, status: str) -> None:
         super().__init__(explain_status(status)[0])
@@ -124,10 +125,13 @@ class RefusedStatusError(Exception):
 
 
 class _Row(ABC):
-    """Requests in their order, on one stream at a time. If that ends, those without an answer are sent on a new one."""
+    """An ordered pipeline of HTTP requests on one TCP connection.
+
+    If that breaks, unanswered requests are sent again.
+    """
 
     _expected: frozenset[str]
-    """The status of a node's answers."""
+    """The HTTP status codes with which a node responds to this kind of request."""
 
     def __init__(self, end: DialledHttp) -> None:
         self._end = end
@@ -140,15 +144,15 @@ class _Row(ABC):
 
     @abstractmethod
     def room(self) -> memoryview:
-        """Return a buffer for the body of an answer; empty while it takes none."""
+        """Return a buffer for the next bytes of a response's body, or an empty buffer to pause reading."""
 
     @abstractmethod
     def landed(self, size: int) -> None:
-        """Take `size` bytes of that buffer."""
+        """Process `size` bytes of a response's body that have arrived in the buffer from `room`."""
 
     @abstractmethod
     def _go_on(self) -> None:
-        """Send what is next, after an answer."""
+        """Send the next request, if there is one, after a response has ended."""
 
     @abstractmethod
     def _may_repeat(self, stream: _Stream) -> bool:
@@ -174,7 +178,7 @@ class _Row(ABC):
             self._stream.abort()
 
     async def connect(self) -> None:
-        """Connect, and send what has no answer; raises `UnreachableError`."""
+        """Open a TCP connection, and send all unanswered requests on it. Raises `UnreachableError`."""
         stream = _Stream(self)
         await self._end.connect(stream)
         if self._end.over:
@@ -195,18 +199,20 @@ class _Row(ABC):
             self.fail(RefusedStatusError(status))
 
     def take_end(self) -> None:
-        """Take the end of an answer."""
+        """Mark the oldest request as answered, and continue with the next one."""
         self._tries = 0
         self._unanswered.popleft()
         self._go_on()
         self._reconnect()
 
     def writable(self) -> None:
-        """Take that more may be sent now."""
+        """Send more pending data, because the TCP connection can accept writes again."""
         self._end.flush()
 
     def lost(self, stream: _Stream, error: Exception | None) -> None:
-        """Take the end of a stream."""
+        """Handle a closed TCP connection: reconnect and repeat the unanswered requests, or fail if that is not
+        allowed.
+        """
         if stream is not self._stream:
             return
         self._stream = None
@@ -216,19 +222,19 @@ class _Row(ABC):
             self._reconnect()
 
     def leave(self) -> None:
-        """Use another stream from now on: the other side takes no more requests on this one."""
+        """Drop the current TCP connection, because the server accepts no more requests on it."""
         if self._stream is not None:
             self._stream.abort()
             self._stream = None
 
     def fail(self, error: Exception | None) -> None:
-        """Take that requests cannot be sent, or are not answered by the node."""
+        """End the tunnelled connection with an error, because its requests do not reach the node."""
         self._end.finish(error or LostConnectionError("The other side ended the connection."))
 
     # --- inside ----------------------------------------------------------------------------------
 
     def _reconnect(self) -> None:
-        """Connect anew if that is needed, and not under way."""
+        """Start a new TCP connection if requests are waiting, unless one is open or being opened."""
         if self._unanswered and self._stream is None and self._connecting is None and not self._end.over:
             self._connecting = asyncio.get_running_loop().create_task(self._connect())
 
@@ -245,7 +251,7 @@ class _Row(ABC):
 
 
 class Asks(_Row):
-    """Requests for data, one after the other: each answer lasts until the node ends it."""
+    """The long-poll requests that download data, one at a time. Each response lasts until the node ends it."""
 
     _expected = frozenset({"200", "410"})
 
@@ -258,14 +264,15 @@ class Asks(_Row):
         self._greeting = memoryview(bytearray(len(GREETING)))
 
     async def start(self) -> None:
-        """Connect, and ask for the first time."""
+        """Connect, and send the first poll request."""
         self._unanswered.append(self._next())
         await self.connect()
 
     async def start_again(self) -> None:
-        """Ask for complete answers instead.
+        """Repeat the first poll on a new TCP connection, asking for complete responses instead of streamed ones.
 
-        The stream of the first request stays until the node has taken the other: it would end the connection with it.
+        The first TCP connection stays open until the node has accepted the new request. Closing it earlier would make
+        the node end the tunnelled connection.
         """
         self._first, self._stream = self._stream, None
         if self._first is not None:
@@ -324,7 +331,7 @@ class Asks(_Row):
 
 
 class Sends(_Row):
-    """Requests with data, several at once. The other side takes them in their order."""
+    """The pipelined requests that upload data. The server processes them in order."""
 
     _expected = frozenset({"204"})
 
@@ -334,11 +341,11 @@ class Sends(_Row):
 
     @property
     def ready(self) -> bool:
-        """Whether one more may be sent now."""
+        """Whether another upload request may be sent now."""
         return len(self._unanswered) < AT_ONCE and (self._stream is None or not self._stream.clogged)
 
     def finish(self, request: bytes) -> None:
-        """Send the last one."""
+        """Send the final request. The connection ends once that request is answered."""
         self._last = True
         self.send(request)
 
@@ -346,7 +353,7 @@ class Sends(_Row):
         return memoryview(b"")
 
     def landed(self, size: int) -> None:
-        """Take nothing: these answers have no body."""
+        """Do nothing, because the responses to uploads have no body."""
 
     def _go_on(self) -> None:
         if self._last and not self._unanswered:
@@ -359,14 +366,14 @@ class Sends(_Row):
 
 
 class _Stream(MessageStream):
-    """The stream that a row uses now."""
+    """Parses the responses on one TCP connection, and passes them to its request pipeline."""
 
     _answers = True
 
     def __init__(self, row: _Row) -> None:
         super().__init__()
         self.answering = False
-        """Whether a part of an answer has come."""
+        """Whether a response has begun to arrive, and is not complete yet."""
         self._last = False  # the other side takes no more requests on this stream
         self._row = row
 

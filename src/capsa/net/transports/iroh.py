@@ -1,8 +1,10 @@
-"""QUIC by the package `iroh`: `iroh://host:port/key`. It passes where UDP does.
+"""The QUIC transport, built on the package `iroh`, for networks that allow UDP: `iroh://host:port/key`.
 
-The key is the public one of the listening side, in hexadecimal digits; who listens at an address without it learns it
-from `Listener.address`. Each side sends on a stream of its own. No directory is asked for anything, and no relay but
-that of an address which ends with `?relay=URL`: through it, two nodes behind routers find a direct way, or connect.
+The key is the listener's public key in hexadecimal. It may be left out when listening, and `Listener.address` then
+includes it. Each side sends on a unidirectional stream of its own.
+
+No discovery service is contacted. A relay is only used if the address ends with `?relay=URL`. Two nodes behind NAT then
+use the relay to find a direct path, or else to carry their traffic.
 """
 
 from __future__ import annotations
@@ -31,10 +33,10 @@ _READ_SIZE: Final = 256 * 1024
 _HANDSHAKES_MAX: Final = 64
 """Connections that may be in their handshake at once; more are refused."""
 _ABORTED: Final = 1
-"""Tells the other side that we ended out of order; 0 is the end in order."""
+"""The QUIC close code for an aborted connection. A normal close has the code 0."""
 _KEY: Final = re.compile(r"(/[0-9a-f]{64})?", re.ASCII)
 _RELAY_SECONDS: Final = 4.0
-"""How long a relay may take to lead to the other side, before that is tried without it."""
+"""The timeout for connecting through an iroh relay, after which a direct connection is tried."""
 _RELAY_MARK: Final = "?relay="
 _RELAY: Final = re.compile(r"https?://([a-z0-9.-]+|\[[0-9a-f:.]+\])(:[0-9]{1,5})?/?", re.ASCII | re.IGNORECASE)
 ALPN: Final = b"capsa/1"
@@ -53,7 +55,7 @@ class Address(NamedTuple):
 
 
 class IrohTransport:
-    """A `Transport` over QUIC. `secret` (32 bytes) makes the key in its addresses; without it, that is a new one."""
+    """A `Transport` over QUIC. `secret` is the 32-byte private key of its listeners, and is random by default."""
 
     scheme = "iroh"
 
@@ -119,7 +121,7 @@ def parse_address(address: str) -> Address:
 
 
 class _Dialler:
-    """The endpoint from which connections are made that may use a relay, or none; it is there while one of them is."""
+    """A shared, reference-counted iroh endpoint for outgoing connections through one relay, or through none."""
 
     def __init__(self, relay: str) -> None:
         self._relay = relay
@@ -128,9 +130,10 @@ class _Dialler:
         self._changing = asyncio.Lock()
 
     async def connect(self, key: bytes, places: list[str]) -> Any:
-        """Return a connection, after whose end `give_back` must be called, or None if there is none to be had.
+        """Connect to the node with the public `key`, and return the connection; None if that fails.
 
-        A raised error would keep the endpoint's sockets open for as long as the error is referenced.
+        `places` are its socket addresses. Call `give_back` when the connection has ended. A failure is not raised,
+        because the error would keep the endpoint's sockets open for as long as it is referenced.
         """
         import iroh
 
@@ -158,7 +161,7 @@ class _Dialler:
 
 
 class _IrohConnection(QueuedConnection):
-    """One end of a connection; `run` carries its bytes."""
+    """A `Connection` over a pair of unidirectional QUIC streams."""
 
     piece_size = 256 * 1024
 
@@ -177,7 +180,7 @@ class _IrohConnection(QueuedConnection):
     # --- the streams -----------------------------------------------------------------------------
 
     async def run(self) -> None:
-        """Carry bytes until either side ends, and tell the receiver."""
+        """Send and receive until either side closes the connection, and then notify the receiver."""
         try:
             async with asyncio.TaskGroup() as guards:
                 guards.create_task(self._refuse(self._connection.accept_bi))
@@ -233,7 +236,7 @@ class _IrohConnection(QueuedConnection):
 
 
 class _Dialled(_IrohConnection):
-    """The end that connects."""
+    """The client's end of a QUIC connection, which releases the shared endpoint when it ends."""
 
     def __init__(self, receiver: Receiver, remote: str, connection: Any, dialler: _Dialler) -> None:
         super().__init__(receiver, remote, connection)
@@ -301,7 +304,9 @@ class _IrohListener:
 
 
 async def bind(places: list[str], secret: bytes | None, relay: str) -> Any:
-    """Return an endpoint at these addresses, or at any port. It uses this relay, if any, and no directory."""
+    """Create an iroh endpoint at the given socket addresses, or at any port, with an optional relay and no
+    discovery.
+    """
     import iroh
 
     builder = iroh.EndpointBuilder()
@@ -323,9 +328,10 @@ async def resolve(url: Url) -> dict[int, str]:
 
 
 def find_places(port: int, hosts: dict[int, str]) -> tuple[int, list[str]]:
-    """Return the port and all that an endpoint must be told to be at these hosts alone; `OSError` if it cannot be.
+    """Return the port and the socket addresses that make an iroh endpoint listen only on the given hosts.
 
-    The library would not say why, and listens on all interfaces in each family in which it is given no address.
+    Each address is test-bound, and `OSError` is raised on failure, because iroh would not give the reason. An address
+    family without a host gets its loopback address, because iroh would otherwise listen on all of its interfaces.
     """
     places = []
     with ExitStack() as probes:
@@ -353,7 +359,7 @@ def format_place(host: str, port: int) -> str:
 
 
 def load(address: str) -> Any:
-    """Return the package; `UsageError` if it is not installed."""
+    """Import and return the `iroh` package. Raises `UsageError` if it is not installed."""
     # Where RUST_BACKTRACE is set, it would read debug symbols for errors that we expect, and keep them: up to 35 MiB.
     os.environ.setdefault("RUST_LIB_BACKTRACE", "0")
     try:
@@ -365,9 +371,9 @@ def load(address: str) -> Any:
 
 
 def speed_up(binding: Any) -> bool:
-    """Let the package copy what we send at once, not byte by byte in Python, which is 25 times slower.
+    """Patch iroh's Python binding to copy outgoing data with `memmove`, which is 25 times faster than its own loop.
 
-    False, and nothing changed, if its buffers are not those that we know.
+    Returns False, and changes nothing, if the binding's buffers do not have the expected layout.
     """
     builder: Any = getattr(binding, "_UniffiRustBufferBuilder", None)
     fields = getattr(getattr(binding, "_UniffiRustBuffer", None), "_fields_", None)

@@ -1,4 +1,4 @@
-"""Transports that other packages provide. Whatever is wrong with one of them fails only its own scheme."""
+"""Load third-party transports from entry points, and isolate them so that a fault affects only their own scheme."""
 
 from __future__ import annotations
 

@@ -22,23 +22,28 @@ from capsa.net.transports.urls import Url
 
 _KINDS: Final = {"http": "http", "ws": "http", "grpc": "http", "https": "https", "wss": "https", "grpcs": "https"}
 _PORT: Final = 80
-"""Of a proxy whose address has none, as for Python itself."""
+"""The default port of a proxy whose address has none, as in Python's urllib."""
 
 
 class Proxy(Struct, frozen=True):
-    """A proxy, and the variable that names it. Its login is never shown."""
+    """An HTTP proxy that is configured in the environment."""
 
     variable: str
+    """The name of the environment variable that configures the proxy, for error messages."""
     host: str
     port: int
     login: str = ""
+    """The credentials as `user:password`, or an empty string. They are left out of the `repr`."""
 
     def __repr__(self) -> str:
         return f"the proxy {self.host}:{self.port}"
 
 
 def proxy_for(url: Url) -> Proxy | None:
-    """Return the proxy to use for this address: none for this computer. `UnreachableError` if it is malformed."""
+    """Return the proxy for an address; None if none is set, or if the address is a loopback address or exempt.
+
+    Raises `UnreachableError` if the proxy's own address is malformed.
+    """
     from urllib.request import getproxies, proxy_bypass  # here: it takes long to import, and few commands connect
 
     kind = _KINDS[url.scheme]
@@ -72,7 +77,7 @@ async def connect_to_web(url: Url, receiver: Receiver, tls: ssl.SSLContext | Non
 
 
 def explain_status(status: str) -> tuple[str, str]:
-    """Return what an HTTP status that no node sent means, and what to do about it."""
+    """Return a reason and a hint for an HTTP status that came from a web server or proxy instead of a node."""
     if status == "404":
         return "the web server has no node at this path", "Compare the path with the node's, and with its proxy's."
     if status == "413":
@@ -88,7 +93,7 @@ def explain_status(status: str) -> tuple[str, str]:
 
 
 async def open_tunnel(url: Url, proxy: Proxy) -> socket.socket:
-    """Return a socket whose other end is the host and port of the URL."""
+    """Open a CONNECT tunnel through a proxy to the URL's host and port, and return its socket."""
     try:
         tunnel = await _connect(proxy)
     except (OSError, ValueError) as error:  # names that cannot be encoded raise ValueError
@@ -130,7 +135,7 @@ async def _connect(proxy: Proxy) -> socket.socket:
 
 
 async def _ask(tunnel: socket.socket, authority: str, login: str) -> str:
-    """Ask for a tunnel; return the status of the answer."""
+    """Send a CONNECT request to a proxy, and return the status code of its response."""
     from capsa.net.transports.http1 import HEAD_END, HEAD_SIZE_MAX, parse_head  # here, as above
 
     loop = asyncio.get_running_loop()
@@ -168,7 +173,7 @@ def _explain(status: str, proxy: Proxy) -> tuple[str, str]:
 
 
 def _names(entry: str, url: Url) -> bool:
-    """Whether an entry of `NO_PROXY`, in lower case, names this address. No name is looked up for that."""
+    """Whether a lower-case entry of `NO_PROXY` matches an address. No DNS lookup is made."""
     if entry.startswith("[") or entry.count(":") == 1:
         entry = entry.removesuffix(f":{url.port}")
     if entry == "*":

@@ -1,4 +1,4 @@
-"""A connection whose bytes a library takes and gives in pieces of its own; what `grpc` and `iroh` share."""
+"""Adapt a library's asynchronous send and receive calls to the `Connection` interface, for `grpc` and `iroh`."""
 
 from __future__ import annotations
 
@@ -9,15 +9,15 @@ from typing import ClassVar, Final
 from capsa.net.base import Receiver
 
 _UNSENT_MAX: Final = 64 * 1024
-"""Bytes that wait for the library, and do not clog the connection."""
+"""The number of queued outgoing bytes above which `write` signals backpressure."""
 
 
 class QueuedConnection(ABC):
-    """Most of a `Connection`: what is written waits here for the library, and what has come for the receiver."""
+    """The base class of a `Connection` over a library's async stream, which queues writes and paces reads."""
 
     local = ""
     piece_size: ClassVar[int]
-    """The most bytes that the library gets at once."""
+    """The maximum number of bytes in one send call to the library."""
 
     def __init__(self, receiver: Receiver, remote: str) -> None:
         self.remote = remote
@@ -58,7 +58,7 @@ class QueuedConnection(ABC):
 
     @abstractmethod
     async def _send_piece(self, data: memoryview) -> None:
-        """Give the library some bytes; return once it takes more."""
+        """Send bytes through the library, and return once it is ready for more."""
 
     async def _send_written(self) -> None:
         """Send all that is written, until the connection is closed."""
@@ -80,7 +80,7 @@ class QueuedConnection(ABC):
                 self._receiver.writable()
 
     async def _deliver(self, data: memoryview) -> None:
-        """Hand over what has come; return once more may come."""
+        """Copy received bytes into the receiver's buffers, and return once the receiver is ready for more."""
         while data:
             await self._readable.wait()
             if self._ended:

@@ -1,6 +1,6 @@
-"""A connection over an asyncio stream transport; what `tcp` and `unix` share.
+"""Adapt an asyncio stream transport to the `Connection` interface, for `tcp` and `unix`.
 
-It is an `asyncio.BufferedProtocol`: bytes land in the buffer of the receiver, without a copy on the way.
+As an `asyncio.BufferedProtocol`, the adapter reads directly into the receiver's buffer, without a copy.
 """
 
 from __future__ import annotations
@@ -13,11 +13,11 @@ from typing import cast
 from capsa.net.base import Receiver
 
 Describe = Callable[[object], str]
-"""Makes a URL of a socket's name."""
+"""A function that converts a socket address, as `getpeername` returns it, to a URL."""
 
 
 class StreamConnection(asyncio.BufferedProtocol):
-    """A `Connection` and the protocol that feeds its receiver."""
+    """An asyncio protocol that presents any asyncio stream transport as a `Connection` to a `Receiver`."""
 
     def __init__(
         self,
@@ -25,7 +25,11 @@ class StreamConnection(asyncio.BufferedProtocol):
         describe: Describe = lambda name: "",
         prepare: Callable[[asyncio.Transport], None] = lambda transport: None,
     ) -> None:
-        """`describe` gives the values of `remote` and `local`. `prepare` may set socket options."""
+        """Set up the protocol for one connection.
+
+        `describe` converts socket addresses to the URLs in `remote` and `local`. `prepare` is called with the new
+        transport, and may set socket options.
+        """
         self._receiver = receiver
         self._describe = describe
         self._prepare = prepare
@@ -109,7 +113,7 @@ class StreamConnection(asyncio.BufferedProtocol):
 
 
 class StreamListener:
-    """A `Listener` at an address, which `stop` closes."""
+    """A simple `Listener` whose `close` awaits the given function `stop`."""
 
     def __init__(self, address: str, stop: Callable[[], Awaitable[None]]) -> None:
         self.address = address

@@ -1,7 +1,7 @@
-"""The transports between nodes, by URL scheme: the built-in ones, and `plugins`.
+"""The registry of transports by their URL schemes, both built-in ones and `plugins`.
 
-A new built-in one is a module beside `tcp.py`, and a line here. Its module imports the package that it needs only when
-it is used, and says how to install it.
+To add a built-in transport, write a module beside `tcp.py`, and add an entry to `SCHEMES`. The module must import an
+optional package only when it is used, and say how to install it if it is missing.
 """
 
 from __future__ import annotations
@@ -20,21 +20,20 @@ from capsa.net.transports.urls import Url, parse_plugin_address, parse_web_addre
 
 
 class Scheme(NamedTuple):
-    """A URL scheme's transport: how to make it, how to parse its URLs (or raise `UsageError`), and their default port.
-
-    It is made with the node's TLS files and a secret of its device, of which its addresses may show a public key.
-
-    `cost` compares the CPU time of a byte on different transports: of two that work, the cheaper one is used.
-    """
+    """The registry entry of a built-in transport's URL scheme."""
 
     make: Callable[[TlsFiles, bytes], Transport]
+    """Creates the transport from the TLS files and a device secret, whose public key its addresses may show."""
     parse: Callable[[str], Url]
+    """Parses a URL of this scheme, or raises `UsageError`."""
     port: int
+    """The scheme's default port."""
     cost: int = 1
+    """The transport's rank by CPU time per byte. Of two transports that work, the cheaper one is used."""
 
 
 PORT: Final = 4747
-"""Where a node listens, and is dialled, unless its address says otherwise."""
+"""The default port of a node."""
 
 SCHEMES: Final[Mapping[str, Scheme]] = {
     "tcp": Scheme(lambda *_: tcp.TcpTransport(), lambda url: Url("tcp", *tcp.parse_address(url)), PORT, cost=0),
@@ -59,7 +58,7 @@ _RELAY_COST: Final = 100
 
 
 def cost_of(address: str) -> int:
-    """Return the cost of the transport of an address; 0 for schemes that are not in this table."""
+    """Return the rank of an address's transport, where lower is preferred. Plug-ins have 0, and relays the highest."""
     entry = SCHEMES.get(_scheme(address))
     return _RELAY_COST if relays.is_relayed(address) else entry.cost if entry else 0
 
@@ -75,7 +74,10 @@ class TransportTable(Mapping[str, Transport]):
     """
 
     def __init__(self, tls: TlsFiles | None = None, secret: bytes = b"", given: Iterable[Transport] = ()) -> None:
-        """Transports with TLS use these files; those with keys of their own use this secret, or a new one."""
+        """Create the built-in transports, and add those in `given`.
+
+        Transports with a key of their own derive it from `secret`, or use a random key if that is empty.
+        """
         self._ready = {scheme: entry.make(tls or TlsFiles(), secret) for scheme, entry in SCHEMES.items()}
         if not isinstance(given, Iterable):
             raise UsageError("The transports must be given as a list.", "Write transports=[transport].")
@@ -142,6 +144,6 @@ def find_unusable(urls: Iterable[str]) -> list[UsageError]:
 
 
 async def try_listening(url: str, tls: TlsFiles) -> None:
-    """Listen on a URL for a moment; raises as `Transport.listen`."""
+    """Test whether a URL can be listened on, by opening and closing a listener. Raises like `Transport.listen`."""
     table = TransportTable(tls)
     await (await table[parse_url(url, table).scheme].listen(url, Refuser)).close()

@@ -1,4 +1,7 @@
-"""TCP: `tcp://host:port`; an IPv6 address in brackets; `tcp://[::]:port` listens on all interfaces, IPv4 too."""
+"""The TCP transport, for `tcp://host:port`.
+
+An IPv6 address is written in brackets. `tcp://[::]:port` listens on all interfaces, for both IPv6 and IPv4.
+"""
 
 from __future__ import annotations
 
@@ -26,13 +29,13 @@ from capsa.platform.sockets import describe_error, serve_tcp, set_tcp_options, s
 _BACKLOG: Final = 512
 _HAPPY_EYEBALLS_SECONDS: Final = 0.25  # RFC 8305, section 5
 _UNSENT_MAX: Final = 256 * 1024
-"""Bytes queued in the kernel for a slow line: small messages can overtake bulk data only before that queue."""
+"""The default limit on unsent bytes in the kernel, where small messages can no longer overtake bulk data."""
 _UNSENT_SLOW: Final = 32 * 1024
-"""The same while the line is slow."""
+"""The limit on unsent bytes in the kernel while the connection is slow."""
 _UNSENT_FAST: Final = 2 * 1024 * 1024
-"""The same while writes are large, as on a fast line: asyncio copies what the kernel does not take at once."""
+"""The limit on unsent bytes in the kernel while writes are large. asyncio copies what the kernel does not accept."""
 _SLOW_SECONDS: Final = 0.25
-"""A line is slow if the longer queue would take more than this to leave, at the rate at which the last write did."""
+"""A connection counts as slow if `_UNSENT_MAX` bytes would take longer than this at the last write's rate."""
 _WHERE_KNOWN: Final = (
     ("TCP_KEEPIDLE", 30),
     ("TCP_KEEPINTVL", 10),
@@ -42,9 +45,9 @@ _WHERE_KNOWN: Final = (
 )
 
 Listen = Callable[[Url, ReceiverFactory, ssl.SSLContext | None], Awaitable[Listener]]
-"""As `listen_at`: what a transport above TCP uses."""
+"""The signature of `listen_at`, through which the web transports accept TCP connections."""
 Connect = Callable[[Url, Receiver, ssl.SSLContext | None], Awaitable[Connection]]
-"""As `connect_to`."""
+"""The signature of `connect_to`, through which the web transports open TCP connections."""
 
 
 def parse_address(address: str) -> tuple[str, int]:
@@ -60,7 +63,7 @@ def parse_address(address: str) -> tuple[str, int]:
 
 
 def format_address(name: object, scheme: str = "tcp") -> str:
-    """Return the URL of a socket's name as the operating system gives it."""
+    """Convert a socket address, as `getpeername` returns it, to a URL; empty if it has no host and port."""
     if not isinstance(name, tuple) or len(name) < 2:
         return ""
     return str(Url(scheme, str(name[0]).removeprefix("::ffff:"), name[1]))
@@ -75,7 +78,7 @@ def _prepare(transport: asyncio.Transport) -> None:
 
 
 class TcpConnection(StreamConnection):
-    """Keeps less in the kernel's queue while the line is slow, and more while it is fast."""
+    """A TCP `Connection` that adapts the kernel's send queue (`TCP_NOTSENT_LOWAT`) to the connection's speed."""
 
     def __init__(self, receiver: Receiver, describe: Describe) -> None:
         super().__init__(receiver, describe, _prepare)
@@ -130,9 +133,9 @@ async def listen_at(
     *,
     tls_seconds: float = HANDSHAKE_SECONDS,
 ) -> Listener:
-    """Accept TCP connections at the host and port of any transport's URL; raises `RefusedError`.
+    """Accept TCP connections at the host and port of any transport's URL. Raises `RefusedError`.
 
-    With `tls`, a connection has that many seconds for its handshake.
+    If `tls` is given, each connection must complete a TLS handshake within `tls_seconds`.
     """
     describe = functools.partial(format_address, scheme=url.scheme)
 
@@ -185,7 +188,7 @@ async def connect_to(
 
 
 def _is_numeric(host: str) -> bool:
-    """Whether this is an address rather than a name that may have several."""
+    """Whether a host is an IP address, rather than a name that may resolve to several addresses."""
     try:
         ipaddress.ip_address(host)
     except ValueError:
@@ -194,7 +197,7 @@ def _is_numeric(host: str) -> bool:
 
 
 def has_host(address: str) -> bool:
-    """Whether this computer has the IP address in a URL, or may have it: false once it has changed networks."""
+    """Whether the IP address in a URL still belongs to this computer. It is True if that cannot be determined."""
     host = urlsplit(address).hostname or ""
     if not _is_numeric(host) or "%" in host:
         return True
@@ -208,7 +211,7 @@ def has_host(address: str) -> bool:
 
 
 def why_not(error: BaseException) -> str:
-    """Return the system's description of an error: asyncio's repeats the address."""
+    """Return a short reason for a socket error, without the address that asyncio adds to its messages."""
     if isinstance(error, socket.gaierror):
         return error.strerror or str(error)
     if isinstance(error, OSError) and error.errno:
@@ -217,7 +220,7 @@ def why_not(error: BaseException) -> str:
 
 
 class TlsAcceptor:
-    """Accepts connections with TLS for a server without it, and limits those whose handshake is unfinished.
+    """A protocol factory that adds TLS to a plain asyncio server, and limits the number of unfinished handshakes.
 
     asyncio's own server with TLS keeps any number of them, each with a buffer of 256 KiB and a descriptor, until they
     time out.
@@ -230,9 +233,9 @@ class TlsAcceptor:
         context: ssl.SSLContext,
         seconds: float,
     ) -> None:
-        """Hand each connection whose handshake ends within so many seconds to a protocol that `accept` makes.
+        """Set up the factory, with `seconds` as the timeout for a handshake.
 
-        `describe` makes a URL of a socket's name.
+        `accept` creates the protocol above TLS, and `describe` converts a socket address to a URL.
         """
         self.accept = accept
         self.describe = describe
@@ -245,7 +248,7 @@ class TlsAcceptor:
 
 
 class _Accepted(asyncio.Protocol):
-    """A connection until its handshake begins, and its entry in the limiter until that ends."""
+    """A temporary protocol that starts TLS on an accepted socket, and represents it in the handshake limiter."""
 
     def __init__(self, acceptor: TlsAcceptor) -> None:
         self._acceptor = acceptor

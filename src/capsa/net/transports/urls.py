@@ -63,7 +63,7 @@ def parse_plugin_address(address: str) -> Url:
 
 
 def expand_wildcards(addresses: Iterable[str], own_hosts: Callable[[], Sequence[str]]) -> tuple[str, ...]:
-    """Replace the wildcards in listeners' addresses by this computer's hosts. That of IPv4 means no IPv6 hosts."""
+    """Replace each wildcard listening address with this computer's own addresses. `0.0.0.0` yields only IPv4 ones."""
     expanded: list[str] = []
     for address in addresses:
         url = urlsplit(address)

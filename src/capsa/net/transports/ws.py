@@ -1,7 +1,7 @@
-"""WebSocket: `ws://host:port/path`, and `wss://` through TLS. It passes where only a web site would.
+"""The WebSocket transport, for networks that allow only web traffic: `ws://host:port/path`, or `wss://` with TLS.
 
-The bytes travel in binary messages (docs/specifications/protocol.md); how they are cut means nothing. A listener
-without a path accepts any.
+The bytes travel in binary messages (docs/specifications/protocol.md), whose boundaries have no meaning. A listener
+without a path accepts any path.
 """
 
 from __future__ import annotations
@@ -25,13 +25,13 @@ if TYPE_CHECKING:
     from websockets.server import ServerProtocol
 
 MESSAGE_SIZE_MAX: Final = 256 * 1024
-"""The most bytes of one message, in however many fragments."""
+"""The maximum size of one WebSocket message, with all its fragments together."""
 HEAD_SIZE_MAX: Final = 16 * 1024
-"""The most bytes of an HTTP request or answer, up to its empty line."""
+"""The maximum size of the HTTP request or response in a WebSocket handshake."""
 PING_SECONDS: Final = 20.0
-"""Between pings: proxies end connections that are silent for a minute."""
+"""The interval between keep-alive pings. Proxies end connections that are silent for a minute."""
 _READ_SIZES: Final = (16 * 1024, 256 * 1024)
-"""Of the buffer of a connection that idles, and of a busy one."""
+"""The size of the read buffer for an idle connection, and for a busy one."""
 _HEAD_END: Final = b"\r\n\r\n"
 _PARTS_MAX: Final = 16
 _HTTP: Final = b"HTTP/1.1 "
@@ -43,10 +43,7 @@ _library_log.setLevel(logging.WARNING)  # it would log each connection of a stra
 
 
 class WebSocketTransport:
-    """A `Transport` over WebSocket; `wss` with the given certificates.
-
-    Below it is TCP, or the tunnel of a proxy, unless told otherwise.
-    """
+    """A `Transport` over WebSocket, with TLS for `wss`. By default, it connects by TCP or through a proxy's tunnel."""
 
     def __init__(
         self,
@@ -91,7 +88,7 @@ def _check_installed(address: str) -> None:
 
 
 class _WebSocket:
-    """One end of a WebSocket: the receiver of the stream below it, and the connection of the receiver above it."""
+    """One end of a WebSocket. It is a `Receiver` of the TCP connection, and a `Connection` for the layer above."""
 
     remote = ""
     local = ""
@@ -211,7 +208,7 @@ class _WebSocket:
         raise NotImplementedError
 
     def _shake_hands(self, head: bytearray, rest: bytearray) -> bool:
-        """Judge the other side's part of the handshake, and what came behind it; whether the connection is open."""
+        """Process the other side's HTTP handshake, and return whether it succeeded. `rest` is the data after `head`."""
         raise NotImplementedError
 
     # --- out -------------------------------------------------------------------------------------
@@ -226,7 +223,10 @@ class _WebSocket:
             self._write(b"".join(self._protocol.data_to_send()))
 
     def _answer(self) -> None:
-        """Send what the protocol says by itself. On a clogged connection only the latest of it is kept."""
+        """Send the control frames that the library has queued, such as pongs.
+
+        Under backpressure, keep only the latest.
+        """
         said = [data for data in self._protocol.data_to_send() if data]
         if said and self._clogged:
             self._control = said[-1]
@@ -272,7 +272,10 @@ class _WebSocket:
             self._fault = ProtocolError("The other side sent what is no binary message, or too long a one.")
 
     def _deliver(self) -> None:
-        """Hand over what has come, until the receiver pauses; then read on, or end if the other side has."""
+        """Pass queued data to the receiver until it pauses.
+
+        Then resume reading, or close if the other side has closed.
+        """
         while self._incoming and not self._paused and not self._ended:
             data = self._incoming.popleft()
             buffer = self._receiver.get_buffer()
@@ -294,7 +297,10 @@ class _WebSocket:
 
 
 class _Accepted(_WebSocket):
-    """The end that listens. Its receiver has it from the start, so that an endless handshake is ended as any other."""
+    """The server's end of a WebSocket.
+
+    Its receiver is connected before the handshake, so that the receiver's own timeout also ends a stalled handshake.
+    """
 
     def __init__(self, accept: ReceiverFactory, path: str, ping_seconds: float) -> None:
         from websockets.server import ServerProtocol
@@ -314,7 +320,7 @@ class _Accepted(_WebSocket):
             self.abort()
 
     def _shake_hands(self, head: bytearray, rest: bytearray) -> bool:
-        """Accept a WebSocket on our path. Anybody else learns no more than that there is no such page."""
+        """Accept a WebSocket upgrade on our path. Any other request gets a plain 404, which reveals nothing."""
         self._server.receive_data(head)
         requests = self._server.events_received()
         if rest or not requests:
@@ -336,7 +342,7 @@ class _Accepted(_WebSocket):
 
 
 class _Dialled(_WebSocket):
-    """The end that connects; its receiver has it once the handshake is done, and `opened`, too."""
+    """The client's end of a WebSocket. After the handshake, it is handed to its receiver, and `opened` completes."""
 
     def __init__(self, receiver: Receiver, url: Url, ping_seconds: float) -> None:
         from websockets.client import ClientProtocol
