@@ -103,7 +103,7 @@ def test_the_picture_shows_the_packages_of_a_layer(layer: str) -> None:
     box = picture.partition(f'class="name">{layer}<')[2].partition("<rect")[0]
     shown = re.findall(r"\w+", " ".join(re.findall(r'class="parts">([^<]+)', box)))
     packages = {file.parent.name for file in (ROOT / "src" / "capsa" / layer).glob("*/__init__.py")}
-    assert set(shown) == packages - {"keeping"}  # only a forwarding address for nodes of 0.2.0
+    assert set(shown) == packages
 
 
 @pytest.mark.parametrize("message", MESSAGES, ids=lambda message: message.__name__)

@@ -10,7 +10,7 @@ from PyInstaller.utils.hooks import collect_all, collect_submodules, copy_metada
 
 def is_wanted(name: str) -> bool:
     """Leave out what only other Python programs can use."""
-    return not name.startswith(("capsa.testing", "capsa.frontends.fsspec"))
+    return not name.startswith(("capsa.testing", "capsa.frontends.fsspec", "capsa.compat.faces"))
 
 
 data, libraries, modules = [], [], []

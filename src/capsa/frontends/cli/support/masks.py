@@ -44,6 +44,7 @@ _TOKEN_MAX: Final = 40
 _SPEAKING: Final = (
     "api",
     "client",
+    "compat",  # the loggers in older logs have these names
     "core",
     "net",
     "node",
@@ -160,5 +161,5 @@ def vocabulary() -> frozenset[str]:
     for name in _SPEAKING:
         place = package / name
         for file in [place] if place.is_file() else place.rglob("*.py"):
-            texts.append(file.read_text("utf-8"))
+            texts += (file.parent.name, file.read_text("utf-8"))
     return frozenset(word for text in texts for word in _WORD.findall(text.lower()))

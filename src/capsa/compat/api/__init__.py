@@ -1,0 +1,1 @@
+"""The former packages of `capsa.api`."""

@@ -1,0 +1,1 @@
+"""The name of `capsa.api.schedule` in release 0.2.0."""
