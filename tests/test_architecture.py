@@ -12,6 +12,7 @@ import sys
 from collections import Counter
 from collections.abc import Collection, Iterator
 from functools import lru_cache
+from graphlib import TopologicalSorter
 from importlib import import_module
 from importlib.util import find_spec
 from pathlib import Path
@@ -323,6 +324,14 @@ def test_one_module_creates_the_folders_and_files_of_a_data_directory():
 )
 def test_what_creates_a_folder_or_a_file_is_seen(source):
     assert _creations(ast.parse(source))
+
+
+def test_the_scripts_of_the_web_ui_have_no_import_cycle():
+    """Dynamic imports count, too. To break a cycle, pass a function in, or move it to a script of its own."""
+    scripts = (SOURCE / "frontends" / "http" / "page").glob("*.js")
+    imports = {script.name: re.findall(r'"\./([\w-]+\.js)"', script.read_text("utf-8")) for script in scripts}
+    assert "api.js" in imports["main.js"]
+    assert set(TopologicalSorter(imports).static_order()) == set(imports)
 
 
 def test_one_module_parses_xml():

@@ -4,10 +4,14 @@ import { call } from "./api.js";
 import { button, h, sentences } from "./dom.js";
 import { icon } from "./icons.js";
 import { askAboutOthers, enter, form, nameField, remember, typed } from "./making.js";
+import { resetPassphrase } from "./passphrase.js";
 import { checkedField, connected, warning } from "./pasting.js";
 import { showProblem } from "./problems.js";
 import { another, lost, waysBack } from "./returning.js";
 import { otherWays } from "./router.js";
+import { onForgottenPassphrase } from "./unlocking.js";
+
+onForgottenPassphrase(resetPassphrase);
 
 const HOMES = { 2: "2", 3: "3", 4: "4", 5: "5+" };
 const PAGES = { "": choose, "#/disk": withDisk, "#/new": begin, "#/join": join, "#/lost": lost, "#/another": another };

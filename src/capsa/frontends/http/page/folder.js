@@ -14,7 +14,7 @@ import { Picked } from "./picking.js";
 import { removeEntries } from "./removing.js";
 import { restoreEntries } from "./restore.js";
 import { Rows } from "./rows.js";
-import { looksShared, openShared } from "./sharing.js";
+import { looksShared, openShared } from "./received.js";
 import { chooseFiles, chooseFolder } from "./choosing.js";
 import { thumbsShown } from "./thumbs.js";
 import { openViewer } from "./viewer.js";

@@ -8,13 +8,17 @@ import { showHealth } from "./health.js";
 import * as homecoming from "./homecoming.js";
 import { icon } from "./icons.js";
 import * as network from "./network.js";
+import { resetPassphrase } from "./passphrase.js";
 import * as past from "./past.js";
 import { showProblem } from "./problems.js";
 import * as removed from "./removed.js";
 import * as settings from "./settings.js";
 import * as shared from "./shared.js";
+import { onForgottenPassphrase } from "./unlocking.js";
 import { showUploads } from "./uploadpanel.js";
 import * as welcome from "./welcome.js";
+
+onForgottenPassphrase(resetPassphrase);
 
 // Each view has a `title` and an `icon` for the navigation, unless it is `hidden` there, and `show(place, main)`, which
 // fills its own element `main` and may return what ends the view. With `move(place)`, it may go there by itself. One that

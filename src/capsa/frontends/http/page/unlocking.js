@@ -3,6 +3,12 @@
 import { button, h, openDialog } from "./dom.js";
 
 let asking = null;
+let resetPassphrase;
+
+// Set the action behind "I forgot it". Each page passes it in, because it makes requests, and api.js imports this module.
+export function onForgottenPassphrase(reset) {
+  resetPassphrase = reset;
+}
 
 // Resolves when `open(passphrase)` has opened the keys; throws `locked` if the person gives up.
 export function unlock(open, locked) {
@@ -32,7 +38,6 @@ function question(open, locked) {
     };
     const forgotten = async () => {
       try {
-        const { resetPassphrase } = await import("./passphrase.js"); // here, because that module depends on this one
         if (!await resetPassphrase()) return;
         resolve();
         dialog.close();
