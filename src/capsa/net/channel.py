@@ -21,7 +21,8 @@ from capsa.net.memory import BulkMemory
 
 CLOSE_GRACE_SECONDS: Final = 5.0
 """How long closing a channel waits for the queued messages to be sent, before it aborts the connection."""
-_WRITES_A_TURN: Final = 4  # then other tasks of the loop run
+# After this many writes, a channel yields to the other tasks of the event loop.
+_WRITES_A_TURN: Final = 4
 _DIRECT_READ_SIZE_MIN: Final = 16 * 1024
 
 _log = logging.getLogger(__name__)

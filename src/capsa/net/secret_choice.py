@@ -129,7 +129,8 @@ class SecretChooser:
 
     def _standing(self, session: Session, theirs: Hello) -> Standing:
         if not session.peer.admitted:
-            return Standing.CURRENT  # it serves admission, and proves membership in the next one
+            # This session only serves admission. The peer proves its membership in its next session.
+            return Standing.CURRENT
         if not self._authenticator.is_member(session.peer):
             session.retire()
             raise NotMemberError("The other side is no longer a member.")

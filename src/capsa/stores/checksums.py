@@ -1,4 +1,4 @@
-"""Detect silent damage in small files of the data directory whose released formats have no room for a checksum.
+"""Detect silent damage in small files of the data directory whose released formats cannot include a checksum.
 
 Each checksum is a file of its own in the folder `checksums`. An earlier release replaces a file without renewing its
 checksum, and so does a process that dies between the two writes. A checksum therefore applies only to the version of

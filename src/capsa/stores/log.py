@@ -147,7 +147,10 @@ class SegmentLog:
         return self._current.header.number if self._current is not None else None
 
     def resume(self, next_number: int, current: OpenSegment | None) -> None:
-        """Go on after recovery: append to `current`, and number new segments from `next_number`."""
+        """Continue the log after recovery.
+
+        `current` is the segment to append to, and `next_number` the next new one.
+        """
         self._next_number = next_number
         if current is not None:
             self._identify(current)

@@ -86,7 +86,7 @@ class SegmentStore:
     """A `BlockStore` that keeps append-only files (`segments/`) and their index (`index.db`) in a folder of a disk."""
 
     reads_at_once = 1
-    """How many reads a caller with many small ones should have under way."""
+    """The number of small reads that a caller should run concurrently on this kind of store."""
 
     def __init__(
         self,

@@ -48,7 +48,7 @@ class PortMapping:
             except TimeoutError:
                 failures.append(Outcome.SILENT)
         failure = most_telling(failures)
-        # One silence is no reason to withdraw an address: the lease lasts.
+        # A single unanswered renewal does not withdraw the address, because the lease is still valid.
         self._missed = (self.outcome, failure) == (Outcome.OPEN, Outcome.SILENT) and not self._missed
         if not self._missed:
             self.outcome = failure

@@ -82,7 +82,7 @@ async def map_by_upnp(link: RouterLink, request: Request, ipv4: Hop) -> Lease:
             return await (_open_pinhole if request.hop.is_ipv6 else _forward)(service, request)
         except MappingError as error:
             failures.append(error.outcome)
-    # A router also lists lines that are not in use: their lack of an address explains nothing.
+    # A router also lists WAN connections that are not in use, so their lack of an address explains nothing.
     raise MappingError(most_telling([one for one in failures if one is not Outcome.NO_ADDRESS] or failures))
 
 

@@ -101,7 +101,8 @@ class GrpcTransport:
         try:
             port = add(url.authority)
         except RuntimeError as error:
-            await (await listen_at(url, accept)).close()  # which tells the reason
+            # gRPC gives no reason, so a plain TCP listener is tried, which raises a more helpful error.
+            await (await listen_at(url, accept)).close()
             raise RefusedError(f"Cannot listen on {url}.", at_terminal("Choose another with --listen.")) from error
         await server.start()
         return _GrpcListener(server, str(url._replace(port=port)), calls)

@@ -229,7 +229,8 @@ class _IrohConnection(QueuedConnection):
         except iroh.IrohError as error:
             if not self._ended:
                 self._fault = ConnectionResetError(error.message())
-        if not self._ended:  # the other side has: what we wrote is of no use to it
+        # The other side has closed the connection, so it no longer needs our unsent data.
+        if not self._ended:
             self.close()
             self._outgoing.clear()
             self._connection.close(0, b"")

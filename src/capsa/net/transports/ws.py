@@ -110,7 +110,8 @@ class _WebSocket:
         self._paused = False
         self._ended = False  # nothing more is taken from either side
         self._closing = False  # it ends once all is sent
-        self._in_order = False  # it ended so: what the stream says of its own end means nothing then
+        # Whether the WebSocket was closed normally. A later error of the TCP connection is then ignored.
+        self._in_order = False
         self._fault: Exception | None = None
         self._alarm: asyncio.TimerHandle | None = None
 

@@ -50,6 +50,7 @@ class ObjectCompaction:
         self._searched = set[int]()
         """The numbers of the objects that were already searched for intact copies of damaged blocks."""
         self.turn = asyncio.Lock()
+        """The lock that keeps compaction from overlapping with a listing of the bucket, or with a direct upload."""
         self.old: set[int] | None = None
         """The objects that are past the minimum storage duration; None if the service has none."""
 
@@ -122,7 +123,8 @@ class ObjectCompaction:
                 await self._requests.delete(str(stored.name))
                 await self._upkeep.forget(stored.number)
                 freed += gain
-                if self._lease.refusal:  # there may be room for a marker now, and for another process's claims
+                # The freed space may let this process write its marker, but also lets another process write claims.
+                if self._lease.refusal:
                     self._lease.hurry()
                     await self._lease.renew()
             elif stored.number in sought - self._searched and await self._upkeep.spend(stored.name.size, 1):

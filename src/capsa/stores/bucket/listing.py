@@ -49,7 +49,7 @@ _log = logging.getLogger(__name__)
 
 
 class Found(NamedTuple):
-    """An object that is to be put into the table."""
+    """An object that a listing has discovered in the bucket, with its records, ready for the object table."""
 
     name: ObjectName
     stamp: str
@@ -104,7 +104,8 @@ class Listing:
 
     async def _compare(self, page: Sequence[ObjectInfo], after: str, last: str) -> None:
         context, listed = self._context, {one.name: one for one in page if after < one.name <= last}
-        uploading = context.disk.spooled  # first: from there, a segment goes into the table
+        # The spool is read before the table, so a segment that is uploaded meanwhile is seen in at least one of them.
+        uploading = context.disk.spooled
         stamps, before = dict[int, str](), self.objects
         self.objects += len(listed)
         for stored in await context.run(Lane.CARE, context.table.between, after, last):

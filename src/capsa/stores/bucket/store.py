@@ -135,12 +135,12 @@ class BucketStore(SegmentStore):
 
     @property
     def outage(self) -> CapsaError | None:
-        """Return why the bucket cannot even be read, or not be listed after its marker was missing."""
+        """Return the error if the bucket cannot be read, or cannot be listed after a suspected loss; otherwise None."""
         return self._lease.outage or self._lease.alarm.failure
 
     @property
     def read_failure(self) -> CapsaError | None:
-        """Return why some of its objects cannot be read."""
+        """Return the error if some objects keep failing to read although the bucket answers; otherwise None."""
         return self._inspection.failure
 
     @property

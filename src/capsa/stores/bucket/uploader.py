@@ -81,11 +81,11 @@ class Uploader:
 
     @property
     def failure(self) -> CapsaError | None:
-        """Return why nothing reaches the bucket now."""
+        """Return the error that currently prevents uploads; None if they work."""
         return self._lease.outage or self._lease.refusal or next(iter(self._failures.values()), None)
 
     def wake(self, *, retry: bool = False) -> None:
-        """Look at the spool again; with `retry`, cut the pauses of failed uploads short."""
+        """Make the uploader check the spool again. If `retry` is set, failed uploads are retried at once."""
         self._written.set()
         if retry:
             _pulse(self._retry)
