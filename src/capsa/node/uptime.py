@@ -18,43 +18,43 @@ _KEY: Final = "habits"
 _SIZE_MAX: Final = 1024 * 1024
 _LOOK_SECONDS_MAX: Final = 300.0
 _LOOK_SECONDS_MIN: Final = 2.0
-"""Each look writes to the disk."""
+"""The shortest interval between uptime samples, because each sample writes to the disk."""
 _LOOKS: Final = 144
-"""Looks within `repair_after`, where that makes them more frequent."""
+"""The number of uptime samples per `repair_after` period, within the limits on the sampling interval."""
 _BRIEF_LOOKS: Final = 4
 _LONG_LOOKS: Final = 2016
-"""A week: a node that leaves more often is none to rely on while others are away."""
+"""How many sampling intervals, normally a week, a node must usually stay online to count as always on."""
 
 
 class _Kept(Struct, frozen=True, array_like=True):
-    """What is kept over a restart, and when it was (Unix time)."""
+    """The saved uptime statistics of all nodes, and the Unix time at which they were saved."""
 
     at: float = 0.0
     uptime: tuple[tuple[NodeId, Uptime], ...] = ()
 
 
 class UptimeHistory(Component):
-    """When nodes come and go."""
+    """Learns how long each node usually stays online and offline, to predict which nodes will be available."""
 
     def __init__(self, context: NodeContext, peers: PeerStack) -> None:
         super().__init__(context)
         self._peers = peers
         self.every_s = min(_LOOK_SECONDS_MAX, max(_LOOK_SECONDS_MIN, self._timing.repair_after / _LOOKS))
-        """Between looks."""
+        """The interval between uptime samples, in seconds."""
         self._brief_s = _BRIEF_LOOKS * self.every_s
         self._of: dict[NodeId, Uptime] = {}
         self._looked_at = loop_time()
         self._clock_showed = self._clock.now()
 
     async def open(self) -> None:
-        """Recall what was observed before this node was away."""
+        """Load the saved uptime statistics, and count the time since then as this node's downtime."""
         kept = await self._load_value(_KEY, _Kept, size_max=_SIZE_MAX) or _Kept()
         self._of = dict(kept.uptime)
         if kept.at:
             self._note(self._config.node, self._clock.now() - kept.at, up=False)
 
     async def observe(self) -> None:
-        """Note who has been there since the last look, durably."""
+        """Sample which nodes are online, and update and save the uptime statistics."""
         now, shown = loop_time(), self._clock.now()
         passed, by_clock = now - self._looked_at, shown - self._clock_showed
         self._looked_at, self._clock_showed = now, shown
@@ -73,7 +73,9 @@ class UptimeHistory(Component):
         await self._save_value(_KEY, _Kept(shown, tuple(self._of.items())))
 
     def back_late(self) -> set[NodeId]:
-        """Return the nodes whose copies count though they are away, and that will be back after this one has left."""
+        """Return the offline nodes whose copies still count, but that will probably return only after this node
+        stops.
+        """
         liveness = self._peers.liveness
         absences, me = self._peers.members.table.absences(), self._uptime(self._config.node)
         repair_after = self._timing.repair_after
@@ -86,7 +88,7 @@ class UptimeHistory(Component):
         }
 
     def stays(self, node: NodeId) -> bool:
-        """Whether a node does not leave each night; one of which little is known does not."""
+        """Whether a node usually stays online for long periods. A node with little history is assumed to."""
         return not self._uptime(node).leaves_within(_LONG_LOOKS * self.every_s)
 
     def _uptime(self, node: NodeId) -> Uptime:

@@ -241,7 +241,7 @@ class Members(Component):
         return any(Fold.giving_up(head) in self._folds.of(heads) for head in heads)
 
     def folds(self) -> tuple[Fold, ...]:
-        """Return what this home's catalog has merged of the catalogs that are read beside it."""
+        """Return how much of each of the owner's other catalogs has been merged into this node's catalog."""
         return self._folds.of(self.own_heads())
 
     def revoked(self) -> list[NodeId]:

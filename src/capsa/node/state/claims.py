@@ -1,24 +1,25 @@
-"""Track each claim of this home from the put that opens it until every node has its release.
+"""Track each of this node's claims, from the put that opens it until every node has received its release.
 
-| a claim becomes | from | by |
+| a claim becomes | from | through |
 |---|---|---|
 | open | | `open`: a put begins |
-| kept | open, stale | `publish` of a catalog that names it; `keep` |
+| kept | open, stale | `publish` of a catalog that refers to it; `keep` |
 | stale | open | `forget`, `suspend`, `give_up`, or a later `open` of the same put |
 | stale | kept | `replace`: another claim takes its place |
-| due | open, stale | `hand_out`; `take_due`, once it is old and its successor complete. No catalog can name it now |
-| an old page | kept | `publish` of a catalog that does without it; `check_pages` says when it can be released |
-| withheld | kept, due, an old page | `publish` of a catalog, with which a command hands in its release |
-| released | any | `release`; `end`, if another device of the owner did it |
+| due | open, stale | `hand_out`; `take_due`, once it is old and its replacement has all its copies |
+| an old page | kept | `publish` of a catalog without that page; `check_pages` says when it can be released |
+| withheld | kept, due, an old page | `publish` of a catalog, together with the claim's signed release |
+| released | any | `release`; `end`, if another device of the owner released it |
 | forgotten | released | `release_sent`, once each node has confirmed the release |
 
-Open claims are in the table `puts`, stale and due ones in `stale` (due since -1), old pages in `replaced_pages`,
-withheld releases in `withheld` and others in `releases`; a claim that is kept is in none. How many copies it has is
-independent of this: see `capsa.node.state.copies`, whose table `short` is read here.
+No catalog may refer to a claim once it is due. Open claims are in the table `puts`, stale and due ones in `stale` (due
+ones with the time -1), old pages in `replaced_pages`, withheld releases in `withheld`, and other releases in
+`releases`. A kept claim is in none of these. A claim's number of copies is independent of its state: see
+`capsa.node.state.copies`, whose table `short` is read here.
 
-A catalog's head is *complete* once every page of its tree had all copies that are wanted. Where the newest tree cannot
-be had, others read that of the newest complete head: what that one needs is kept until a later head is complete. What
-only incomplete heads needed is kept until a later tree is on other nodes, unless no other node has it anyway.
+A catalog head is *complete* once every page of its tree has had all wanted copies. If the newest tree is unavailable,
+readers fall back to the newest complete head, so that head's pages are kept until a later head is complete. Pages that
+only incomplete heads used are kept until a later tree is on other nodes, unless no other node has them anyway.
 """
 
 from __future__ import annotations

@@ -42,7 +42,10 @@ class OffloadedClaims:
         self.database = database
         self._copies = copies
         self.drops_local_copies = False
-        """Whether any claim may be shed, or wait for that: homes without one are spared the queries."""
+        """Whether any claim may have dropped its local copy, or be waiting to.
+
+        If not, the related queries are skipped.
+        """
 
     def open(self) -> None:
         """Check whether any claim is stored without a local copy. Call this once the tables exist."""

@@ -1,7 +1,7 @@
-"""Garbage collection: bin unclaimed blocks, delete them when their days there are over, and compact the store.
+"""Garbage collection: move unclaimed blocks to the bin, delete them when they expire, and compact the store.
 
-When this is allowed is decided in `capsa.core.store.collection`; that nothing which is kept is touched, the store
-itself sees to, at the moment of each step.
+`capsa.core.store.collection` decides when this is allowed. At each step, the store itself ensures that no claimed block
+is touched.
 """
 
 from __future__ import annotations
@@ -31,15 +31,15 @@ from capsa.runtime import concurrently, loop_time
 from capsa.stores.base import COLLECTED_MAX, BlockStore
 
 FIRST_SECONDS: Final = 300.0
-"""From the start to the first round: by then members have been met."""
+"""The delay from the node's start to the first garbage collection, which gives it time to contact its peers."""
 GATHER_SECONDS: Final = 5.0
-"""How long further releases are waited for when one has come."""
+"""How long garbage collection waits after a release, so that it handles further releases in the same run."""
 EMPTYING_SECONDS: Final = 300.0
-"""Within which a command that empties the bin is answered, though more may be left to do."""
+"""The time limit for one request to empty the bin. After it, the node replies even if work remains."""
 _AT_ONCE: Final = 1024
-"""Blocks a step: puts and claims go on between two."""
+"""The number of blocks collected in one step. Puts and claims can proceed between the steps."""
 _IN_VAIN_MAX: Final = 3
-"""How often blocks are asked for anew when some of each step were put or claimed meanwhile."""
+"""How many passes in a row may make no progress, because of concurrent puts or claims, before collection stops."""
 _ACTIVE_MANY: Final = 8192
 _UNCONFIRMED: Final = "unconfirmed binning"
 _UNCONFIRMED_SIZE_MAX: Final = 4096
@@ -73,7 +73,7 @@ class ActivePuts(Component):
         return frozenset[ClaimId]().union(*self._by_session.values())
 
     async def forget_recorded(self, session: Session) -> None:
-        """Forget a command's puts that are recorded, once they are many: it may put millions of files."""
+        """Drop a command's finished puts from memory once there are many, because it may store millions of files."""
         active = self._by_session[session]
         if len(active) > _ACTIVE_MANY:
             known = frozenset(active)
@@ -89,7 +89,7 @@ class ActivePuts(Component):
 
 
 class Collector(Component):
-    """Collects from time to time, and soon after the store has kept a release."""
+    """The garbage collector of the block store. It runs periodically, and shortly after a claim is released."""
 
     def __init__(
         self, context: NodeContext, peers: PeerStack, active: ActivePuts, former_members: FormerMemberClaims
@@ -102,13 +102,13 @@ class Collector(Component):
         self._active = active
         self._former_members = former_members
         self.longest_target_bin: Callable[[], float] = lambda: 0.0
-        """Returns the seconds for which a target keeps removed data, at most. Old heads are needed to restore it."""
+        """Returns the longest bin period of any target, in seconds. Old catalog heads must be kept that long."""
         self._collecting = asyncio.Lock()
         self._compactor = PeriodicWorker(self.compact_all, pause=None, log=_log, failure="compaction postponed")
         self._compacting = asyncio.Lock()
         self._unconfirmed: Unconfirmed | None = None
         self._hindered_by = ""
-        """What the log says of it."""
+        """The last logged reason for postponing garbage collection, so that it is logged only once."""
         self._counted_until = loop_time()
         self.handlers: Handlers = {c.EmptyBin: self._empty_bin}
 
@@ -139,9 +139,9 @@ class Collector(Component):
         return True
 
     async def collect(self, *, discarding: bool) -> bool:
-        """Run once, if allowed: discard what lay in the bin long enough, and bin what no claim keeps.
+        """Move unclaimed blocks to the bin and, if `discarding` is true, delete the expired blocks from the bin.
 
-        Returns False if that was not allowed, or has failed.
+        Returns False if garbage collection is not allowed now, or has failed.
         """
         try:
             await self._clocks.ask()
@@ -153,7 +153,8 @@ class Collector(Component):
                 return False
             async with self._collecting:
                 await self._note_clock()
-                if discarding and (blocks := await self._discard_ripe()):  # first: the bin takes room
+                # Delete first, because moving blocks to the bin needs some disk space.
+                if discarding and (blocks := await self._discard_ripe()):
                     _log.info("%d unclaimed blocks were deleted", blocks)
                     await self._storage.guests.measure()
                 await self._former_members.look(self._clocks.allowance)
@@ -201,10 +202,10 @@ class Collector(Component):
             await self._on_disk(self._state.old_heads.thin, now, ripe)
 
     async def _each(self, find: _Find, do: _Do, allow: Callable[[float], Allowance], until: float = math.inf) -> int:
-        """Find blocks and do something with all of them, some at a time; return with how many.
+        """Apply `do` in batches to all blocks that `find` returns, and return the number of blocks processed.
 
-        Ends early when the clock allows something else than it did when the blocks were found, for it jumped then or
-        is not confirmed any more, and at the loop's time `until`.
+        Stops early at the event loop time `until`. Also stops if the result of `allow` has changed since the blocks
+        were found, because the clock has then jumped or is no longer confirmed.
         """
         done = in_vain = 0
         while True:
@@ -260,7 +261,7 @@ class Collector(Component):
         return await self._load_value(_CLOCK_HISTORY, ClockHistory, size_max=_CLOCK_HISTORY_SIZE_MAX) or ClockHistory()
 
     async def _count_time(self) -> None:
-        """Note durably how much time passed here, where something depends on it."""
+        """Add the elapsed running time to the timers of blocks that entered the bin under an unconfirmed clock."""
         before, passed = await self._recalled(), loop_time()
         after = before.passed(passed - self._counted_until, self._timing.bin)
         self._counted_until = passed
@@ -274,7 +275,8 @@ class Collector(Component):
             kept = await self._on_disk(self._state.value, _UNCONFIRMED)
             try:
                 self._unconfirmed = decode(Unconfirmed, kept, size_max=_UNCONFIRMED_SIZE_MAX) if kept else Unconfirmed()
-            except FormatError:  # then anything may have been: nothing is ripe before a bin's time has passed here
+            # Any block may have entered the bin under an unconfirmed clock, so all must wait a full bin period.
+            except FormatError:
                 self._unconfirmed = Unconfirmed().binning(0.0, self._timing.bin)
         return self._unconfirmed
 
@@ -284,17 +286,19 @@ class Collector(Component):
             self._unconfirmed = unconfirmed
 
     async def abandon(self, claims: Sequence[ClaimId]) -> int:
-        """Delete the blocks that only puts kept which were given up; return their bytes.
+        """Delete the blocks that only abandoned puts used, and return their total size.
 
-        They skip the bin: no catalog ever named them.
+        They skip the bin, because no catalog ever referred to them.
         """
         return await self._abandon(self._store, claims)
 
     async def abandon_released(self, claims: Sequence[ClaimId]) -> None:
-        """Do the same for claims that another node released. A block that any claim part has covered goes to the bin.
+        """Delete the blocks of puts that another node abandoned and released.
+
+        Blocks ever claimed go to the bin instead.
 
         Later blocks are still accepted under these claims, because a released claim is repaired while it is retained.
-        The unfinished puts of this home are never touched.
+        This node's own unfinished puts are never touched.
         """
         if claims:
             own = set(await self._on_disk(self._state.claims.unfinished))
@@ -320,11 +324,10 @@ class Collector(Component):
     # --- for commands
 
     async def empty(self) -> c.BinEmptied:
-        """Discard what nothing keeps and everything in the bin now, and give the disk back.
+        """Delete everything in the bin and all unclaimed blocks now, and compact the store to free the disk space.
 
-        The former does not go by way of the bin, which takes room: this is how a disk is emptied that has none.
-        It takes blocks of all owners, but none that a claim keeps, and none that was ever retained while the other
-        nodes do not confirm our clock.
+        Unclaimed blocks skip the bin, which needs space itself, so this works on a full disk. The blocks of all owners
+        are affected. Blocks that were ever retained are spared unless other nodes confirm the local clock.
         """
         until = loop_time() + EMPTYING_SECONDS
 

@@ -21,7 +21,7 @@ _SIZE_MAX: Final = 16 * 1024 * 1024
 
 
 class FormerMemberClaims(Component):
-    """What this node keeps for owners who were members once."""
+    """Expires the claims of former members after a grace period, and refuses new blocks for those claims."""
 
     def __init__(self, context: NodeContext, members: Members) -> None:
         super().__init__(context)
@@ -38,7 +38,7 @@ class FormerMemberClaims(Component):
             raise NotMemberError("The owner of this claim is no longer a member of the network.")
 
     async def _find_outsiders(self) -> frozenset[OwnerId]:
-        """Return who has claims here and is no member. Only members get new ones, so statements alone change this."""
+        """Return the non-members who have claims here. The result is cached until the membership changes."""
         roster = self._members.roster
         if roster is not self._judged:
             owners = await self._segments.claimants()
@@ -47,9 +47,13 @@ class FormerMemberClaims(Component):
         return self._outsiders
 
     async def look(self, allow: Callable[[float], Allowance]) -> None:
-        """End what is due, and let count again what came back; `allow` says what the clock permits at a time."""
+        """End the claims of former members whose grace period is over, and revive those of members who have rejoined.
+
+        `allow` returns how far the clock can be trusted at a given time.
+        """
         if not self._members.admitted:
-            return  # it does not know who is
+            # A node that is not admitted does not know who the members are.
+            return
         known, passed = await self._recall(), loop_time()
         self._judged = None  # claims may have gone meanwhile
         outsiders, now = await self._find_outsiders(), self._clock.now()
@@ -81,5 +85,6 @@ class FormerMemberClaims(Component):
     async def _recall(self) -> tuple[FormerMember, ...]:
         if self._known is None:
             kept = await self._load_value(_KEY, FormerMembers, size_max=_SIZE_MAX)
-            self._known = kept.owners if kept else ()  # if it is damaged, the time counts anew
+            # If the saved value is damaged, the grace periods start again.
+            self._known = kept.owners if kept else ()
         return self._known

@@ -17,30 +17,33 @@ from capsa.runtime import loop_time
 from capsa.stores.bucket.network_state import list_network_states, replace_network_states
 
 _LOOK_SECONDS: Final = 20.0
-"""Between looks for changes, which need no request."""
+"""The interval between checks for changes to the network's state. A check sends no request to the bucket."""
 _REST_SECONDS: Final = 300.0
-"""After each write."""
+"""The minimum pause after each upload of the network's state."""
 _RETRY_SECONDS: Final = 1800.0
 _LIST_SECONDS: Final = 86400.0
-"""Between listings while nothing changes: somebody may have deleted the object."""
+"""The interval at which the bucket is listed even without changes, in case the uploaded state was deleted."""
 _ENDING_SECONDS: Final = 5.0
 
 _log = logging.getLogger(__name__)
 
 
 class NetworkStateWriter(Component):
-    """Writes only while this process has the prefix anyway, so a command that only reads writes nothing."""
+    """Uploads the membership and all catalog heads to this node's bucket, so that the bucket suffices for a recovery.
+
+    It writes only while this process already holds the bucket prefix, so a read-only command writes nothing.
+    """
 
     def __init__(self, context: NodeContext, peers: PeerStack) -> None:
         super().__init__(context)
         self._members = peers.members
         self._secrets = peers.secrets
         self._stored = ""
-        """The fingerprint of the newest object."""
+        """The fingerprint of the network state that is currently in the bucket."""
         self._list_at = -math.inf
 
     async def run(self) -> None:
-        """Follow changes until cancelled, and write the last ones then."""
+        """Upload the network's state whenever it changes, and a last time when cancelled."""
         try:
             while True:
                 await asyncio.sleep(_LOOK_SECONDS)

@@ -22,7 +22,10 @@ _log = logging.getLogger(__name__)
 
 
 async def follow_outages(outage: Callable[[], CapsaError | None], pool: Pool) -> None:
-    """Suspend the pool once there has been an `outage` for some minutes, and resume it afterwards; until cancelled."""
+    """Take the node offline once its bucket has been down for some minutes, and online again when it is back.
+
+    `outage` returns the bucket's current error, or None. Runs until cancelled.
+    """
     down_s = 0.0
     while True:
         await asyncio.sleep(_LOOK_SECONDS)

@@ -1,7 +1,7 @@
-"""Refuse blocks of owners for whom this node keeps enough already, by `capsa.core.store.owner_limits`.
+"""Enforce the storage quota of each other owner, as computed by `capsa.core.store.owner_limits`.
 
-A claim says who owns a block. Blocks come ahead of their claim, and other members may pass them on. Until the
-claim comes, they count for the owner whose node sent them, or whose claim it had shown.
+A claim says who owns a block. But blocks arrive before their claim, and other members may forward them. Until the claim
+arrives, they are charged to the sender's owner, or to the owner of a claim that the sender has shown.
 """
 
 from __future__ import annotations
@@ -30,13 +30,13 @@ from capsa.runtime import loop_time
 T = TypeVar("T")
 
 _BALANCE_SECONDS: Final = 60.0
-"""How long it counts who stores here and who keeps how much in return."""
+"""How long the inputs of the fair-share quotas are cached: who stores data here, and how much they store in return."""
 _REMEMBERED_MAX: Final = 32 * 1024
-"""Blocks without a claim that are remembered with their owner. Those beyond count for none until they are claimed."""
+"""The maximum number of unclaimed blocks tracked for quotas. Older ones are charged to nobody until claimed."""
 
 
 class Balances(Component):
-    """How much this node keeps for other owners, and they for this home."""
+    """Measures how many bytes this node stores for each other owner, and how many they store for this node."""
 
     def __init__(self, context: NodeContext, peers: PeerStack) -> None:
         super().__init__(context)
@@ -56,12 +56,15 @@ class Balances(Component):
         return await self._storage.segments.size_of(owner)
 
     async def tell(self, session: Session, message: GetKeptSize, payload: memoryview) -> Answer:
-        """Answer with what this node keeps for the owner of another."""
+        """Answer a peer's question of how many bytes this node stores for that peer's owner."""
         owner = self._peers.members.roster.owner_of(session.peer.node)
         return KeptSize(await self.kept_for(owner) if owner else 0), ()
 
     async def ask(self) -> dict[NodeId, int]:
-        """Return what the connected nodes say that they keep for this owner. That is to be shown, not relied on."""
+        """Return the bytes that each connected node says it stores for this owner.
+
+        This is unverified, for display only.
+        """
         told: dict[NodeId, int] = {}
 
         async def ask(node: NodeId) -> None:
@@ -76,7 +79,10 @@ class Balances(Component):
         return told
 
     async def kept_by(self, told: Mapping[NodeId, int] | None = None) -> Counter[OwnerId | None]:
-        """Return the bytes that each owner's nodes keep for this one: as they `told`, else about, by their receipts."""
+        """Return the bytes that each owner's nodes store for this node's owner.
+
+        `told` has the sizes that nodes have reported. The other nodes' sizes are estimated from their receipts.
+        """
         roster, statuses, told = self._peers.members.roster, self._peers.liveness.holders(), told or {}
         sizes = {} if told.keys() >= statuses.keys() else await self._held_sizes()
         counting = {node: size for node, size in sizes.items() if statuses.get(node) is not HolderStatus.LOST}
@@ -86,7 +92,7 @@ class Balances(Component):
         return kept_by
 
     async def _held_sizes(self) -> Mapping[NodeId, int]:
-        """Return the bytes that each node holds. They are added up anew only when receipts or claims have changed."""
+        """Return the estimated bytes that each node holds for this node, cached until receipts or claims change."""
         store, copies = self._storage.store, self._state.copies
         async with self._adding:
             receipts = await self._on_disk(copies.holders)
@@ -109,7 +115,7 @@ class Balances(Component):
 
 
 class OwnerLimits(Component):
-    """Counts what is kept for each owner, and what is on its way."""
+    """Enforces each other owner's storage quota, counting both stored blocks and uploads in progress."""
 
     def __init__(self, context: NodeContext, balances: Balances) -> None:
         super().__init__(context)
@@ -117,20 +123,22 @@ class OwnerLimits(Component):
         self._guests = self._storage.guests
         self._balances = balances
         self._sizes = Counter[OwnerId]()
-        """Bytes kept for owners, or a little more: what comes is added as if it were new. They are measured again
-        before anything is refused."""
+        """An upper estimate of the bytes stored for each owner, which counts every upload as new.
+
+        The real size is measured before anything is refused.
+        """
         self._coming = Counter[OwnerId]()
         self._begun = Counter[OwnerId]()
         self._unclaimed: dict[BlockId, tuple[OwnerId, int]] = {}
         """Blocks that came and are not claimed yet: for whom they count, and their sizes."""
         self._expected: dict[BlockId, OwnerId] = {}
-        """Blocks that this node lacked when it was shown a claim of another owner than the sender."""
+        """The owners of blocks that a third party is about to upload, as learnt from the claims that it has sent."""
         self._storing = set[OwnerId]()
         self._kept_by = Counter[OwnerId | None]()
         self._balanced_at = -math.inf
 
     async def limit(self, owner: OwnerId) -> int:
-        """Return the bytes that this node keeps for an owner at most, as things are."""
+        """Return an owner's current storage quota on this node, in bytes."""
         await self._balance()
         return self._limit(owner)
 
@@ -149,7 +157,10 @@ class OwnerLimits(Component):
 
     @asynccontextmanager
     async def taking(self, sender: OwnerId, batch: BlockBatch) -> AsyncIterator[None]:
-        """Count blocks while they are stored, and until they are claimed; `NoSpaceError` beyond their owner's limit."""
+        """Charge an uploaded batch to its owner's quota while the context stores it.
+
+        Raises `NoSpaceError` if exceeded.
+        """
         blocks = {block: len(data) for block, data in batch}
         owners = {self._expected.get(block, sender) for block in blocks}
         owner = owners.pop() if len(owners) == 1 else sender
@@ -177,7 +188,7 @@ class OwnerLimits(Component):
 
     @asynccontextmanager
     async def fetching(self, owner: OwnerId, size: int) -> AsyncIterator[bool]:
-        """Count blocks that this node fetches and claims by itself; yield whether their owner has room for them."""
+        """Reserve quota for blocks that this node downloads itself, and yield whether the owner's quota allows them."""
         if owner == self._config.owner or not size:
             yield True
             return
@@ -194,10 +205,9 @@ class OwnerLimits(Component):
             self._sizes.pop(owner, None)  # some may not have come: they are measured
 
     async def check_claim(self, part: ClaimPart, asked: Collection[BlockId]) -> None:
-        """Raise `NoSpaceError` if this node would keep more for the claim's owner than their limit.
+        """Raise `NoSpaceError` if accepting a claim part would exceed its owner's quota.
 
-        It does so at once where it has none of the blocks that it is asked for, and no room for them: nothing is sent
-        in vain.
+        Also raises if none of the blocks in `asked` is stored here and they would not fit, to avoid a useless upload.
         """
         if part.owner == self._config.owner:
             return
@@ -226,7 +236,7 @@ class OwnerLimits(Component):
             raise NoSpaceError("This node keeps no more for this owner.", "Store it on another node.")
 
     async def _has_room(self, owner: OwnerId, size: int) -> bool:
-        """Whether an owner may store as much; if not by what was counted, all is measured again."""
+        """Whether `size` more bytes fit in an owner's quota. The usage is measured exactly before the answer is no."""
         await self._balance()
         if owner in self._sizes and self._sizes[owner] + size <= self._limit(owner):
             return True

@@ -1,7 +1,7 @@
-"""Take members' catalog pages beyond this node's limits, within a bound.
+"""Accept members' catalog pages even beyond this node's quotas, up to a fixed allowance.
 
-A head whose pages are nowhere else hides what it added from its owner's other computers. Pages are encrypted, so only
-the ids of their claims tell them from other blocks, and any member may lie about that: hence the bound.
+If a catalog's pages are not replicated, the owner's other computers cannot see its new files. Pages are encrypted, so
+only their claim ids distinguish them from other blocks. Any member could forge those ids, hence the allowance's limit.
 """
 
 from __future__ import annotations
@@ -21,9 +21,9 @@ from capsa.errors import NoSpaceError
 from capsa.node.context import Component, NodeContext
 
 ALLOWANCE: Final = 64 * 1024 * 1024
-"""Bytes for one owner: the catalog of some 200,000 files."""
+"""The bytes of catalog pages accepted beyond the quota for each owner. That is enough for about 200,000 files."""
 _CHARGE_MIN: Final = 16 * 1024
-"""What the smallest page or claim part counts for, which bounds their number."""
+"""The minimum bytes charged to the allowance for a catalog page or claim part, which limits their number."""
 _BLOCK_SIZE_MAX: Final = sealed_size(PAGE_SIZE_MAX)
 _KEY: Final = "allowance "
 _KEPT_SIZE_MAX: Final = 64 * (ALLOWANCE // _CHARGE_MIN)
@@ -34,7 +34,9 @@ class _Kept(Struct, frozen=True, array_like=True):
 
 
 class PageAllowance(Component):
-    """Counts in `state.db` what was taken beyond the limits for each owner, for as long as the store has it."""
+    """Stores catalog pages that a quota refused, and tracks in `state.db` how much of each owner's allowance they
+    use.
+    """
 
     def __init__(self, context: NodeContext) -> None:
         super().__init__(context)
@@ -42,7 +44,9 @@ class PageAllowance(Component):
         self._turn = asyncio.Lock()
 
     async def put(self, owner: OwnerId, claim: ClaimId, batch: BlockBatch, refusal: NoSpaceError) -> None:
-        """Store blocks that a limit refused if they are catalog pages within the bound; else raise the `refusal`."""
+        """Store blocks that a quota refused if they are catalog pages within the allowance; otherwise raise
+        `refusal`.
+        """
         if not is_page_claim(claim) or any(len(data) > _BLOCK_SIZE_MAX for _, data in batch):
             raise refusal
         async with self._turn:
@@ -50,7 +54,11 @@ class PageAllowance(Component):
             await self._store.put_pages(claim, batch)
 
     async def claim(self, part: ClaimPart, refusal: NoSpaceError) -> None:
-        """Store a claim part that a limit refused, as `put` does blocks; and any that takes blocks out of the bin."""
+        """Store a claim part that a quota refused, if it covers catalog pages within the allowance, or blocks in the
+        bin.
+
+        Otherwise, raise `refusal`.
+        """
         if await self._store.binned_since(part.ids):  # they take their room already, and may be their owner's last copy
             await self._store.claim(part)
             return
@@ -61,7 +69,10 @@ class PageAllowance(Component):
             await self._store.claim(part)
 
     async def _charge(self, owner: OwnerId, sizes: dict[bytes, int], refusal: NoSpaceError) -> None:
-        """Count blocks or parts, by their ids, before they are stored: a crash between must not hide them."""
+        """Charge blocks or claim parts to an owner's allowance, or raise `refusal` if they exceed it.
+
+        Call this before storing them, so that a crash in between cannot leave them uncharged.
+        """
         if not self._config.has_page_allowance:
             raise refusal
         key = _KEY + owner.hex()

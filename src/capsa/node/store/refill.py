@@ -1,9 +1,10 @@
-"""Refill a store that was lost or emptied: get back, from the other nodes, the blocks and claims that belong here.
+"""Refill a lost or emptied block store with the blocks and claims that belong on this node, from the other nodes.
 
-The node asks each member for its claim parts, and fetches the blocks of which it is the home or a pick. A new node
-takes its share in the same way, and one that may have lost claim parts gets them back. A rebuilt index knows nothing
-of the blocks of a lost segment: they are found by the claims here, and repaired as damaged ones. A home that was
-restored from a backup refills, too, once it hears of a head that it signed later.
+The node asks each member for its claim parts, and downloads its own blocks and those that placement assigns to it. A
+new node takes its share in the same way, and a node that may have lost claim parts gets them back. A rebuilt index does
+not know the blocks of a lost segment: those are found through the local claims, and repaired like damaged blocks. A
+data directory that was restored from a backup is refilled too, once the node hears of a catalog head that it signed
+after that backup.
 """
 
 from __future__ import annotations
@@ -29,18 +30,20 @@ from capsa.stores.base import BlockStore, StoreStats
 
 _log = logging.getLogger(__name__)
 _RECOVERED = "refilled after"
-"""Under which the state notes the last recovery that may have lost claims, once the others were asked for them."""
+"""The `state.db` key for the last store recovery after which other nodes were asked for lost claims."""
 _RESTORED = "refilled after heads"
-"""Under which it notes how many heads of other copies of this home were known when the others were asked last."""
+"""The `state.db` key for how many catalog heads from clones of this data directory were known at the last refill."""
 _LOOKED_OVER = "looked over after"
-"""Under which it notes the last recovery after which the claims here were looked over for blocks that are not."""
+"""The `state.db` key for the last store recovery after which the local claims were checked for missing blocks."""
 _LEFT_OUT = "refilled without"
-"""Under which it notes the ids of members that were away, or could not be asked for all of their claims."""
+"""The `state.db` key for the ids of the nodes that were offline, or did not send all claims, in the last refill."""
 _AGAIN_SECONDS = 6 * 3600.0
-"""After which claim parts that no node had, and members that were left out, are asked for again: machines sleep."""
+"""The delay before a refill retries missing claim parts and skipped nodes, which may have been switched off."""
 _TRIES_MAX = 40
-"""After which a member that is there, and cannot be asked for all it has, is left out for now: nothing is collected
-while a refill is under way, and one member that lies, or whose disk fails, must not keep others from that for good."""
+"""The number of failed attempts after which a refill skips a node for now.
+
+Garbage collection is suspended during a refill, so one lying or failing node must not prolong it forever.
+"""
 _AT_ONCE = 4
 
 
@@ -70,7 +73,7 @@ class Refiller(Component):
         self._asked = set[NodeId]()
         """The members that any refill since this node's start has asked, with success or not."""
         self._crowded: set[BlockStore] = set()
-        """Which of the stores had no room left in this refill: one's own blocks are not bound as others' are."""
+        """The views of the store that ran out of space in this refill. Own and others' blocks have different limits."""
 
     async def run(self) -> None:
         """Refill if the store opened empty, an earlier refill was cut short, or claims are lost, until cancelled.
@@ -80,7 +83,7 @@ class Refiller(Component):
         await self._worker.run(at_once=True)
 
     async def is_pending(self) -> bool:
-        """Whether members may have claims of this home that it has not fetched yet."""
+        """Whether other nodes may have claims of this node that it has not fetched yet."""
         if await self._on_disk(self._state.value, REFILLING):
             return True
         if self._members.others() and await self._new_foreign_heads():  # without members, these came from a target
@@ -89,11 +92,11 @@ class Refiller(Component):
         return self._config.serving and any(map(left_out.count, self._there() - self._asked))
 
     async def is_catching_up(self) -> bool:
-        """Whether this home was restored from a disk image, and has yet to fetch its later claims from members."""
+        """Whether this node was restored from a disk image, and has yet to fetch its later claims from other nodes."""
         return bool(self._members.chain.foreign and self._members.others()) and await self.is_pending()
 
     async def has_uncounted_copies(self) -> bool:
-        """Whether this home was restored from a disk image, and some member has not shown its copies since."""
+        """Whether this node was restored from a disk image, and some node has not reported its copies since."""
         if not self._members.chain.foreign:
             return False
         left_out = await self._on_disk(self._state.value, _LEFT_OUT) or b""
@@ -119,7 +122,10 @@ class Refiller(Component):
         await self._on_disk(self._state.set_value, _LOOKED_OVER, recovered)
 
     async def wanted(self, part: ClaimPart) -> list[tuple[BlockId, ClaimId]]:
-        """Return the blocks of a part that belong here: those counted here unless offloaded, or this node's picks."""
+        """Return the blocks of a claim part that should be stored on this node, each with its claim.
+
+        For this node's own claims, that excludes offloaded data. For other claims, placement decides.
+        """
         node, rule = self._config.node, self._storage.copy_rule(part.owner)
         if part.home == node or not await self._on_disk(self._state.copies.unknown, [part.digest]):
             offloaded = await self._on_disk(self._state.offloaded.of_part, part.digest)
@@ -197,14 +203,17 @@ class Refiller(Component):
         await self._on_disk(self._state.set_value, REFILLING, b"")
 
     async def _take_uncounted(self) -> None:
-        """Count the stored parts of this home that no member has listed: nothing would make their missing copies."""
+        """Start tracking this node's stored claim parts that no other node listed, so that they get replicated."""
         for digest in sorted(await self._claim_recovery.uncounted()):
             if (part := await self._storage.readable_part(digest)) is not None:
                 with suppress(CapsaError):  # it is counted before its blocks are fetched
                     await self._take_part(part, lost=False)
 
     async def _forget_lost(self) -> None:
-        """Stop counting this home's parts that did not come back: from now on, the members are asked for them."""
+        """Delete the copy records of this node's claim parts that the refill could not recover.
+
+        From then on, questions about their copies go to the other nodes.
+        """
         # In this order: a put stores its part before it counts the copies, and may do both meanwhile.
         known = await self._on_disk(self._state.copies.known_parts)
         here = {*await self._store.parts(), *await self._store.lost_parts()}
@@ -212,12 +221,15 @@ class Refiller(Component):
             await self._on_disk(self._state.copies.forget, gone)
 
     async def _new_foreign_heads(self) -> bytes:
-        """Return how many heads other copies of this home signed, as the state notes it; empty if none is new."""
+        """Return the number of catalog heads signed by clones of this data directory, as ASCII digits.
+
+        Returns empty bytes if that number has not changed since the last refill.
+        """
         heads = str(len(self._members.chain.foreign) or "").encode()
         return heads if heads and await self._on_disk(self._state.value, _RESTORED) != heads else b""
 
     def _there(self) -> set[NodeId]:
-        """Return the members to ask."""
+        """Return the other nodes that are currently reachable."""
         return self._links.reachable() & set(self._members.others())
 
     async def _take_from(self, node: NodeId) -> bool:
@@ -247,9 +259,9 @@ class Refiller(Component):
             return False
 
     async def _take_part(self, part: ClaimPart, *, lost: bool) -> bool:
-        """Store a part, and those of its blocks that belong here; return False if some cannot be fetched for now.
+        """Store a claim part and its blocks that belong on this node; return False if some are unreachable for now.
 
-        One that was `lost` is taken whatever it covers; so is one that claims what is here and seems unclaimed.
+        The claim part is stored even if no block belongs here, if `lost` is true or it covers unclaimed local blocks.
         """
         if part.owner in self._evicted or not self._members.roster.is_member(part.owner):
             return True  # its owner was revoked: others may still have what it claimed, and this node need not take it
@@ -266,7 +278,11 @@ class Refiller(Component):
             return True
 
     async def _keep(self, part: ClaimPart, store: BlockStore, ended: Container[ClaimId], *, lost: bool) -> bool:
-        """As `_take_part`, in this store. Raises `NoSpaceError`; for a store that did so before nothing is fetched."""
+        """Download a claim part's wanted blocks into `store`, and claim them; return False if some are unreachable.
+
+        Claims in `ended` are skipped. Raises `NoSpaceError`; nothing is downloaded into a store that has raised it
+        before.
+        """
         wanted = [(block, claim) for block, claim in await self.wanted(part) if claim not in ended]
         if self._storage.bucket is not None:  # it would pay for what only the bins of others keep
             claims = [item.claim for item in part.items if not item.retain_until]
@@ -303,7 +319,9 @@ class Refiller(Component):
         return True
 
     async def _claim_unclaimed(self, part: ClaimPart, store: BlockStore) -> None:
-        """Claim a part that is not fetched for want of space, if blocks of it are here: they would be deleted."""
+        """Store a claim part whose blocks do not all fit, if it protects local blocks that would otherwise be
+        deleted.
+        """
         if await self._has_unclaimed(part.ids):
             await store.claim(part)
             if self._members.is_own(part):  # whose own copies count: the rest is fetched as damaged blocks are
@@ -318,5 +336,5 @@ class Refiller(Component):
 
 
 def _noted(stats: StoreStats) -> bytes:
-    """Return the store's last recovery, as the state notes it."""
+    """Encode the time of the block store's last recovery as a value for `state.db`."""
     return str(stats.recovered).encode()

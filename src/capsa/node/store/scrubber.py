@@ -17,11 +17,11 @@ from capsa.runtime import loop_time
 from capsa.stores.base import BlockStore
 
 FIRST_SECONDS: Final = 120.0
-"""From the start to the first step: a node that starts has more urgent reads."""
+"""The delay from the node's start to the first scrubbing step, because a starting node has more urgent reads."""
 STEP_SECONDS: Final = 10.0
 _IDLE_SECONDS_MAX: Final = 3600.0
 _NOTE_SECONDS: Final = 60.0
-"""Between notes of how far a pass is: a crash has so much of it done again."""
+"""The interval at which the scrubbing progress is saved. A crash repeats at most this much work."""
 _FAILED_SECONDS: Final = 300.0
 _PROGRESS: Final = "scrub"
 _PROGRESS_SIZE_MAX: Final = 256
@@ -30,7 +30,7 @@ _log = logging.getLogger(__name__)
 
 
 class Scrubber(Component):
-    """Reads the store again and again. `found` is called when a step met damage."""
+    """Slowly rereads and verifies all stored blocks to detect bit rot, and calls `found` when it finds damage."""
 
     def __init__(self, context: NodeContext, found: Callable[[], None]) -> None:
         super().__init__(context)
@@ -69,7 +69,7 @@ class Scrubber(Component):
         self._worker.pause = await self._go_on()
 
     async def _go_on(self) -> float:
-        """Do what is due; return the seconds until the next step."""
+        """Scrub the next portion of the store if a pass is due, and return the seconds until the next step."""
         progress, period = self._count_time(await self.progress()), self._timing.scrub
         idle = progress.due_in(period, self._config.node)
         if idle:
@@ -94,7 +94,7 @@ class Scrubber(Component):
         return progress
 
     async def _note(self, progress: ScrubProgress, *, at_once: bool = True) -> None:
-        """Let this be the progress, durably if that is due."""
+        """Update the scrubbing progress, and save it if `at_once` is true or the last save was long enough ago."""
         now = loop_time()
         self._progress = progress
         if at_once or now >= self._noted_at + _NOTE_SECONDS:

@@ -1,12 +1,16 @@
-"""The node's work on targets. Begin with `keeper`, which owns all tasks and catches up when a disk is plugged in.
+"""The node's work on backup targets: disks, shares and buckets that hold a full copy of this computer's files.
 
-The `registry` has what is known of each target, and a `connection` is the way to one. `update` copies to it, `collection`
-deletes from it, and `eviction` frees the home's disk of what it has. `recovery` takes in the owner's data from it, and
-`seeding` another member's. `other_stores` recovers from the data directory or the bucket of a node that is gone.
-`writes` lets a target hold the writes of programs while the network has no other node. `locations` records what
-each target has. `recovered` knows whose data a recovery has brought, and `borrowed` keeps new data independent of it.
-`stream` writes the blocks of a backup to the targets as they arrive. `parity_records` remembers their bad sectors.
-`parity_upkeep` rewrites the files that parity has corrected, and adds missing parity.
+Begin with `keeper`, which owns all tasks, and updates a disk when it is plugged in. On a target, each computer has a
+block store under its own *prefix*, and writes *states*: manifest files that list its catalog heads and claim parts.
+
+- `registry` stores the list of targets, `locations` records their contents, and `connection` gives access to one.
+- `update` copies data to a target, and `stream` writes a backup's blocks as they arrive. `writes` makes the writes of
+  programs durable on a target while the network has no other node.
+- `collection` deletes data from a target, and `eviction` deletes the local copies of data that targets have.
+- `recovery` imports the owner's data from a target, and `seeding` another member's data. `other_stores` recovers from
+  the data directory or the bucket of a node that is gone.
+- `recovered` records which computers' data was recovered, and `borrowed` keeps new data independent of that data.
+- `parity_records` records bad sectors, and `parity_upkeep` rewrites corrected files and adds missing parity.
 
 May use, of the packages beside it: `blocks`, `copies`, `members`, `state`.
 """

@@ -66,14 +66,14 @@ class BorrowedBlocks(Component):
     # --- claims that no update has copied
 
     async def find_claims(self) -> set[ClaimId]:
-        """Return this computer's claims on borrowed blocks."""
+        """Return this computer's claims on blocks that exist only in another computer's store on a target."""
         claims = set[ClaimId]()
         async for part, borrowed in self._borrowing_parts():
             claims.update(item.claim for item in part.items if not borrowed.isdisjoint(item.ids))
         return claims
 
     async def fetch_claimed(self) -> None:
-        """Keep local copies of the borrowed blocks that this computer claims, until its targets have them.
+        """Make temporary local copies of claimed blocks that exist only in another computer's store on a target.
 
         Nothing is fetched if they would take over half of the spare space. Raises `DiskError` if a target fails.
         """
@@ -87,7 +87,7 @@ class BorrowedBlocks(Component):
                 await self._places.add(NOWHERE, {block: sizes[block]})
 
     async def _borrowing_parts(self) -> AsyncIterator[tuple[ClaimPart, set[BlockId]]]:
-        """Yield this computer's claim parts that no target has in full, each with its borrowed blocks."""
+        """Yield this computer's claim parts that no target has in full, each with its blocks in others' stores only."""
         if not self._may_have_any():
             return
         lacking = [await self._on_disk(self._rows.lacking, target) for target in list(self._registry.records)]
@@ -122,7 +122,7 @@ class BorrowedBlocks(Component):
         return foreign - {block for block, claim in covering if own_claims.get(claim)}
 
     async def _is_for_own_store(self, digest: bytes) -> bool:
-        """Whether this computer has signed a claim part, or one that it replaces."""
+        """Whether a claim part was signed by this computer, or by a computer that it replaces."""
         if digest not in self._signers and (part := await self._storage.readable_part(digest)):
             self._signers[digest] = part.home
         return self._signers.get(digest) in self._own_computers()

@@ -1,4 +1,4 @@
-"""Delete from a target what has been in its bin for the period that is stored on it, and give the space back.
+"""Garbage collection on a target: delete the data whose period in the target's bin has passed, and free the space.
 
 The owner can have data deleted earlier: all that no claim needs (`Task.EMPTY`), or the part of it that no state has
 ever listed (`Task.DROP_UNLISTED`). In every case, a block goes only if no claim keeps it, neither in the target's store
@@ -49,13 +49,13 @@ class Hindrance(Struct, frozen=True):
     """Why nothing may be deleted from a target before the bin's period has passed."""
 
     reason: str
-    """As `TargetBin.hindrance`."""
+    """The reason, as a phrase for the user."""
     advice: Hint = ""
-    """As `TargetBin.advice`."""
+    """What the user can do to make deletion possible."""
 
 
 class BinContents(Struct):
-    """What `Task.EMPTY` would delete. The fields mean the same as in `TargetBin`, but all claims are here."""
+    """A preview of what emptying a target's bin would delete. It is the unpaginated form of the reply `TargetBin`."""
 
     hindrance: Hindrance | None
     size: int = 0
@@ -68,15 +68,15 @@ class _Unclaimed(Struct, frozen=True):
     """The blocks in a target's store that no claim there keeps."""
 
     binned: dict[BlockId, int]
-    """Those in the bin, each with the Unix time since which it is there."""
+    """The blocks in the bin, each with the Unix time at which it was moved there."""
     waiting: set[BlockId]
-    """The others: those that are due for the bin, and those whose claim part has not come."""
+    """The unclaimed blocks outside the bin: those due for the bin, and those whose claim part has not arrived."""
 
 
 class TargetCollector(Component):
-    """Deletes only below this computer's prefix, and those of the computers that it replaces.
+    """The garbage collector for targets. It deletes only the data of this computer and of those that it replaces.
 
-    Callers hold the site's `turn`.
+    Callers must hold the target's write lock.
     """
 
     def __init__(
@@ -174,7 +174,7 @@ class TargetCollector(Component):
     # --- what could be deleted
 
     async def _find_unclaimed(self, store: TargetStore, *, retained: bool) -> _Unclaimed:
-        """Return the blocks that no claim on a target keeps; those that were ever `retained` only on request."""
+        """Return the unclaimed blocks on a target. Blocks that were ever retained count only if `retained` is true."""
         now, binned = self._clock.now(), dict[BlockId, int]()
         for some in batched(await store.binned(math.inf, retained=retained, limit=_BLOCKS_MAX), LIST_MAX):
             binned |= await store.binned_since(some)
@@ -222,7 +222,9 @@ class TargetCollector(Component):
     # --- a full target
 
     async def held_back(self, site: TargetConnection, after: bytes) -> HeldBack:
-        """Return the next claims whose releases a target has not got, and the catalogs that may still need them."""
+        """Return a page of released claims that a target still keeps, and the catalogs there that may still need
+        them.
+        """
         owner = self._config.owner
         async with self._updater.writing(site, compare=False) as (store, _, states):
             claims = await store.open_claims(owner, after, LIST_MAX)
@@ -232,7 +234,10 @@ class TargetCollector(Component):
         return HeldBack(catalogs, tuple(sorted(released)), claims[-1] if claims else b"")
 
     async def make_room(self, site: TargetConnection, releases: Collection[ReleaseNote], progress: Progress) -> None:
-        """If that is safe, give up the reserve of a full target until its next update, and write some releases."""
+        """Prepare a full target for garbage collection, if that is safe: free its reserved space, and write releases.
+
+        The next update reserves the space again.
+        """
         if not self._is_safe(progress):
             return
         # The spool would take the reserve's space. It may also have the last copy of a part that the target has lost.
@@ -251,11 +256,12 @@ class TargetCollector(Component):
                 await store.flush()
 
     async def drop_unwritten(self, site: TargetConnection) -> None:
-        """Do as `TargetConnection.drop_unwritten`, but keep what the store knew about its bin.
+        """Discard the spooled writes that did not fit on a full target, without resetting the timers of its bin.
 
-        That method rebuilds the index, and a rebuilt index errs on the side of keeping: it forgets that a block is in
-        the bin if compaction has moved the block's release, and it finds deleted blocks again in the objects that were
-        not compacted yet. On a target that stays full, the bin's period would start again and again.
+        `TargetConnection.drop_unwritten` rebuilds the index, and a rebuilt index errs on the side of keeping: it
+        forgets that a block is in the bin if compaction has moved the block's release, and it finds deleted blocks
+        again in objects that were not compacted yet. On a target that stays full, the bin's period would start again
+        and again.
         """
         before, now = None, self._clock.now()
         with suppress(CapsaError):  # the spool must be dropped in any case
@@ -281,9 +287,9 @@ class TargetCollector(Component):
     # --- deleting
 
     async def collect(self, site: TargetConnection, bin_days: int, progress: Progress, task: Task) -> None:
-        """Collect right after the update that has made this `progress`, if that is safe.
+        """Run garbage collection on a target right after an update, if that update's `progress` shows it to be safe.
 
-        The `task` says what is deleted besides the blocks whose period in the bin has passed.
+        `task` says what is deleted besides the blocks whose period in the bin has passed.
         """
         if not self._is_safe(progress):
             return
@@ -318,7 +324,7 @@ class TargetCollector(Component):
             await self._delete_unused_prefixes(site, prefix, ripe)
 
     async def _note_spent_parts(self, site: TargetConnection, store: TargetStore, states: States) -> None:
-        """Record the listed parts that compaction may drop, so that they do not seem lost if they stay listed."""
+        """Record the fully released claim parts that a target's states still list, so that their removal is no loss."""
         listed = await _find_listed(states)
         spent = listed & {*self._registry.get(site.id).spent, *await store.spent_parts(sorted(listed))}
         await self._registry.change(site.id, spent=tuple(sorted(spent)))
@@ -326,7 +332,10 @@ class TargetCollector(Component):
     async def _find_early(
         self, site: TargetConnection, store: TargetStore, states: States, *, only_unlisted: bool
     ) -> list[BlockId]:
-        """Return the unclaimed blocks that were never retained, or only those of them that no state has ever listed."""
+        """Return the unclaimed, never retained blocks that may be deleted from a target before the bin's period ends.
+
+        If `only_unlisted` is true, return only blocks that no finished update has ever listed.
+        """
         if not await self._has_all_parts(site, store, states):
             return []
         unclaimed = await self._find_unclaimed(store, retained=False)
@@ -349,7 +358,7 @@ class TargetCollector(Component):
     async def _discard(
         self, site: TargetConnection, store: TargetStore, blocks: Sequence[BlockId], as_of: float
     ) -> None:
-        """Delete blocks that nothing on the target keeps `as_of` a Unix time, except those that this computer claims.
+        """Delete blocks that are unclaimed on a target at the Unix time `as_of`, unless this computer claims them.
 
         A put may have just begun to rely on the target for a block that has no local copy.
         """
@@ -369,7 +378,7 @@ class TargetCollector(Component):
             )
 
     async def _delete_orphaned_parity(self, site: TargetConnection, prefix: str) -> None:
-        """Delete the sidecars and spare states that are unfinished, or whose files are gone."""
+        """Delete the parity files on a target that are half written, or whose protected files no longer exist."""
         if not site.address.kind.has_parity:
             return
         requests = site.requests
@@ -382,7 +391,7 @@ class TargetCollector(Component):
                         await requests.delete(path)
 
     async def _delete_unused_prefixes(self, site: TargetConnection, used: str, ripe: float) -> None:
-        """Delete the other prefixes of this computer and those that it replaces: the one in use has all their data."""
+        """Delete the obsolete stores of this computer and its predecessors, whose data is all in the store in use."""
         if not (others := self._updater.own_prefixes() - {used}):
             return
         taken = self._registry.get(site.id).taken

@@ -1,4 +1,4 @@
-"""The way to one target: find where it is now, and open the stores of its computers for as long as they are used."""
+"""Access one target: find where it is mounted, and keep its computers' block stores open while they are in use."""
 
 from __future__ import annotations
 
@@ -34,9 +34,9 @@ from capsa.stores.targets.states import StateCache, StateListing, list_states
 from capsa.stores.targets.store import DiskFolder, TargetStore, remove_local_files
 
 _LOOK_AGAIN_SECONDS: Final = 2.0
-"""For how long readers believe that a target is absent: each block of a restore would look for it."""
+"""How long a target's absence is cached, so that a restore does not search for it once per block."""
 _TRY_AGAIN_SECONDS: Final = 60.0
-"""The same for one that failed: a share that hangs takes long to show it."""
+"""How long the failure of a target is cached, because a hanging network share takes long to time out."""
 _log = logging.getLogger(__name__)
 _REFILL: Final = advise("Run `capsa target sync` to fill it again.", web="Update it to fill it again.")
 
@@ -49,7 +49,7 @@ class EmptiedError(BucketRefusedError):
 
 
 class LossRecord(Protocol):
-    """Is told what any reader finds to be gone from a target, which is given by its id."""
+    """Receives reports of the data that readers find missing on a target. Targets are identified by their ids."""
 
     def known_states(self, target: str) -> Collection[str]:
         """Return the names of the newest states that the target should have."""
@@ -68,16 +68,16 @@ class _OpenStore(Struct):
     """The folder of the target's id, through which the store reads and writes."""
     users: int = 0
     is_used: bool = True
-    """Whether it was used since the last `close_idle`."""
+    """Whether the store has been used since the last check for idle stores."""
     is_stale: bool = False
-    """Whether it has failed, or the target has moved. Then it is opened again for its next user."""
+    """Whether the store must be reopened before its next use, because it has failed or the target has moved."""
 
 
 class TargetConnection(Component):
-    """One target. `spawn` starts a task that ends with the node at the latest.
+    """Gives access to one backup target: locates it, opens its block stores, and reads blocks from them.
 
-    `key` is the owner's `state_key`; it is empty for the target of another member.
-    A site with a `suffix` keeps indexes of its own, in a folder whose name ends so.
+    `spawn` starts a task that ends with the node at the latest. `key` is the owner's `state_key`, or empty for another
+    member's target. A connection with a `suffix` keeps separate indexes, in a folder whose name ends with it.
     """
 
     def __init__(
@@ -93,27 +93,33 @@ class TargetConnection(Component):
         super().__init__(context)
         self.id = target
         self.address = address
-        """Where it was seen last."""
+        """The address at which the target was last found."""
         self.is_present = False
         self.are_states_followed = False
-        """Whether this computer's record has followed its states since it was plugged in."""
+        """Whether the local record of the target's contents has been refreshed since the target was plugged in."""
         self.has_read_error = False
         self.was_ahead = False
-        """`Progress.was_ahead` of its last update. A collection inherits that, so only a further update ends it."""
+        """Whether the last update found a backup on the target that this computer did not know.
+
+        That blocks garbage collection until a further update has run.
+        """
         self.rests_until = -math.inf
-        """Before this time of the loop, it is updated only for a command. The rest ends when it is plugged in again."""
+        """The event loop time before which the target is not updated automatically.
+
+        Plugging it in again resets this.
+        """
         self.rest_s = REST_SECONDS_MIN
-        """For how long it rests after a complete update, if it is a disk."""
+        """The seconds to wait after a complete update of a disk before it is updated automatically again."""
         self.copied_early = 0
-        """The bytes that were written to it since its last update, which reports them as its own."""
+        """The bytes written to the target since its last update, which the next update includes in its report."""
         self.offered: dict[bytes, ReleaseNote] = {}
         """The releases that the next collection writes if the target is full, by their digests."""
         self.losses: LossRecord | None = None
-        """None for the target of another member, of which this computer keeps no record."""
+        """Where missing blocks are reported. None for another member's target, of which no record is kept."""
         self.parity: ParityRecords | None = None
-        """Is told what parity has corrected, and what lacks parity. None for the target of another member."""
+        """Where parity corrections and missing parity are recorded. None for another member's target."""
         self.turn = asyncio.Lock()
-        """Held by each task that writes to it."""
+        """The lock that a task must hold while it writes to the target."""
         self._folder = f"targets/{target}{suffix}"
         self._key = key
         self._state_cache = StateCache()
@@ -137,7 +143,7 @@ class TargetConnection(Component):
         self._prefixes: Sequence[str] | None = None
         """The prefixes that readers search; None until the states were listed."""
         self._struck = set[BlockId]()
-        """The damaged blocks that `losses` was told of since the target was last located or updated."""
+        """The damaged blocks that have already been reported since the target was last located or updated."""
         self._has_new_listing = False
         """Whether a store was opened since the last `report_losses`. Its listing may have missed an object."""
 
@@ -148,7 +154,7 @@ class TargetConnection(Component):
 
     @property
     def requests(self) -> Requests:
-        """Return the way to its states and stores."""
+        """Return a client for reading and writing the files in the target's folder."""
         return Requests(self._open_bucket(), self._clock, self._entropy)
 
     def _open_bucket(self) -> Bucket:
@@ -167,7 +173,7 @@ class TargetConnection(Component):
     async def states(
         self, among: Container[str] | None = None, *, use_cache: bool = False, salvaging: bool = False
     ) -> StateListing:
-        """List and authenticate its states now, with the arguments of `list_states`."""
+        """List and authenticate the target's state files (backup manifests). The arguments go to `list_states`."""
         listing = await list_states(
             self.requests,
             self._key,
@@ -232,7 +238,10 @@ class TargetConnection(Component):
 
     @asynccontextmanager
     async def using(self, prefix: str, predecessors: Collection[NodeId] | None = None) -> AsyncIterator[TargetStore]:
-        """Yield the store below a prefix. It can be written only if this computer's `predecessors` are given."""
+        """Open the block store under a prefix of the target, for the duration of the context.
+
+        The store is read-only unless `predecessors`, the computers that this one replaces, is given.
+        """
         async with self._opening:
             one = self._open.get(prefix)
             is_writer = predecessors is not None  # a reader may be part of an update, and must not wait for that
@@ -315,7 +324,7 @@ class TargetConnection(Component):
                 one.is_used = False
 
     async def forget(self, prefixes: Collection[str] | None = None) -> None:
-        """Close some stores, by default all, and delete what this computer keeps of them."""
+        """Close the given stores of the target, by default all, and delete their local indexes and spools."""
         async with self._opening:
             for prefix in await self.used_prefixes() if prefixes is None else prefixes:
                 if prefix in self._open:
@@ -324,7 +333,10 @@ class TargetConnection(Component):
             self._prefixes = None
 
     async def drop_unwritten(self) -> None:
-        """Give up what did not fit on a full target: it waits in the spool, and would be first even if removed."""
+        """Discard the spooled writes that did not fit on a full target, and rebuild the stores' indexes.
+
+        They would otherwise be written first at the next update, even if their files had been removed meanwhile.
+        """
         async with self._opening:
             for prefix, one in list(self._open.items()):
                 if not one.store.is_read_only:
@@ -340,10 +352,13 @@ class TargetConnection(Component):
     # --- reading
 
     async def read(self, block: BlockId, own_prefix: str | None) -> Buffer | None:
-        """Return a block from the store of any computer; None if none has it intact. Raises `BucketError`.
+        """Return a block from any computer's store on the target, or None if none has it intact.
 
-        With `own_prefix`, this computer's own knowledge counts besides the authentic states: its store may have blocks
-        before its first state, and a store that it has used before keeps its blocks if all its states are damaged.
+        Raises `BucketError`.
+
+        Normally only stores with an authentic state are searched. If `own_prefix` is given, this computer's store is
+        searched too, as it may have blocks before its first state. So are stores used before whose states are all
+        damaged.
         """
         if not self.is_present:
             if loop_time() < self._absent_until:
@@ -428,9 +443,10 @@ class TargetConnection(Component):
         return {block for block in sorted(listed) if await self._search(block, own_prefix) is not None}
 
     async def report_losses(self, missed: Sequence[BlockId] = (), own_prefix: str | None = None) -> None:
-        """Tell `losses` which blocks no store has intact, of the `missed` ones and those that open stores have lost.
+        """Report the blocks that no store on the target has intact to the record of losses.
 
-        One missed block may have shown that a whole object is gone.
+        This checks the blocks in `missed`, and all that the open stores know to be damaged, because one failed read may
+        have revealed that a whole object is gone.
         """
         damaged, self._has_new_listing = set[BlockId](), False
         for prefix in list(self._open):

@@ -1,6 +1,6 @@
-"""Free the home's disk of blocks that targets have, for a backup without a local copy in a network without members.
+"""Delete local blocks that targets have, for backups without a local copy in a network without other nodes.
 
-Several disks may take turns. So a block waits here until all targets have it, unless this disk is running out of space.
+Several disks may be used in rotation. So a block stays local until all targets have it, unless disk space is short.
 """
 
 from __future__ import annotations
@@ -33,11 +33,11 @@ from capsa.stores.targets.store import TargetStore
 from capsa.stores.targets.tier import NOWHERE
 
 _ROOM_MIN: Final = 4 * 1024**3
-"""With less spare space on this disk, a block leaves as soon as one target has it."""
+"""The spare local disk space below which a block is deleted locally as soon as one target has it, instead of all."""
 
 
 class LocalCopyEviction(Component):
-    """Moves blocks from the home's store to its targets, and back."""
+    """Moves blocks from the local store to the targets, and back."""
 
     def __init__(
         self,
@@ -85,7 +85,7 @@ class LocalCopyEviction(Component):
                 await self._places.add(site.id, {block: sizes[block] for block in await store.claimed(list(sizes))})
 
     async def catch_up(self, site: TargetConnection) -> None:
-        """Drop the blocks that waited for a target, right after its update."""
+        """Delete the local copies that were kept only until this target had them. Call this right after its update."""
         after = b""
         while sizes := await self._places.absent_from(site.id, after, LIST_MAX):
             after = max(sizes)
@@ -217,14 +217,14 @@ class LocalCopyEviction(Component):
             )
 
     async def give_up(self, target: str) -> None:
-        """Rely on a target no longer. The blocks that only it had count as damaged."""
+        """Stop relying on a target, and mark the blocks that only this target had as damaged."""
         async for sizes in self._only_on(target):
             await self._segments.quarantine(list(sizes))
         await self._places.remove_target(target)
 
 
 async def find_intact(store: TargetStore, sizes: Mapping[BlockId, int]) -> set[BlockId]:
-    """Read those of some blocks that a target has, before their local copy goes; the wrong ones become damaged."""
+    """Verify blocks on a target before their local copies are deleted: return the intact ones, quarantine the rest."""
     missing, intact = set(await store.missing(list(sizes))), set[BlockId]()
     there = [block for block in sizes if block not in missing]
     for batch in batched(there, LIST_MAX, size_max=PAYLOAD_SIZE_MAX, size=sizes.__getitem__):

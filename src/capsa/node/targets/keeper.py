@@ -50,18 +50,20 @@ from capsa.stores.targets.contents import Places, create_target, read_descriptor
 from capsa.stores.targets.directory import AbsentError, FolderFullError, OutOfReachError, RemoteAbsentError
 
 LOOK_SECONDS: Final = 15.0
-"""Between looks for disks that were plugged in."""
+"""The interval between checks for target disks that have been plugged in."""
 _CONNECTION_IDLE_SECONDS: Final = 300.0
 """After this long without a request, the connection to a server is closed, so that the server can go to sleep."""
 _SCRUB_SIZE: Final = 1024**3
-"""The bytes that a running node reads again of a disk, once a day."""
+"""The bytes of each target disk that a running node verifies per day."""
 _FULL_HINT: Final = "Free some space on it, or use a larger one." + SEE_USAGE
 
 _log = logging.getLogger(__name__)
 
 
 class TargetKeeper(Component, TaskOwner):
-    """All targets of this computer."""
+    """Manages all of this computer's backup targets: updates them, reads from them, and runs commands' tasks on
+    them.
+    """
 
     def __init__(
         self,
@@ -102,7 +104,7 @@ class TargetKeeper(Component, TaskOwner):
         replication.releases.has_targets = lambda: bool(registry.records)
 
     async def open(self) -> None:
-        """Recall the targets, and what recoveries have brought."""
+        """Load the saved targets, their parity records, and the list of recovered computers."""
         await self.registry.open()
         await self.parity.open()
         await self._recovered.open()
@@ -119,20 +121,20 @@ class TargetKeeper(Component, TaskOwner):
         return self._tasks.create_task(work)
 
     def site(self, target: str) -> TargetConnection:
-        """Return the way to a target; `NotFoundError` if this computer has no such one."""
+        """Return the shared connection to a target by its id. Raises `NotFoundError` if the id is unknown."""
         record = self.registry.get(target)
         if target not in self._sites:
             self._sites[target] = self.make_site(target, record.address)
         return self._sites[target]
 
     def make_site(self, target: str, address: TargetAddress, suffix: str = "") -> TargetConnection:
-        """Return a new way to one of this computer's targets. The losses that its readers meet are recorded."""
+        """Create a new connection to one of this computer's targets, which records any losses that its reads find."""
         site = TargetConnection(self._context, self.places, self.spawn, target, address, self.registry.key, suffix)
         site.losses, site.parity = self.locations, self.parity
         return site
 
     async def _locate(self, site: TargetConnection) -> Descriptor:
-        """Do as `TargetConnection.locate`, and record whether the target is unreadable or out of reach."""
+        """Find a target and return its descriptor, recording whether it was unreadable or unreachable."""
         try:
             descriptor = await site.locate()
         except CapsaError as error:
@@ -150,14 +152,14 @@ class TargetKeeper(Component, TaskOwner):
             await self.registry.note_reach(site.id, is_out_of_reach=isinstance(error, OutOfReachError))
 
     async def _note(self, target: str, **fields: object) -> None:
-        """Change a target's record, unless the data directory takes nothing."""
+        """Update fields of a target's record, ignoring a full or failed local disk."""
         with suppress(DiskError, NoSpaceError):
             await self.registry.change(target, **fields)
 
     # --- how they are
 
     async def check_states(self, site: TargetConnection, *, use_cache: bool = False) -> None:
-        """Let a target's record follow the states that can be read now, unless a task is changing these."""
+        """Refresh the record of a target's contents from its state files, unless a task is writing to the target."""
         await self._locate(site)
         if not site.turn.locked():
             async with site.turn:
@@ -202,16 +204,16 @@ class TargetKeeper(Component, TaskOwner):
         )
 
     def lacks_other_computers(self, record: TargetRecord) -> bool:
-        """Return `TargetLine.lacks_other_computers`."""
+        """Whether a target lacks files or the current catalog of any of the owner's other computers."""
         copied = {head.device for head in self._updater.heads()}
         others = [head for head in self._members.own_heads() if head.entries and head.device not in copied]
         return record.lacks_recovered or not all(record.listing and record.listing.has(one) for one in marks_of(others))
 
     async def is_current(self, record: TargetRecord) -> bool:
-        """Whether a target has this computer's heads. After a recovery from it, its record has those of others, too.
+        """Whether a target is undamaged and up to date with this computer's catalogs.
 
-        A member who has answered since its last update, or has left and handed on what it held, may have brought
-        claims that the target lacks.
+        After a recovery from the target, its record also has other computers' catalog heads. The target is outdated if
+        a member has reported revoked computers' claims since its last update, or has left and handed them on.
         """
         if record.listing is None or record.listing.fault or record.is_damaged:
             return False
@@ -222,12 +224,17 @@ class TargetKeeper(Component, TaskOwner):
         return not has_answered and set(marks) <= set(record.heads) and all(map(record.listing.has, marks))
 
     async def _misses_discovery(self, record: TargetRecord) -> bool:
-        """Whether files of revoked computers have turned up that a target's last update did not know. No head tells."""
+        """Whether files of revoked computers were found after a target's last update, which no catalog head would
+        show.
+        """
         kept = await self._last_count.recall()
         return record.discoveries != kept.discoveries or await self._last_count.lacks_claims()
 
     async def find_coverage(self, lacking: Mapping[str, Set[bytes]], *, wants_copies: bool) -> TargetCoverage:
-        """Return what the targets have, given the parts that each is `lacking` and whether a claim `wants_copies`."""
+        """Summarise how completely the targets cover the owner's data.
+
+        `lacking` has the claim parts that each target lacks. `wants_copies` says whether any claim lacks remote copies.
+        """
         rule, records = self.locations.rule(), self.registry.records
         current = [target for target in lacking if target in records and await self.is_current(records[target])]
         complete = (one for one in current if not lacking[one] and not self.lacks_other_computers(records[one]))
@@ -355,23 +362,27 @@ class TargetKeeper(Component, TaskOwner):
                 await self.registry.change(target, only_there=await self._eviction.size_only_on(target))
 
     async def note_lacks(self, target: str, snapshots: tuple[str, ...]) -> None:
-        """Note that of the present catalog, a target lacks only these earlier snapshots."""
+        """Record that a target has the whole current catalog except for the given older snapshots."""
         await self.registry.change(target, lacks=snapshots, counted=marks_of(self._updater.heads()), excused=())
 
     async def note_removals_copied(self, marks: Collection[DeviceMark]) -> None:
-        """As `TargetUpdater.note_removals_copied`."""
+        """Allow other computers' releases to reach the targets, as the deletions up to `marks` are in the local
+        catalog.
+        """
         await self._updater.note_removals_copied(marks)
 
     async def held_back(self, target: str, after: bytes) -> HeldBack:
-        """As `TargetCollector.held_back`."""
+        """Return a page of released claims that a target still keeps, and the catalogs there that may still need
+        them.
+        """
         site = self.site(target)
         async with site.turn:
             return await self.collector.held_back(site, after)
 
     async def complete_heads(self, before: int) -> list[Head]:
-        """Return the heads of the last complete states before a Unix time that incomplete states have followed.
+        """Return the catalog heads of the targets' last complete backups, where only incomplete ones have followed.
 
-        The targets keep these for longer than a node keeps old heads.
+        Only backups from before the Unix time `before` count. Targets keep these heads longer than a node does.
         """
         heads = list[Head]()
         for site in map(self.site, list(self.registry.records)):
@@ -387,9 +398,9 @@ class TargetKeeper(Component, TaskOwner):
         return max((record.bin_days * DAY for record in self.registry.records.values()), default=0)
 
     async def reach_back(self, before: int, ripe: int) -> list[bool]:
-        """Return for each store that may have had a state at a Unix time whether it has kept that state.
+        """Return, for each store on the targets, whether its history of states reaches back to the Unix time `before`.
 
-        A target that cannot be read counts as one that has not.
+        Stores that did not exist yet are omitted. An unreadable target counts as False.
         """
         kept = list[bool]()
         for site in map(self.site, list(self.registry.records)):
@@ -483,7 +494,7 @@ class TargetKeeper(Component, TaskOwner):
         await self.places.close_idle(_CONNECTION_IDLE_SECONDS)
 
     async def _catch_up(self, site: TargetConnection) -> None:
-        """Update a target that is behind: at once if its disk was just plugged in, else after a rest."""
+        """Update an outdated target in the background: at once if it was just plugged in, otherwise after a delay."""
         if site.address.kind.uses_network and self._pause.reason is not None:
             return  # a disk is updated all the same, because it may be plugged in for minutes only
         with suppress(CapsaError):  # the status shows it
@@ -513,7 +524,7 @@ class TargetKeeper(Component, TaskOwner):
         if is_damaged:
             await self.work(Task.UPDATE, site.id, Progress())
 
-    # --- for the home's store
+    # --- for the local block store
 
     @property
     def replace_holders(self) -> bool:
@@ -521,7 +532,7 @@ class TargetKeeper(Component, TaskOwner):
         return self.locations.rule().replace_members
 
     async def evict(self, part: ClaimPart, claims: Set[ClaimId]) -> set[ClaimId]:
-        """As `LocalCopyEviction.evict`."""
+        """Move the given claims' blocks to the targets; return the claims that still have a local copy."""
         return await self._eviction.evict([self.site(target) for target in self.registry.records], part, claims)
 
     async def read(self, block: BlockId) -> Buffer | None:
@@ -533,7 +544,10 @@ class TargetKeeper(Component, TaskOwner):
         return None
 
     async def _read_relied_on(self, block: BlockId, having: Collection[str]) -> Buffer:
-        """Return a block from any target. Raises `DiskError` if one of those `having` it cannot be read now."""
+        """Read a block from any target, trying first the targets in `having`, which are known to store it.
+
+        Raises `DiskError` if one of those cannot be read now, and otherwise `NotFoundError` if no target has the block.
+        """
         records = sorted(
             self.registry.records.values(), key=lambda one: (one.id not in having, one.address.kind.uses_network)
         )

@@ -1,7 +1,7 @@
-"""Keep the record of what each target has, and read it for the grades of claims (`capsa.core.copies.locations`).
+"""Record which data each target has, and use that to grade the safety of claims (`capsa.core.copies.locations`).
 
-Three things change the record. A look at a target's states replaces the list of its parts. A read that misses a block
-strikes that block at once. An update checks the struck blocks again, and adds what it has copied.
+Three things change the record. Reading a target's states replaces its list of claim parts. A read that fails to find a
+block marks that block as a *gap* at once. An update checks the gaps again, and adds the data that it has copied.
 """
 
 from __future__ import annotations
@@ -42,7 +42,10 @@ from capsa.stores.targets.states import AuthenticState, StateListing
 
 
 class TargetLocations(Component):
-    """The rows of `capsa.node.state.target_parts`, and the fields of each `TargetRecord` that belong to them."""
+    """Tracks which claim parts each target has, and which of their blocks are missing there.
+
+    The data is stored in `capsa.node.state.target_parts`, and in the related fields of each `TargetRecord`.
+    """
 
     def __init__(
         self,
@@ -61,12 +64,14 @@ class TargetLocations(Component):
         self._recovered = recovered
         self._changing = asyncio.Lock()
         self._unchecked_gaps = defaultdict[str, dict[bytes, int]](dict)
-        """For each target, the gaps of the parts that were struck since the last `recheck` began."""
+        """Bitmasks of the blocks found missing since the last `recheck` began, by target and claim part."""
 
     # --- reading the record
 
     def rule(self) -> TargetRule:
-        """Return which targets may count now, and for how much."""
+        """Return which targets count as copies, which are on independent disks, and whether they stand in for
+        members.
+        """
         sole_target, records = self._storage.tier.sole_target, self._registry.records.values()
         usable = [one for one in records if not one.is_catalog_damaged and sole_target in ("", one.id)]
         return TargetRule(
@@ -76,7 +81,9 @@ class TargetLocations(Component):
         )
 
     def version(self) -> object:
-        """Return a value that changes whenever the record or the rule does. It is false while there is no target."""
+        """Return a value that changes whenever the targets' recorded contents or usability do; falsy without
+        targets.
+        """
         rule = self.rule()
         return [
             (one.id, one.listing, one.revision, one.id in rule.usable, one.shares_disk)
@@ -84,7 +91,9 @@ class TargetLocations(Component):
         ]
 
     async def find_safe(self, claims: Sequence[bytes], copies: Sequence[CopyStatus]) -> tuple[int, ...]:
-        """Return `CopiesReply.safe_on_targets`."""
+        """Return the indexes of the under-replicated claims that targets make safe, in a network without other
+        nodes.
+        """
         if not (rule := self.rule()).replace_members:
             return ()
         having = await self.find_targets(claims)
@@ -97,7 +106,10 @@ class TargetLocations(Component):
     async def find_targets(
         self, claims: Sequence[bytes], rule: TargetRule | None = None
     ) -> dict[bytes, tuple[str, ...]]:
-        """Return the ids of the targets that count for each claim, of those claims that the node counts or watches."""
+        """Return the ids of the targets that have a full copy of each claim.
+
+        Claims unknown to this node are omitted.
+        """
         if not (rule := rule or self.rule()).usable:
             return {}
         spans = await self._on_disk(self._rows.spans, claims)
@@ -106,9 +118,9 @@ class TargetLocations(Component):
         return find_counting_targets(spans, await self._find_gaps_of({one.part for one in spans}, rule), rule)
 
     async def find_lacking(self) -> dict[str, set[bytes]]:
-        """Return, for each usable target, the digests of the parts with a claim for which it does not count.
+        """Return, for each usable target, the digests of the claim parts with a claim that it does not store in full.
 
-        Watched parts with lost blocks are left out, since no target can get these.
+        Other computers' claim parts with lost blocks are left out, since no target can get them.
         """
         if not (rule := self.rule()).usable:
             return {}
@@ -124,7 +136,10 @@ class TargetLocations(Component):
         return lacking
 
     async def _find_gaps_of(self, digests: Collection[bytes], rule: TargetRule) -> dict[bytes, dict[str, int]]:
-        """Return the rows of some parts; where the rule allows it, also what the targets lack `TOGETHER`."""
+        """Return a bitmask of the missing blocks for each given claim part and target.
+
+        If the rule allows combining targets, the key `TOGETHER` has the blocks that all of them lack.
+        """
         rows = await self._on_disk(self._rows.of_parts, digests)
         records = self._registry.records.values()
         intact = rule.independent.intersection(one.id for one in records if one.listing and not one.listing.fault)
@@ -139,7 +154,7 @@ class TargetLocations(Component):
         return rows
 
     async def parts_with_gaps(self, target: str) -> set[bytes]:
-        """Return the digests of the listed parts that have a block which does not count on a target."""
+        """Return the digests of a target's claim parts that have missing or unusable blocks there."""
         return {part for part, gaps in (await self._on_disk(self._rows.of_target, target)).items() if gaps}
 
     async def has_unexplained_loss(self, target: str) -> bool:
@@ -162,7 +177,7 @@ class TargetLocations(Component):
         return {record.state, *(record.listing.states if record.listing else ())} - {""}
 
     async def follow_states(self, site: TargetConnection, found: StateListing) -> None:
-        """Let the record follow the states that a target has now, if these are others than it had."""
+        """Update the record of a target's contents if its newest state files have changed."""
         record = self._registry.get(site.id)
         listing = self._summarize(found.newest, _find_fault(record, found))
         if record.listing is None and record.updated:
@@ -172,7 +187,9 @@ class TargetLocations(Component):
         site.are_states_followed = True
 
     async def _note_earlier_recovery(self, site: TargetConnection, found: StateListing) -> None:
-        """Note what capsa 0.4.0 has recovered from a target. All that it left of this are the indexes of the stores."""
+        """Reconstruct which computers capsa 0.4.0 recovered from a target, from the store indexes that it left
+        behind.
+        """
         used = await site.used_prefixes()
         signed = (head for name, state in found.newest if name.prefix in used for head in state.heads)
         await self._recovered.note(Head.parse(head, self._config.network) for head in signed)
@@ -202,7 +219,9 @@ class TargetLocations(Component):
         return False
 
     async def note_recovery(self, site: TargetConnection, found: StateListing, unreadable: Collection[bytes]) -> None:
-        """Record what a target has after a recovery from it, which has found some claim parts to be `unreadable`.
+        """Record a target's contents after a recovery from it.
+
+        `unreadable` lists the claim parts that failed to read.
 
         Each listed block is looked up, since the recovery does not miss the blocks that this computer has already.
         """
@@ -226,7 +245,7 @@ class TargetLocations(Component):
                 await self._replace(site.id, before, before | unusable, is_damaged=True)
 
     async def note_emptied(self, target: str) -> None:
-        """Note that the place of a target answers, and does not have the target."""
+        """Record that a target has been wiped: its location is reachable, but no longer contains it."""
         emptied = Listing(fault=Condition.EMPTIED)
         if target in self._registry.records and self._registry.get(target).listing != emptied:
             with suppress(DiskError, NoSpaceError):
@@ -264,7 +283,7 @@ class TargetLocations(Component):
     # --- damage
 
     async def strike(self, target: str, blocks: Sequence[BlockId]) -> None:
-        """Note that a target has answered, and does not have these blocks intact."""
+        """Record that the given blocks are missing or damaged on a target."""
         if target not in self._registry.records:
             return
         with suppress(DiskError, NoSpaceError):  # the reader's own error says more, and the next read strikes again
@@ -301,7 +320,7 @@ class TargetLocations(Component):
     # --- updates
 
     async def recheck(self, site: TargetConnection) -> None:
-        """Read the blocks that do not count on a target, although an index of it lists them.
+        """Reread the blocks that are recorded as missing on a target, although one of its indexes lists them.
 
         The read makes that index agree with the record, so that the update replaces a damaged block, and only then
         counts it. A block that turns out to be intact takes the place of its lost local copy again.
@@ -317,10 +336,10 @@ class TargetLocations(Component):
     async def note_update(
         self, site: TargetConnection, states: Sequence[AuthenticState], unrecorded: Iterable[ClaimSpan]
     ) -> None:
-        """Record the newest `states` of a target after an update.
+        """Record a target's contents after an update, from its newest states.
 
-        The `unrecorded` claims are of puts that had not ended, so the catalog in these states does not name them.
-        Damage that a reader has met while the update ran stays on record, since the update may not have repaired it.
+        `unrecorded` has the claims of unfinished puts, which do not count because the catalog in these states lacks
+        them. Damage that a reader found during the update stays on record, since the update may not have repaired it.
         """
         async with self._changing:
             whole, with_gaps = _listed_parts(states)
@@ -372,7 +391,7 @@ class TargetLocations(Component):
 
 
 def _listed_parts(states: Sequence[AuthenticState]) -> tuple[set[bytes], set[bytes]]:
-    """Return the digests of the parts that any of these states lists without gaps, and of those listed with gaps."""
+    """Return the digests of the claim parts that target states list as complete, and of those with missing blocks."""
     whole, with_gaps = set[bytes](), set[bytes]()
     for _, state in states:
         whole.update(set(state.parts) - state.with_gaps)

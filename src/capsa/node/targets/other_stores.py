@@ -30,7 +30,10 @@ from capsa.stores.targets.store import TargetStore
 
 
 class OtherStoreRecovery(Component):
-    """Reads one store at a time, since all use the same temporary folder."""
+    """Recovers the owner's data from another node's data directory or bucket.
+
+    Recoveries run one at a time, because they use the same temporary folder.
+    """
 
     def __init__(self, context: NodeContext, peers: PeerStack, recovery: TargetRecovery, places: Places) -> None:
         super().__init__(context)
@@ -41,7 +44,7 @@ class OtherStoreRecovery(Component):
         self._turn = asyncio.Lock()
 
     async def recover(self, address: TargetAddress, progress: Progress) -> None:
-        """Take in the members, then the owner's claims and blocks, and last the heads that name them."""
+        """Import the membership, then the owner's claims and blocks, and last the catalog heads from another store."""
         try:
             async with self._turn, self._places.borrow(address) as borrowed:
                 await self._recover(address, borrowed, progress)
@@ -99,7 +102,7 @@ class OtherStoreRecovery(Component):
             raise HomeError(message, "Recover from another store, or from a member.") from None
 
     def _valid(self, blobs: Iterable[bytes]) -> tuple[bytes, ...]:
-        """Leave out damaged values: one of them would make the rest count as a lie."""
+        """Return the signed gossip values that verify, because one damaged value would get the whole batch rejected."""
         valid = list[bytes]()
         for blob in blobs:
             with suppress(IntegrityError):

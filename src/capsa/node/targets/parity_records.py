@@ -37,16 +37,16 @@ class _Record(Struct, frozen=True, array_like=True):
     beyond_repair: tuple[str, ...] = ()
     """The objects that fail their own hashes even with parity, and so cannot get a sidecar."""
     size: int = 0
-    """The bytes of the sidecars below that prefix."""
+    """The total bytes of this computer's parity sidecar files on the target."""
 
 
 class _Stored(Struct, frozen=True, array_like=True):
     records: tuple[tuple[str, _Record], ...]
-    """Each record follows the id of its target."""
+    """Pairs of a target's id and its parity record."""
 
 
 class ParityRecords(Component):
-    """The records of all targets of this computer. Each method takes the id of a target.
+    """Stores each target's parity setting, corrected sectors and unprotected objects, by the target's id.
 
     Files are given by their paths below that id. The methods whose names begin with `note` never raise, because a full
     data directory must not fail a read that parity has saved.
@@ -62,7 +62,7 @@ class ParityRecords(Component):
             self._records = dict(stored.records)
 
     def status(self, target: str) -> ParityStatus:
-        """Return what commands are told of a target's parity."""
+        """Return a target's parity setting, and its numbers of corrected sectors and unprotected objects."""
         record = self._get(target)
         found, unprotected = record.corrections, record.unprotected if record.is_on else 0
         own = [one for one in found.unrepaired if record.prefix in ("", prefix_of(one.path))]

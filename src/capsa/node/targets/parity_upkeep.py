@@ -42,7 +42,7 @@ _log = logging.getLogger(__name__)
 
 
 class ParityUpkeep:
-    """Looks after the parity of this computer's store and states on a target. Callers hold the site's `turn`.
+    """Verifies, repairs and adds parity for this computer's files on a target. Callers hold the target's write lock.
 
     No method fails for a full target or a failed request. What is left undone stays in the `ParityRecords`.
     """
@@ -92,13 +92,16 @@ class ParityUpkeep:
                     await self._repair_object(path, name)
 
     async def verify_states(self) -> None:
-        """Compare all states with their spares, and rewrite whichever is damaged, stale or missing."""
+        """Compare each state file with its spare copy, and rewrite whichever is damaged, stale or missing."""
         with _postponing():
             async for name, _ in self._states.oldest_first():
                 await self._repair_state(name)
 
     async def complete(self, newest: StateName | None = None) -> None:
-        """Add a missing spare of the `newest` state and a few missing sidecars, and count the unprotected objects."""
+        """Add missing parity after an update, and record how many objects remain unprotected.
+
+        The newest state gets its spare copy. Missing sidecars are added only if that requires little reading.
+        """
         with _postponing():
             missing = await self.count_missing()
             if not self._context.is_on():
@@ -221,7 +224,7 @@ class ParityUpkeep:
 
 
 def _find_rot(stored: bytes, right: bytes) -> list[int]:
-    """Return the wrong sectors of a parity file. A file without any right sector may be stale, and proves none."""
+    """Return the corrupt sectors of a parity file. If all differ, it may just be outdated, so none are returned."""
     sectors = {at // SHARD_SIZE: slice(at, at + SHARD_SIZE) for at in range(0, len(right), SHARD_SIZE)}
     wrong = [number for number, sector in sectors.items() if stored[sector] != right[sector]]
     return wrong if len(wrong) < len(sectors) else []

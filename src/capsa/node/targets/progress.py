@@ -9,7 +9,7 @@ from capsa.core.ids import BlockId, NodeId
 
 
 class Progress(Struct):
-    """The fields of `TargetWork`, while they change."""
+    """The mutable counters and findings of a running task on a target. `TargetWork` reports and documents them."""
 
     copied: int = 0
     lacking: set[BlockId] = set()
@@ -24,7 +24,7 @@ class Progress(Struct):
     awaited: list[NodeId] = []
     """The members that may have claims of revoked computers which an update could not know."""
     unasked: set[bytes] = set()
-    """The `unasked` of the states that a recovery has taken in."""
+    """The nodes that had not reported revoked computers' claims yet when the recovered backups were written."""
     is_finished: bool = False
     """Whether an update has left nothing out."""
     was_ahead: bool = False

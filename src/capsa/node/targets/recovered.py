@@ -27,7 +27,7 @@ class _Stored(Struct, frozen=True, array_like=True):
 
 
 class RecoveredComputers(Component):
-    """The newest head of each of the owner's computers that a recovery has brought."""
+    """Records which of the owner's computers were recovered onto this one, and up to which catalog version."""
 
     def __init__(self, context: NodeContext, peers: PeerStack) -> None:
         super().__init__(context)
@@ -39,7 +39,10 @@ class RecoveredComputers(Component):
         self._sequences = {mark.device: mark.sequence for mark in stored.heads}
 
     async def note(self, heads: Iterable[Head]) -> None:
-        """Note the heads that a recovery is about to take in. If they came first, they would seem to be later ones."""
+        """Record the catalog heads that a recovery is about to import.
+
+        Call this before the import, or the heads would seem to show that their computers are still in use.
+        """
         sequences = self._sequences.copy()
         for head in heads:
             sequences[head.device] = max(head.sequence, sequences.get(head.device, 0))
@@ -49,7 +52,7 @@ class RecoveredComputers(Component):
             self._sequences = sequences
 
     def carried(self) -> frozenset[NodeId]:
-        """Return the devices whose catalogs and claims this computer copies to its targets, although they are others'.
+        """Return the recovered, unrevoked devices whose catalogs and claims this computer copies to its own targets.
 
         Only a recovery can have brought the catalog of a computer that has never joined the network with a node.
         """

@@ -1,4 +1,4 @@
-"""Take in what another computer of the owner, or an earlier life of this one, has written to a target.
+"""Import the data that another of the owner's computers, or this one before a rollback, has written to a target.
 
 Statements, heads, claims and releases only add to what is known, as those from a member do. So an old disk can undo
 nothing that is newer. Large blocks stay on the target (`capsa.stores.targets.tier`).
@@ -59,14 +59,14 @@ def blocks_only_of(part: ClaimPart, claims: Container[bytes], released: Containe
 
 
 def marks_of(heads: Sequence[Head]) -> tuple[DeviceMark, ...]:
-    """Return by what a catalog is recognised in a `TargetRecord`."""
+    """Return the device id and sequence number of each catalog head, which identify a version of the catalog."""
     return tuple(DeviceMark(head.device, head.sequence) for head in heads[:LIST_MAX])
 
 
 async def read_blocks(store: StoreWithReleases, blocks: Sequence[BlockId]) -> dict[BlockId, Buffer]:
-    """Return those of some blocks that a store has intact; together they fit into a message.
+    """Read and verify a batch of blocks that fits in one message, and return the intact ones.
 
-    The store is told of the blocks whose bytes are wrong, so that it counts them as damaged.
+    Corrupt blocks are quarantined in the store.
     """
     found = await store.get_several(blocks, PAYLOAD_SIZE_MAX)
     for block in blocks:
@@ -79,7 +79,7 @@ async def read_blocks(store: StoreWithReleases, blocks: Sequence[BlockId]) -> di
 
 
 class TargetRecovery(Component):
-    """Reads other stores into this home."""
+    """Imports catalogs, claims and blocks from a target or another block store into this node."""
 
     def __init__(
         self, context: NodeContext, peers: PeerStack, replication: ReplicationStack, registry: TargetRegistry
@@ -95,7 +95,7 @@ class TargetRecovery(Component):
         self._registry = registry
 
     async def recover(self, site: TargetConnection, progress: Progress) -> None:
-        """Take in the stores of all computers on a target. Nothing is written there.
+        """Import the backups of all computers on a target, without writing to it.
 
         A store that fails is skipped, unless all of them do.
         """
@@ -131,10 +131,10 @@ class TargetRecovery(Component):
     async def take_in(
         self, site: TargetConnection, store: TargetStore, states: States, progress: Progress
     ) -> list[Head]:
-        """Take in the newest state of one computer for an update, and return its heads.
+        """Import one computer's newest backup from a target during an update, and return its catalog heads.
 
-        Unlike a recovery, this raises if a request for an object has failed. The update would count the state as taken
-        in for good, and its prefix could be deleted later.
+        Unlike a recovery, this raises if a request for an object has failed. Otherwise the update would consider the
+        backup imported for good, and its prefix could be deleted later.
         """
         store.check_fully_listed()
         await store.salvage_again()
@@ -143,7 +143,10 @@ class TargetRecovery(Component):
     async def _take_in(
         self, site: TargetConnection, store: TargetStore, states: States, progress: Progress
     ) -> list[Head]:
-        """Take in the newest state of one computer, and return its heads. These come last, after all that they name."""
+        """Import one computer's newest backup from a target, and return its catalog heads.
+
+        The heads are imported only after all the data that they refer to.
+        """
         if states.newest is None:
             return []
         name, state = states.newest
@@ -161,7 +164,7 @@ class TargetRecovery(Component):
         return [Head.parse(signed, self._config.network) for signed in state.heads]
 
     async def follow_releases(self, store: TargetStore, states: States) -> None:
-        """Take in all releases in a store, unless this computer may lack a head that explains them.
+        """Import the releases from a target's store, unless this computer may lack the catalog with those deletions.
 
         A state does not list the parts that are released, but this computer may have them from an earlier state. It
         would take the deletion of their blocks for a loss.
@@ -173,7 +176,7 @@ class TargetRecovery(Component):
             await self._take_releases(await self.find_releases(store, self._segments))
 
     async def find_releases(self, source: StoreWithReleases, lacking: StoreWithReleases) -> list[bytes]:
-        """Return the signed releases in a `source` store that end claims which are still open in the `lacking` one."""
+        """Return the signed releases in the store `source` whose claims are still unreleased in the store `lacking`."""
         owner, found, after = self._config.owner, dict[bytes, None](), b""
         while claims := await lacking.open_claims(owner, after, LIST_MAX):
             after, left = claims[-1], await source.released(owner, claims)
@@ -197,7 +200,7 @@ class TargetRecovery(Component):
         return False
 
     async def learn(self, state: TargetState) -> None:
-        """Take in the members, the secrets and the heads of a state."""
+        """Import the membership, the network secrets and the catalog heads from a target's state file."""
         known = set(self._members.others())
         await self._members.absorb(Sync(statements=state.statements, records=state.records, heads=state.heads))
         if not known.issuperset(self._members.others()):
@@ -228,9 +231,10 @@ class TargetRecovery(Component):
         target: str | None,
         omitted: Container[bytes] = (),
     ) -> None:
-        """Take in claim parts with their releases. Without a `target` that keeps them, copy all blocks, too.
+        """Import claim parts and their releases from another store, with their blocks.
 
-        A block that only `omitted` claims name does not count as lacking.
+        If `target` is given, large data blocks stay on that target instead of being copied. A missing block is not
+        reported if only claims in `omitted` use it.
         """
         owner = self._config.owner
         for digest in digests:
@@ -275,7 +279,11 @@ class TargetRecovery(Component):
         progress: Progress,
         target: str | None,
     ) -> None:
-        """Copy the pages, so that files can be listed and backed up while the target is absent."""
+        """Copy the given blocks into the local store or, if `target` is given, only the small ones and catalog pages.
+
+        Those suffice to list and back up files while the target is absent. The rest are recorded as being on the
+        target.
+        """
         wanted = await self._segments.missing(list(blocks))
         absent = set(await store.missing(wanted))
         wanted = [block for block in wanted if block not in absent]

@@ -1,4 +1,4 @@
-"""Remember in `state.db` which targets this computer uses, and how far each one is."""
+"""Store in `state.db` which targets this computer uses, and how up to date each one is."""
 
 from __future__ import annotations
 
@@ -19,30 +19,33 @@ from capsa.node.context import Component, NodeContext
 
 _TARGETS: Final = "targets"
 _OUT_OF_REACH: Final = "targets out of reach"
-"""A separate value, because an earlier release drops the whole list of targets if a record has a further field."""
+"""The `state.db` key for the ids of the targets whose servers are unreachable.
+
+This is not a field of `TargetRecord`, because earlier releases drop all targets if a record has an unknown field.
+"""
 _EARLIER_MAX: Final = 8
 _TARGETS_SIZE_MAX: Final = 64 * 1024 * 1024
 
 
 class Listing(Struct, frozen=True, array_like=True):
-    """The newest states that a target was last seen to have, one for each computer that writes to it."""
+    """A summary of the newest state files (backup manifests) last seen on a target, one for each writing computer."""
 
     states: tuple[str, ...] = ()
-    """Their names."""
+    """The names of the state files."""
     heads: tuple[DeviceMark, ...] = ()
-    """The newest head of each device that they have."""
+    """The newest catalog version of each device in these state files."""
     time: int = 0
-    """The Unix time of the last one."""
+    """The Unix time of the most recent state file."""
     fault: Condition | None = None
-    """`DAMAGED` or `EMPTIED`, if a state that it had before is gone."""
+    """`DAMAGED` or `EMPTIED` if a state file that the target had before is gone; otherwise None."""
 
     def has(self, mark: DeviceMark) -> bool:
-        """Whether the states have a head, or a later one of the same device."""
+        """Whether the target has the given version of a device's catalog, or a later one."""
         return any(one.device == mark.device and one.sequence >= mark.sequence for one in self.heads)
 
 
 class TargetRecord(Struct, frozen=True, array_like=True):
-    """One target. The fields that `TargetLine` has, too, mean the same."""
+    """The saved settings and status of one target. `TargetLine` documents the fields that both classes have."""
 
     id: str
     name: str
@@ -55,49 +58,52 @@ class TargetRecord(Struct, frozen=True, array_like=True):
     size: int = 0
     failure: str = ""
     state: str = ""
-    """The name of the last state that this computer wrote or took in."""
+    """The name of the last state file that this computer wrote to the target, or imported from it."""
     state_digest: bytes = b""
     upkeep: int = 0
-    """When releases were last passed on to it, as a Unix time."""
+    """The Unix time at which releases were last written to the target."""
     last_collection: int = 0
     scrubbed: int = 0
-    """The position at which reading its objects again goes on."""
+    """The position in the target's store at which scrubbing continues."""
     lacks: tuple[str, ...] = ()
     counted: tuple[DeviceMark, ...] = ()
-    """The catalog of which a command found that the target lacks no more than those snapshots."""
+    """The catalog version for which a command found that the target lacks only the snapshots in `lacks`."""
     excused: tuple[bytes, ...] = ()
-    """The digests of the claim parts that were incomplete then."""
+    """The digests of the incomplete claim parts that belong only to snapshots that the target is known to lack."""
     taken: tuple[str, ...] = ()
-    """The names of the last states of other prefixes that this computer has taken in as its own."""
+    """The names of the state files that this computer did not write, but has imported as its own."""
     earlier: tuple[TargetAddress, ...] = ()
-    """The last other addresses at which it was seen."""
+    """The most recent previous addresses of the target."""
     only_there: int = 0
     inherited: tuple[DeviceMark, ...] = ()
-    """The catalogs of revoked computers whose claims were all known at its last update; `heads` lacks merged ones."""
+    """The versions of the revoked computers' catalogs whose claims were all known at the target's last update.
+
+    Unlike `heads`, this includes catalogs that were merged into this computer's.
+    """
     unasked: tuple[bytes, ...] = ()
-    """The members that had not listed the claims of the revoked computers then."""
+    """The nodes that had not yet reported the revoked computers' claims at the target's last update."""
     discoveries: int = 0
-    """`KeptCount.discoveries` when that update began."""
+    """How often files of revoked computers had been discovered when the last update began (`KeptCount.discoveries`)."""
     listing: Listing | None = None
-    """The states whose parts `capsa.node.state.target_parts` has. None until it is seen after an upgrade from 0.4.0."""
+    """The state files last seen on the target. None until the target is first seen after an upgrade from 0.4.0."""
     revision: int = 0
-    """How often those rows have changed."""
+    """A counter that increases whenever the target's rows in `capsa.node.state.target_parts` change."""
     is_damaged: bool = False
-    """Whether a read has missed a block on it since its last update."""
+    """Whether a read has found a missing or damaged block on the target since its last update."""
     is_catalog_damaged: bool = False
-    """Whether a page was among these blocks. Then a new computer may find no file on it, so it counts for none."""
+    """Whether the target has lost a catalog page. A recovery may then find no files, so it counts as no copy at all."""
     is_unreadable: bool = False
-    """Whether the last attempt to find it ended with an error other than its absence."""
+    """Whether the last attempt to find the target failed for a reason other than its absence."""
     lacks_recovered: bool = False
     """Whether its last update left out recovered data of another computer, because no place had that data."""
     clock: ClockHistory = ClockHistory()
-    """What the clock showed at its last collections. Unlike `last_collection`, this includes failed ones."""
+    """The clock's readings at the target's recent garbage collections, including failed ones, to detect jumps."""
     spent: tuple[bytes, ...] = ()
-    """The digests of the claim parts that its states list, although they keep nothing. Compaction may drop these."""
+    """The digests of fully released claim parts that the target's states still list. Compaction may drop them."""
 
     @property
     def fault(self) -> Condition | None:
-        """Return `TargetLine.fault`."""
+        """Return whether the target is damaged, emptied or unreadable, or None if no fault is known."""
         if self.listing is not None and self.listing.fault is not None:
             return self.listing.fault
         return Condition.DAMAGED if self.is_damaged else Condition.UNREADABLE if self.is_unreadable else None
@@ -117,13 +123,13 @@ class _OutOfReach(Struct, frozen=True, array_like=True):
 
 
 class TargetRegistry(Component):
-    """The targets of this computer. Each change is durable before it shows."""
+    """The persistent list of this computer's targets. Each change is saved before it becomes visible."""
 
     def __init__(self, context: NodeContext) -> None:
         super().__init__(context)
         self.records: dict[str, TargetRecord] = {}
         self.key = b""
-        """The owner's `state_key`; empty before the first target."""
+        """The owner's key for encrypting the state files on targets; empty until the first target is added."""
         self.out_of_reach = frozenset[str]()
         """The ids of the targets whose server did not answer the last attempt to connect. Servers are not polled."""
         self._saving = asyncio.Lock()
@@ -151,12 +157,12 @@ class TargetRegistry(Component):
                 await self._save(self.records | {target: changed}, self.key)
 
     async def change_with(self, write: Callable[[], None], target: str, **fields: Any) -> None:
-        """Do as `change`, in one transaction with what `write` writes to `state.db`."""
+        """Update fields of a target's record, and run `write` in the same `state.db` transaction."""
         async with self._saving:
             await self._save(self.records | {target: replace(self.get(target), **fields)}, self.key, write)
 
     async def note_reach(self, target: str, *, is_out_of_reach: bool) -> None:
-        """Add a target to `out_of_reach`, or take it out."""
+        """Save whether a target's server was unreachable at the last attempt to connect."""
         if is_out_of_reach != (target in self.out_of_reach):
             async with self._saving:
                 ids = self.out_of_reach | {target} if is_out_of_reach else self.out_of_reach - {target}

@@ -28,7 +28,7 @@ from capsa.stores.targets.store import TargetStore
 
 
 class Seeder(Component):
-    """Imports targets of other members."""
+    """Imports another member's blocks from their target disk, which saves uploading them over the network."""
 
     def __init__(
         self, context: NodeContext, peers: PeerStack, replication: ReplicationStack, maintenance: Maintenance
@@ -41,10 +41,10 @@ class Seeder(Component):
         self._limits = maintenance.limits
 
     async def seed(self, site: TargetConnection, descriptor: Descriptor, progress: Progress) -> None:
-        """Import a target; nothing is written there.
+        """Import the blocks that this node should hold from another member's target, without writing to it.
 
-        `progress` counts the blocks for which there is no room, and those that the target should have but cannot give.
-        A store that fails is skipped, unless all of them do.
+        `progress` counts the blocks that do not fit, and those that cannot be read from the target. A store that fails
+        is skipped, unless all of them fail.
         """
         owner, unread, failures = self._check(descriptor), set[BlockId](), 0
         if not (prefixes := await list_unauthenticated_prefixes(site.requests)):

@@ -1,10 +1,10 @@
 """Write the blocks of a backup to the targets as they arrive, in whole objects and without a spool.
 
-A *copy* is also in the home's store. It only spares the next update some work, and may be dropped at any time.
+A *copy* is also in the local store. It only saves the next update some work, and may be dropped at any time.
 
-A block that *bypasses* the home's store counts for nothing until it is *settled*: every target has it, together with
-the claim part that keeps it there. If anything fails before that, the block is forgotten and its claim is refused. The
-command then reads its files again, and their blocks wait in the home's store.
+A block that *bypasses* the local store does not count until it is *settled*: every target has it, together with the
+claim part that keeps it there. If anything fails before that, the block is forgotten and its claim is refused. The
+command then reads its files again, and their blocks wait in the local store.
 """
 
 from __future__ import annotations
@@ -39,13 +39,16 @@ _TURN_SECONDS: Final = 20.0
 _WRITE_SECONDS: Final = 120.0
 """The limit for one step on a target. A command's request may wait for several steps, and has ten minutes."""
 _IDLE_SECONDS: Final = 3600.0
-"""After so long without a block, the command that sent the last ones is taken for dead."""
+"""The time without new blocks after which the sending command is presumed dead, and its buffered blocks are dropped."""
 
 _log = logging.getLogger(__name__)
 
 
 class TargetStream(Component):
-    """Fills one object in memory while the one before it is written. All commands share the stream."""
+    """Streams the blocks of running backups to the targets, filling one object in memory while another is written.
+
+    All commands share one stream.
+    """
 
     def __init__(
         self,
@@ -67,19 +70,19 @@ class TargetStream(Component):
         self._in_flight: Mapping[BlockId, PendingBlock] = {}
         self._writing: asyncio.Task[None] | None = None
         self._failed = set[str]()
-        """The ids of the targets that get nothing until they were updated."""
+        """The ids of the targets to which streaming failed. They are skipped until their next successful update."""
         self._last_block_at = -math.inf
         self.unsettled = set[BlockId]()
-        """The blocks that have bypassed the home's store, and that no claim part keeps on the targets yet."""
+        """The blocks that have bypassed the local store, and that no claim part protects on the targets yet."""
 
     async def copy(self, claim: ClaimId, blocks: BlockBatch) -> None:
-        """Take blocks that the home's store has, for the disks and shares that are present."""
+        """Queue locally stored blocks for early copying to the target disks and shares that are present."""
         if any(not site.address.kind.uses_network for site in self._usable_sites()):
             async with self._lock:
                 await self._add(claim, blocks)
 
     async def bypass(self, claim: ClaimId, blocks: BlockBatch) -> bool:
-        """Take blocks in place of the home's store, if every target is present; return whether they were taken."""
+        """Queue blocks for the targets instead of the local store; return False unless every target is present."""
         async with self._lock:
             for site in self._usable_sites():
                 if not (self.unsettled and site.is_present):  # a disk may have been swapped since the last batch
@@ -94,12 +97,15 @@ class TargetStream(Component):
             return True
 
     def read(self, block: BlockId) -> bytes | None:
-        """Return an unsettled block that is still in memory."""
+        """Return a block that bypassed the local store and is still buffered in memory, or None."""
         found = self._filling.get(block) or self._in_flight.get(block)
         return found.data if found and block in self.unsettled else None
 
     async def settle(self, part: ClaimPart) -> None:
-        """Let the unsettled blocks of a part count as the home's. If that fails, they stay missing."""
+        """Flush a claim part's streamed blocks, claim them on every target, and record them as stored there.
+
+        If that fails, the blocks remain missing.
+        """
         if self.unsettled.isdisjoint(part.sizes):
             return
         async with self._lock:
@@ -119,7 +125,7 @@ class TargetStream(Component):
             self._take_object()
 
     def drop_idle(self) -> None:
-        """Forget what a command that died has left."""
+        """Discard the buffered blocks if none has arrived for a long time, because their command has probably died."""
         if loop_time() - self._last_block_at > _IDLE_SECONDS:
             self._take_object()
             self.unsettled.clear()

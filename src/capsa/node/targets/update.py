@@ -48,7 +48,10 @@ from capsa.stores.targets.states import AuthenticState, StateListing, States
 from capsa.stores.targets.store import TargetStore
 
 UPKEEP_SECONDS: Final = 20 * 3600
-"""Between two comparisons of all claims, for releases. A nightly backup does one, also if it begins a little early."""
+"""The interval between full scans for releases that a target lacks.
+
+It is less than a day, so that a nightly backup runs one even if it starts a little early.
+"""
 _INHERITANCE_SECONDS: Final = 60.0
 """How long an update waits while the claims of revoked computers are collected. Until they and their releases
 are known, it cannot tell what the target needs."""
@@ -70,24 +73,26 @@ class _Due(Struct, frozen=True):
 
 
 class _Copy(Struct):
-    """The claim parts on a target so far, and the releases that go with them, as in `TargetState`."""
+    """The working record of a target update: the claim parts copied so far, and the releases for its new state file."""
 
     whole: set[bytes] = set()
     incomplete: set[bytes] = set()
     omitted: dict[bytes, OmittedClaims] = {}
     releases: set[bytes] = set()
     still_listed: Set[ClaimId] = frozenset()
-    """As `TargetUpdater.still_listed`: these claims count as not released."""
+    """Claims that another computer released, but that count as unreleased because the local catalog still lists
+    them.
+    """
     in_other_stores: Set[bytes] = frozenset()
     """The parts that the stores of other computers on the same target have in full."""
     lacks_carried: bool = False
-    """Whether data of a carried computer is only on other targets. No count shows whether current files need it."""
+    """Whether some data of a recovered computer is only on other targets. It is unknown if current files need it."""
     unrecorded: Sequence[ClaimSpan] = ()
     """The claims of the puts that had not ended when the heads were read."""
 
 
 class TargetUpdater(Component):
-    """Writes this computer's store on targets. Its callers hold a site's `turn`."""
+    """Brings this computer's store on a target up to date. Callers must hold the target's write lock."""
 
     def __init__(
         self,
@@ -112,12 +117,12 @@ class TargetUpdater(Component):
         self._recovered = recovered
         self._locations = locations
         self._foreign: dict[bytes, NodeId] = {}
-        """The computers that signed the parts which were found to be another's, by the digests of these parts."""
+        """A cache of the signers of other computers' claim parts, by digest, so that those are not read again."""
 
     def heads(self) -> list[Head]:
-        """Return the heads that go to targets: this computer's, the inherited ones, and those that it carries.
+        """Return the catalog heads to write to targets: this computer's, and those of revoked or recovered computers.
 
-        A head that is on offer to targets takes the place of the one that it follows.
+        An uncommitted head that waits for a target to store it replaces its predecessor.
         """
         devices = self._own_devices() | self._recovered.carried()
         heads = [head for head in self._members.own_heads() if head.device in devices]
@@ -143,7 +148,10 @@ class TargetUpdater(Component):
         return {ClaimId(value[start : start + CLAIM_ID_SIZE]) for value, start in starts}
 
     async def note_removals_copied(self, marks: Collection[DeviceMark]) -> None:
-        """Let targets get the releases of other computers, unless one of these has a newer head than those `marks`."""
+        """Allow other computers' releases to reach the targets, now that the local catalog records their deletions.
+
+        `marks` are the catalog versions whose deletions were copied. Nothing changes if a newer version exists.
+        """
         await self._inheritance_search.wait(_INHERITANCE_SECONDS)  # it may bring further releases
         noted = await self._on_disk(self._state.values_under, REMOVED_ELSEWHERE)
         own, copied = self._own_devices(), {mark.device: mark.sequence for mark in marks}
@@ -156,7 +164,7 @@ class TargetUpdater(Component):
         return set(map(short_id, (self._config.node, *self._members.roster.predecessors(self._config.node))))
 
     async def own_states(self, site: TargetConnection, *, use_cache: bool = False) -> States:
-        """Return the states of the prefix to write to, which may have none yet.
+        """Return the state files, if any, of the store on a target that this computer should write to.
 
         That is the prefix of a computer that this one replaces if there is one, so that nothing is copied again. It
         needs an authentic state, unless this computer has recorded that it wrote the last state there itself.
@@ -191,9 +199,9 @@ class TargetUpdater(Component):
     async def update(
         self, site: TargetConnection, progress: Progress, *, upkeep: bool = False, check: bool = False
     ) -> None:
-        """Bring a target up to date, as far as the blocks can be found; `progress` says how many cannot.
+        """Bring a target up to date, and record in `progress` any blocks that could not be found.
 
-        With `upkeep`, releases are passed on even if that is not due. With `check`, all its objects are read first.
+        `upkeep` writes pending releases even if that is not due yet. `check` first verifies all the target's objects.
         """
         if not self._members.roster.is_member(self._config.owner):  # a recovery accepts only the catalogs of members
             raise RefusedError(
@@ -300,24 +308,26 @@ class TargetUpdater(Component):
         return [head for head in heads if self._members.is_revoked(self._config.owner, head.device)]
 
     def _unproven_heads(self) -> list[Head]:
-        """Return the revoked heads whose claims no target has had in full, so that only the members can list these."""
+        """Return the revoked computers' catalog heads whose claims no target has had in full, so only members know
+        them.
+        """
         proven = set[DeviceMark]()
         for record in self._registry.records.values():
             proven.update(record.inherited, () if record.unasked else record.heads)  # a recovery notes no `inherited`
         return [head for head in self._revoked_heads() if DeviceMark(head.device, head.sequence) not in proven]
 
     async def fill_reserve(self, site: TargetConnection, store: TargetStore, prefix: str, *, expected: int = 0) -> None:
-        """Fill the reserve for a store of its present size, or of the `expected` bytes if these are more."""
+        """Reserve emergency space on a target, sized for its store or for `expected` bytes, whichever is larger."""
         size = max(await store.size(), expected)
         await fill_reserve(site.requests, prefix, reserve_size(size, min(SEGMENT_SIZE, self._config.segment_size)))
 
     def _without(self, releases: Sequence[bytes], claims: Set[ClaimId]) -> list[bytes]:
-        """Return the signed releases that end none of some claims."""
+        """Filter signed releases, dropping each one that releases any of the given claims."""
         network = self._config.network
         return [one for one in releases if not claims or claims.isdisjoint(ReleaseNote.parse(one, network).claims)]
 
     async def _take_in_others(self, site: TargetConnection, used: str) -> None:
-        """Take in the other prefixes of this computer and those that it replaces, so that theirs is copied, too."""
+        """Import the other stores of this computer and its predecessors on a target, so that the update copies them."""
         if not (others := self.own_prefixes() - {used}):
             return
         for prefix, states in (await site.states(others)).authentic.items():
@@ -329,7 +339,7 @@ class TargetUpdater(Component):
                         await self._registry.change(site.id, taken=(*taken, str(states.newest.name)))
 
     async def _follow_carried(self, site: TargetConnection, found: StateListing, used: str) -> None:
-        """Take in what the carried computers have written to a shared target since they were recovered from.
+        """Import anything that recovered computers have written to a shared target since their recovery.
 
         Without a network between them, this computer would otherwise miss their removals, and take these for losses.
         """
@@ -360,10 +370,10 @@ class TargetUpdater(Component):
         *,
         check: bool,
     ) -> None:
-        """Record what is gone from this computer's `store`, and from the other stores that it has read from.
+        """Record the blocks lost from this computer's store on a target, and from other stores that it has read there.
 
-        That comes before anything is copied, which may fail. With `check`, all their objects are read. The files
-        that parity has corrected are rewritten.
+        This comes before any copying, which may fail. If `check` is true, all objects are read. Files that parity has
+        corrected are rewritten.
         """
         if parity := ParityUpkeep.of(site, store, states):
             await parity.rewrite_corrected()
@@ -378,7 +388,7 @@ class TargetUpdater(Component):
         await self._locations.recheck(site)
 
     async def _find_in_other_stores(self, site: TargetConnection, others: Sequence[AuthenticState]) -> set[bytes]:
-        """Return `_Copy.in_other_stores`."""
+        """Return the digests of the claim parts that other computers' stores on the same target have in full."""
         if not others or not self._recovered.carried():
             return set()
         listed = {part for _, state in others for part in set(state.parts) - state.with_gaps}
@@ -387,7 +397,10 @@ class TargetUpdater(Component):
     # --- copying
 
     async def _begin(self, store: TargetStore, last: TargetState | None, *, is_trusted: bool) -> _Copy:
-        """Return what a store has by its `last` state. Unless that `is_trusted`, all blocks are looked for."""
+        """Start an update's record of copied claim parts from the target's last state file.
+
+        If `is_trusted` is false, no claim part is assumed to be complete, so that all blocks are looked up.
+        """
         copy, owner = _Copy(), self._config.owner
         if last is not None and is_trusted:
             devices = {Head.parse(signed, self._config.network).device for signed in last.heads}
@@ -402,7 +415,7 @@ class TargetUpdater(Component):
     async def _settle_parts(
         self, site: TargetConnection, store: TargetStore, last: TargetState | None, copy: _Copy, progress: Progress
     ) -> None:
-        """Decide on the parts that the home's store does not list. It may have released them, or lost them."""
+        """Decide whether to keep listing claim parts that a target has, but that were released or lost locally."""
         owner, earlier = self._config.owner, set(last.parts if last else ())
         with_gaps = last.with_gaps if last else set()
         there, here = set(await store.parts(owner)), set(await self._storage.store.parts(owner))
@@ -463,7 +476,10 @@ class TargetUpdater(Component):
         raise BusyError("Your files changed faster than they could be copied.", "Try again when less is stored.")
 
     async def _read_part(self, digest: bytes, homes: Set[NodeId], copy: _Copy) -> _Due | None:
-        """Return what a target needs of a part; None unless one of these `homes` has signed it."""
+        """Return a claim part with the blocks and releases to copy to a target, or None if it is to be skipped.
+
+        `homes` are the computers whose claim parts are copied.
+        """
         if (part := await self._storage.readable_part(digest)) is None:
             return None
         if part.home not in homes:
@@ -489,7 +505,7 @@ class TargetUpdater(Component):
         blocks: Mapping[BlockId, ClaimId],
         progress: Progress,
     ) -> None:
-        """Store these blocks of a part, then the part, outside of an update."""
+        """Copy the given blocks and then their claim part to a target, outside of a full update."""
         await self._add_part(site, store, part, blocks, _Copy(), progress)
 
     async def _add_part(
@@ -501,7 +517,7 @@ class TargetUpdater(Component):
         copy: _Copy,
         progress: Progress,
     ) -> None:
-        """Store these blocks of a part, then the part, and note in the `copy` whether it has all that is needed."""
+        """Copy the given blocks and then their claim part to a target, and record in `copy` whether it is complete."""
         wanted = {block: blocks[block] for block in await store.missing(list(blocks))}
         lacking = list[BlockId]()
         if site.address.kind.has_slow_requests:
@@ -540,7 +556,7 @@ class TargetUpdater(Component):
     async def _copy_blocks(
         self, store: TargetStore, blocks: Mapping[BlockId, ClaimId], sizes: Mapping[BlockId, int], progress: Progress
     ) -> list[BlockId]:
-        """Copy blocks from wherever they can be found; return the others."""
+        """Copy blocks to a target's store from any available source, and return the blocks that could not be found."""
         lacking = list[BlockId]()
 
         async def copy(batch: Sequence[BlockId]) -> None:
@@ -628,7 +644,7 @@ class TargetUpdater(Component):
         await store.flush()
 
     async def complete_parity(self, site: TargetConnection, *, only_count: bool = False) -> None:
-        """Finish the parity of an update as `ParityUpkeep.complete` does, or `only_count` what has none."""
+        """Add missing parity files after an update or, if `only_count` is true, only count the unprotected objects."""
         if not site.address.kind.has_parity:
             return
         # The record names the newest state, which saves reading back what the update has just written.
@@ -663,7 +679,7 @@ class TargetUpdater(Component):
 
 
 def _note_unknown_parts(heads: Sequence[Head], copy: _Copy, progress: Progress) -> None:
-    """Let the digest of each head stand for the parts that its catalog needs, and that are not known."""
+    """Mark an update as incomplete, with each catalog head's digest as a placeholder for its unknown claim parts."""
     progress.lacking.update(BlockId(head.digest) for head in heads)
     copy.incomplete.update(head.digest for head in heads)
 

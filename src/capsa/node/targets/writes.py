@@ -1,8 +1,8 @@
-"""Let an independent target hold the writes of programs while the network has no other node.
+"""Make the writes of programs durable on a target on another disk, while the network has no other node.
 
-A write's head is offered to a target as it would be to the members (`capsa.node.members.offers`): an ordinary update
-copies the data and writes a state with that head, and only then does the home publish it. So readers never see a write
-that no target has, whenever the disk is pulled or the node stops.
+A write's catalog head is offered to a target as it would be to other nodes (`capsa.node.members.offers`): an ordinary
+update copies the data and writes a state with that head, and only then does this node commit the head. So readers never
+see a write that no target has, even if the disk is unplugged or the node stops.
 """
 
 from __future__ import annotations
@@ -46,7 +46,7 @@ _ADD_HINT: Final = advise(
 
 
 class NoTargetError(UnreachableError):
-    """No independent target has taken a write."""
+    """Raised when a write could not be stored on any target that is on a different disk than the files."""
 
     def __init__(self, message: str, hint: Hint = "", *, is_full: bool = False) -> None:
         super().__init__(message, hint)
@@ -55,12 +55,15 @@ class NoTargetError(UnreachableError):
 
 
 class _StateRun(Struct):
-    """States that writes have added to one target in a row. Only a state of the same run replaces another."""
+    """A series of state files that consecutive writes added to a target.
+
+    Within it, newer files supersede older ones.
+    """
 
     states: list[StateName]
-    """The last ones, the oldest first."""
+    """The names of the most recent state files of the series, oldest first."""
     is_complete: bool
-    """Whether their updates left nothing out. The last complete state must outlive the incomplete ones after it."""
+    """Whether the series consists of complete backups. The last complete state must outlive later incomplete ones."""
 
     def is_continued_by(self, name: StateName, *, is_complete: bool) -> bool:
         """Whether a state belongs to this run. Its number starts again if an older copy of the disk was put back."""
@@ -81,7 +84,10 @@ class Keeper(Protocol):
 
 
 class TargetWrites(Component):
-    """Each method tries the independent targets in turn until one succeeds, and otherwise raises `NoTargetError`."""
+    """Stores a program's writes on at least one target on an independent disk, before they are acknowledged.
+
+    Each method tries those targets in turn, and raises `NoTargetError` if none succeeds.
+    """
 
     def __init__(self, context: NodeContext, keeper: Keeper, updater: TargetUpdater) -> None:
         super().__init__(context)
@@ -90,14 +96,14 @@ class TargetWrites(Component):
         self._locations = keeper.locations
         self._updater = updater
         self._runs: dict[str, _StateRun] = {}
-        """By the id of a target."""
+        """The current series of state files written to each target, by the target's id."""
 
     async def stage(self, claim: ClaimId, blocks: Sequence[BlockId]) -> None:
         """Find a target that is there, and copy these blocks to it, pending under a claim."""
         await self._on_any(partial(self._stage, claim, blocks))
 
     async def hold_head(self, head: Head, claims: Sequence[bytes]) -> None:
-        """Update a target while a head is on offer to targets, so that it has the head and its new `claims`."""
+        """Update one target so that it stores a catalog head that is not committed yet, and that head's new claims."""
         await self._on_any(partial(self._hold_head, head, claims))
 
     async def hold_all(self) -> None:
@@ -167,7 +173,10 @@ class TargetWrites(Component):
                 raise
 
     async def _hold_head(self, head: Head, claims: Sequence[bytes], site: TargetConnection) -> None:
-        """Judge by the record of the target: an update may fail after its state, or leave out unrelated lost data."""
+        """Update a target, and raise unless it then has the given catalog head and claims.
+
+        The target's record decides, because an update may fail after writing its state, or omit unrelated lost data.
+        """
         progress, failure = Progress(), None
         try:
             await self._keeper.work(Task.UPDATE, site.id, progress)
@@ -204,7 +213,7 @@ class TargetWrites(Component):
         return False
 
     async def _thin_states(self, site: TargetConnection, name: StateName, *, is_complete: bool) -> None:
-        """Note the state of a write, and delete those of earlier writes that it replaces."""
+        """Record the state file that a write added to a target, and delete the earlier ones that it supersedes."""
         run = self._runs.get(site.id)
         if run and name in run.states:
             return
