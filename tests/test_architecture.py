@@ -330,7 +330,7 @@ def test_the_scripts_of_the_web_ui_have_no_import_cycle():
     """Dynamic imports count, too. To break a cycle, pass a function in, or move it to a script of its own."""
     scripts = (SOURCE / "frontends" / "http" / "page").glob("*.js")
     imports = {script.name: re.findall(r'"\./([\w-]+\.js)"', script.read_text("utf-8")) for script in scripts}
-    assert "api.js" in imports["main.js"]
+    assert "dom.js" in imports["main.js"]
     assert set(TopologicalSorter(imports).static_order()) == set(imports)
 
 
