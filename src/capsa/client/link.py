@@ -1,4 +1,4 @@
-"""The connection from a command to its home's node: typed requests, repeated if the node restarts."""
+"""A command's connection to the local node. Requests are typed, and are repeated if the node restarts."""
 
 from __future__ import annotations
 
@@ -25,18 +25,22 @@ from capsa.net.session import Handler, Session
 PATIENCE_SECONDS = 30.0
 """How long a command waits for a node that vanished."""
 ANSWER_SECONDS = 600.0
-"""Within which a node answers anything: a commit may wait for several slow holders."""
+"""The timeout for any request to the local node. It is long, as a commit may wait for several slow holders."""
 _RETRY_SECONDS = 0.2
 _QUESTIONS: Final = frozenset((Fetch, Heads, TellChain, TellForms))
-"""Frequent ones that have no payload, change nothing that a session holds, and may be cancelled."""
+"""The request types that bypass the socket if the node runs in the same event loop.
+
+They are frequent, have no payload, change no session state, and may be cancelled.
+"""
 
 M = TypeVar("M", bound=Message)
 
 
 class ControlClient:
-    """Asks the home's node. `connect` opens a session over `control.sock` and is called again after a loss.
+    """Sends requests to the local node over its control socket, and reconnects if the connection is lost.
 
-    Every question here may be repeated without harm, so one that was lost with the connection is asked again.
+    `connect` opens a session. All requests are idempotent, so a request that was lost with the connection is sent
+    again.
     """
 
     def __init__(
@@ -60,23 +64,29 @@ class ControlClient:
         self._has_waited_in_vain = False
         """Whether the wait for the node has timed out. Until the node answers again, requests do not wait for it."""
         self.on_recorded: Callable[[OwnerKeys], None] = lambda _: None
-        """Called with the keys that signed it when a command has published a new head over this link."""
+        """A callback that gets the owner's keys after each catalog commit over this connection."""
         self.on_entries: Callable[[Sequence[Entry]], None] = lambda _: None
-        """Called then, too, with the new entries."""
+        """A callback that gets the new entries after each catalog commit over this connection."""
         self.shortcut: Handler | None = None
-        """The node, if it runs in the same event loop: the socket would be half the cost of a small read."""
+        """The node's request handler, if it runs in this event loop. Calling it halves the cost of a small read."""
         self._packs = PackCache()
         self.gaps = GapLog()
         """Where the catalog could not be read over this link."""
         self.recording = asyncio.Lock()
-        """Held with the node's head lock: the node cannot tell the users of one link apart."""
+        """Serialises the catalog transactions on this connection, which the node's own lock cannot tell apart."""
 
     async def ask(self, message: Message, answer: type[M], payload: Sequence[Buffer] = ()) -> M:
-        """Return the node's answer; raise what the node raised, `LostConnectionError` if it stays away."""
+        """Send a request to the node, and return its reply or raise its error.
+
+        Raises `LostConnectionError` if the node has stopped and does not return in time.
+        """
         return (await self.call(message, answer, payload))[0]
 
     async def ask_on(self, session: Session, message: Message, answer: type[M]) -> M:
-        """Ask once, over this very session: for what only the holder of a lock tied to it may do."""
+        """Send a request over the given session, without retrying.
+
+        Use this if it needs a lock that the session holds.
+        """
         return _expected(await session.call(message, timeout=ANSWER_SECONDS), answer)
 
     async def fetch(self, block: BlockId, size: int = 0, /, *, keep: bool = False) -> memoryview:
@@ -88,7 +98,9 @@ class ControlClient:
         return (await self.call(Fetch(block, keep, size), Got))[1]
 
     async def fetch_several(self, blocks: Sequence[BlockId]) -> dict[BlockId, memoryview]:
-        """Return those that come at once, checked, and as many as one message carries: meant for small ones."""
+        """Fetch small blocks in one request; return those that are available at once and fit into the reply,
+        verified.
+        """
         reply, payload, _ = await self.call(FetchSeveral(tuple(blocks)), GotSeveral)
         return dict(unpack(reply.ids, reply.sizes, payload)) if reply.ids else {}
 
@@ -138,7 +150,7 @@ class ControlClient:
         return self._session
 
     async def _open(self) -> Session:
-        """Return the session in use, or a new one. Of many that ask at once one dials, and all hear what came of it."""
+        """Return the open session, or connect again. Concurrent callers share one attempt and its outcome."""
         loop = asyncio.get_running_loop()
         asked_at = loop.time()
         async with self._connecting:

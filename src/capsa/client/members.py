@@ -1,4 +1,4 @@
-"""Read who the members are from the home's node, and publish statements that change it."""
+"""Read the network's membership from the local node, and publish the signed statements that change it."""
 
 from __future__ import annotations
 
@@ -16,9 +16,9 @@ from capsa.errors import FormatError, UnknownKindError
 
 
 async def read_statements(link: ControlClient) -> list[Signed]:
-    """Return all statements that the home's node knows, in the order of their digests, except malformed ones.
+    """Return all well-formed membership statements that the local node knows, ordered by digest.
 
-    Nodes keep those, too, if their kind is one that an older capsa passes on unread.
+    A node may also store malformed statements, of kinds that an older capsa passes on unread.
     """
     statements: list[Signed] = []
     last = b""
@@ -34,7 +34,7 @@ async def read_statements(link: ControlClient) -> list[Signed]:
 
 
 async def read_roster(link: ControlClient, network: NetworkId) -> Roster:
-    """Return the members and their devices, as the home's node knows them."""
+    """Return the members and their devices, as the local node knows them."""
     return Roster.evaluate(network, await read_statements(link))
 
 
@@ -44,16 +44,19 @@ def roster_of(network: NetworkId, statements: Iterable[bytes]) -> Roster:
 
 
 async def publish(link: ControlClient, statements: Iterable[Signed]) -> int:
-    """Have the home's node take in statements durably; return how many other nodes were told at once.
+    """Have the local node store membership statements durably; return how many nodes it forwarded them to.
 
-    Raises `FormatError` or `SignatureError` if one is invalid, and none is taken in then.
+    If any statement is invalid, this raises `FormatError` or `SignatureError`, and none is stored.
     """
     message = PublishStatements(tuple(map(encode_signed, statements)))
     return (await link.ask(message, StatementsPublished)).told
 
 
 async def ask_forms(link: ControlClient) -> AllowedFormats:
-    """Return for whom packs and compact pages may be written; an older node in this home allows neither."""
+    """Ask whether the owner's and the members' computers can read packs and compact pages.
+
+    If the local node is too old to answer, neither format is allowed.
+    """
     try:
         return await link.ask(TellForms(), AllowedFormats)
     except UnknownKindError:

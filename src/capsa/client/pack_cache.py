@@ -1,4 +1,4 @@
-"""Remember the packs that were fetched last: the next file usually lies in the same one."""
+"""Cache recently fetched packs, because the next file is usually in the same pack."""
 
 from __future__ import annotations
 
@@ -12,11 +12,11 @@ from capsa.core.ids import BlockId
 _SIZE_MAX: Final = 24 * 1024 * 1024
 _COUNT_MAX: Final = 512
 _SECONDS: Final = 5.0
-"""After so long without a use, they are dropped: a program that waits needs no memory for them."""
+"""The cache is cleared after this long without use, so that an idle program does not hold its memory."""
 
 
 class PackCache:
-    """Some packs, the one that was used last at the end. Of several tasks that want a block, one fetches it."""
+    """An in-memory LRU cache of packs. Concurrent requests for the same pack share one fetch."""
 
     def __init__(self) -> None:
         self._packs: dict[BlockId, memoryview] = {}
@@ -26,7 +26,7 @@ class PackCache:
         self._used = False
 
     async def fetch(self, block: BlockId, fetch: Callable[[], Awaitable[memoryview]]) -> memoryview:
-        """Return a block, by way of `fetch` unless it is a pack that is here or on its way; raise what that raises."""
+        """Return a cached pack, or get the block by calling `fetch`, whose errors are raised."""
         if block not in self._packs and (coming := self._coming.get(block)) is not None:
             await coming.wait()
         if (found := self._packs.pop(block, None)) is not None:

@@ -153,10 +153,10 @@ class Catalog:
         return Change(key, decide, arrival, has_condition=expected is not None, needs_holder=self.needs_holder)
 
     async def add(self, changes: Sequence[Change]) -> list[tuple[Stored, VersionEntry | None]]:
-        """Commit versions whose claims are signed; return in order the outcome of each, and its entry unless it failed.
+        """Commit versions whose claims are signed; return each outcome, with the catalog entry or None if it failed.
 
-        A key that holds other bytes, or that would be another's folder, fails with a `RefusedError`. If the node
-        restarts meanwhile, all is repeated; existing blocks and claims are not sent again.
+        A path that has other content, or that would be both a file and a folder, fails with `RefusedError`. If the node
+        restarts meanwhile, the commit is repeated, without sending blocks and claims again.
         """
         commit = ChangeSet(self.recorder, sorted(changes, key=lambda change: change.key))
         changed = await commit.publish()

@@ -93,14 +93,12 @@ class LocalCopyDropper:
         return replace(stored, local=False, durable=stored.durable - 1, wanted=stored.wanted - 1)
 
     async def make_room(self, upload: Claiming, claim: ClaimId) -> None:
-        """Claim the blocks of a large file that were sent so far, and drop their local copies, if they fill the
-        window.
-        """
+        """Claim a large file's blocks so far and drop their local copies, once they fill the window."""
         if await upload.claim_above(self._window):
             self._next_parts[claim] = await self._drop_local_copies([claim], self._next_parts.get(claim, 0))
 
     async def drop_folder(self, folder: str) -> int:
-        """Shed the stored files of a folder, and store nothing; return the bytes of the current ones that stay."""
+        """Drop the local copies of a folder's stored files; return the bytes of current files that stay local."""
         room, contents, staying = await ask_room(self._link), await self._recorder.contents(), 0
         self._to_targets = room is not None and room.to_targets
         current = (view.current async for view in contents.scan_folder(folder) if view.current)
@@ -111,7 +109,7 @@ class LocalCopyDropper:
         return staying
 
     async def drop_files(self, keys: Sequence[str]) -> set[str]:
-        """Shed all versions of these keys; return those whose current one has left."""
+        """Drop the local copies of all versions of the paths; return those whose current version was dropped."""
         if not keys:
             return set()
         contents, home = await self._recorder.contents(), self._recorder.owner.device
@@ -129,7 +127,10 @@ class LocalCopyDropper:
         }
 
     async def _drop_local_copies(self, claims: Sequence[ClaimId], part: int = 0) -> int:
-        """Shed the parts of claims from this number on, and wait for the disk space; return the number behind them."""
+        """Have the node drop the local copies of claims, and wait until the disk space is free.
+
+        `part` is the number of the first claim part to process. The result is the number at which to continue.
+        """
         with suppress(IntegrityError, NotFoundError):  # a damaged part is fetched again, and must not end the put
             while (
                 reply := await self._link.ask(Offload(tuple(claims), OffloadStep.DROP_LOCAL_COPY, part), OffloadReply)
@@ -144,6 +145,6 @@ def _is_worth_dropping(version: VersionEntry) -> bool:
 
 
 def can_drop_local_copy(stored: Stored, to_targets: bool = False) -> bool:
-    """Whether a backup without a local copy drops that of this file."""
+    """Whether a backup with `--local-copy no` may drop the local copy of this stored file."""
     is_packed = stored.cap is not None and stored.cap.stored > 0  # even a tiny file would keep its pack here
     return stored.error is None and (is_packed or stored.size > TINY_SIZE_MAX) and (stored.wanted > 1 or to_targets)

@@ -1,7 +1,7 @@
 """Convert file names between their form on the local disk and their form in stored paths.
 
-Python decodes names by the locale's encoding. capsa decodes them as UTF-8, whatever the locale is. On Windows, a name
-that the system cannot hold is escaped on its way to the disk, and unescaped on its way back.
+Python decodes names by the locale's encoding, whereas capsa always decodes them as UTF-8. On Windows, a name that the
+system cannot hold is escaped when it is restored, and unescaped when it is stored again.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The work of a restore on the disk, for many files in one job: look, decrypt, write, sync and name. Synchronous."""
+"""The blocking disk work of a restore, for many files at a time: compare, decrypt, write, sync and rename."""
 
 from __future__ import annotations
 
@@ -41,35 +41,36 @@ from capsa.platform.status import Status, is_same_file
 Arguments = TypeVarTuple("Arguments")
 HARD_LINK: Final = "hard link"
 _SYNCS_AT_ONCE: Final = 4
-"""Each is a thread, whose stack of 8 MiB counts where memory is limited; more were no faster."""
+"""The number of threads that sync files. More were no faster, and each stack takes 8 MiB of a memory limit."""
 _DESCRIPTORS_SHARE: Final = 8
 """The limit on open descriptors, divided by this, is the number of files that are synced together."""
 
 
 class RestoredName(Struct, frozen=True):
-    """One name of a restored file, and the attributes that the file lacks under all its names."""
+    """The path of a restored file to which hard links can be made, and the attributes that it could not get."""
 
     place: RestorePath
     lacking: Sequence[str]
 
 
 class PendingFile(Struct):
-    """A file, link or folder on its way to the disk. Each step fills in more of it, or sets its `error`."""
+    """A file, link or folder that is being restored. Each step fills in more fields, or sets `error`."""
 
     version: VersionEntry
     place: RestorePath
     outfit: Outfit
     first: RestoredName | None = None
-    """The restored file of which it is to become a hard link."""
+    """The already restored file to which this path becomes a hard link."""
     there: Look = Existence.NOTHING
+    """How the file that already exists at the destination, if any, compares with the stored version."""
     status: Status | None = None
-    """The status of what is there, from before it was compared."""
+    """The `stat` result of the existing file at the destination, taken before it was compared."""
     root: Root | None = None
     pieces: dict[PieceRef, tuple[bytes, bytes] | None] = {}
     """The encrypted chunks of a packed file that is written in one go, once they are cut out of their packs."""
     content: Sequence[bytes] = ()
     part: PartFile | None = None
-    """The part file of a large file, and of a small one that cannot be written as an unnamed file."""
+    """The temporary file for a large file, or for a small file if `O_TMPFILE` cannot be used."""
     is_streamed: bool = False
     """Whether the content is written as it arrives, which reports its own progress."""
     is_new: bool = False
@@ -91,7 +92,7 @@ class BatchWriter:
         return file.there is not Existence.SAME or (self._order.renews and file.outfit.attributes is None)
 
     def look_all(self, files: Sequence[PendingFile]) -> None:
-        """Find out what is in the places of the files. Long files are left for the caller to compare."""
+        """Compare existing files at the destinations with the stored versions. The caller compares large files."""
         places = {file.place.folders: file.place for file in files}
         new = {folders for folders, place in places.items() if self.tree.is_new(place)}
         _for_each((file for file in files if file.place.folders not in new), self._look)
@@ -107,7 +108,7 @@ class BatchWriter:
             self._commit(some)
 
     def close_all(self, files: Sequence[PendingFile]) -> None:
-        """Close what is still open of some files. Their part files stay for a repeat."""
+        """Close the files' remaining descriptors. Partial files stay on disk, so that a retry can resume them."""
         for file in files:
             if isinstance(file.there, ExistingFile):
                 file.there.close()
@@ -175,7 +176,7 @@ class BatchWriter:
             file.part.sparse = file.outfit.is_sparse
 
     def _make_hard_link(self, file: PendingFile, first: RestoredName) -> None:
-        """Give a restored file a further name. If that cannot be, the file is written as one of its own."""
+        """Restore a file as a hard link to `first`. If that fails, the file is later written as a separate copy."""
         order, is_same = self._order, file.there is Existence.SAME
         if is_same:
             self._check_still_same(file)
@@ -223,7 +224,10 @@ class BatchWriter:
                 file.error = _failure(self.tree.find, file.place) or failure
 
     def _make_without_content(self, file: PendingFile) -> bool:
-        """Renew a file that is there, or make a link, a folder or a special file; return False for any other file."""
+        """Restore an entry that needs no content written, and return whether the entry was of this kind.
+
+        These are links, folders, special files, and existing identical files, which only get their metadata.
+        """
         tree, order, place, outfit = self.tree, self._order, file.place, file.outfit
         if file.root is None or file.there is Existence.SAME:
             tree.drop_twin(place, part_name(place.name, file.version.root))
@@ -243,7 +247,7 @@ class BatchWriter:
         return True
 
     def _open_folder(self, place: RestorePath) -> OpenFolder:
-        """Open the folder of a place; the caller closes it."""
+        """Open the parent folder of a destination, creating it if necessary. The caller closes it."""
         descriptor, path = self.tree.open(place.folders, make=True), self.tree.path_of(place).parent
         try:
             has_unnamed_files = may_be_unnamed(descriptor)
@@ -270,7 +274,7 @@ class BatchWriter:
 
 
 def _has_part_file(file: PendingFile, folder: OpenFolder) -> bool:
-    """Whether an earlier restore has left one."""
+    """Whether an interrupted restore has left a partial file for this destination."""
     if folder.is_new:
         return False
     name = part_name(file.place.name, file.version.root)
@@ -315,7 +319,7 @@ def _is_special(file: PendingFile) -> bool:
 
 
 def _decrypt(file: PendingFile) -> None:
-    """Fill in the checked content of a file that has it in its root page, or in its `pieces`."""
+    """Set a small file's verified content, from its root page or by decrypting its fetched chunks."""
     if isinstance(file.root, PackedRoot) and file.pieces:
         plain = {entry: open_packed_chunk(entry, *piece) for entry, piece in file.pieces.items() if piece}
         file.content, digest = [plain[entry] for entry in file.root.entries], blake3()
@@ -327,9 +331,9 @@ def _decrypt(file: PendingFile) -> None:
 
 
 def finish_all(files: Sequence[OpenTarget], threads: Executor) -> list[CapsaError | None]:
-    """Sync files with their times, then give them their names; return None or the error for each.
+    """Sync written files, and then give them their final names; return each file's error, or None.
 
-    Many cost little more than one, since the bytes of all are synced at once. The caller syncs their folders.
+    The files are synced concurrently, so many cost little more than one. The caller syncs their folders.
     """
     for file in files:
         file.start_writing()

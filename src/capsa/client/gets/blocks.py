@@ -18,7 +18,7 @@ from capsa.core.text.advice import DISCONNECTED_HINT, UNPLUGGED_HINT
 from capsa.errors import IntegrityError, LostConnectionError, NotFoundError, UnreachableError
 
 PATIENCE_SECONDS: Final = 10.0
-"""How long to ask for a block that no node which answers has."""
+"""How long to keep retrying a block that no reachable node has."""
 _AGAIN_SECONDS: Final = 0.25
 
 
@@ -37,7 +37,7 @@ class ManyBlocks(BlockSource, Protocol):
     """A source that returns many small blocks at once."""
 
     async def fetch_several(self, blocks: Sequence[BlockId], /) -> Mapping[BlockId, memoryview]:
-        """Return those that are available at once, checked against their ids. Fetch the others one by one."""
+        """Return the blocks that are immediately available, verified against their ids. Use `fetch` for the rest."""
         ...
 
 
@@ -46,11 +46,11 @@ class NothingComesError(UnreachableError):
 
 
 class PostponedError(UnreachableError):
-    """A block is left for a later visit of its holder, so waiting for it now is of no use."""
+    """A block's holder is offline, so the restore postpones the file instead of waiting now."""
 
 
 class PatientBlocks:
-    """Waits for blocks that cannot be reached."""
+    """A block source that retries unreachable blocks for a limited time."""
 
     def __init__(self, blocks: ManyBlocks, *, patience: float = PATIENCE_SECONDS) -> None:
         self._blocks = blocks
@@ -58,16 +58,16 @@ class PatientBlocks:
         self._came = 0
 
     async def fetch_several(self, blocks: Sequence[BlockId], /) -> Mapping[BlockId, memoryview]:
-        """Return those that are available at once."""
+        """Return the blocks that are immediately available, without retrying."""
         found = await self._blocks.fetch_several(blocks)
         self._came += len(found)
         return found
 
     async def fetch(self, block: BlockId, size: int = 0, /) -> memoryview:
-        """Return a block's bytes, if need be after waiting for `patience`.
+        """Return a block's bytes, retrying for up to `patience` seconds while it is unreachable.
 
-        Then raises `UnreachableError`, or `NothingComesError` if no other block arrived meanwhile.
-        `LostConnectionError` is raised at once: `ControlClient` has waited for the home's node already.
+        After that, this raises `UnreachableError`, or `NothingComesError` if no other block arrived meanwhile.
+        `LostConnectionError` is raised at once, because `ControlClient` has already waited for the local node.
         """
         loop = asyncio.get_running_loop()
         failed_at: float | None = None
@@ -91,7 +91,7 @@ class PatientBlocks:
 
 
 class LastingBlocks:
-    """Fetches blocks that were stored once: a missing one is lost, and raises `IntegrityError`."""
+    """A block source for data that must exist. It reports a missing block as data loss, with `IntegrityError`."""
 
     def __init__(self, blocks: ManyBlocks) -> None:
         self._blocks = blocks
@@ -115,7 +115,7 @@ class LastingBlocks:
 
 PAGES_KEPT_MAX: Final = 32
 SIZE_KEPT_MAX: Final = 128 * 1024
-"""Larger than any page that this version writes."""
+"""The size of the largest page that is cached, in bytes. This version of capsa writes no larger pages."""
 
 
 class PageCache:

@@ -1,4 +1,4 @@
-"""Open the user's own read-only and closed folders for a restore, as rsync does. Synchronous."""
+"""Temporarily make the user's read-only or inaccessible folders writable during a restore, as rsync does."""
 
 from __future__ import annotations
 
@@ -18,14 +18,16 @@ class OpenedFolders:
         self._modes: dict[str, int] = {}
 
     def open(self, path: str, needed: int = os.R_OK | os.W_OK | os.X_OK) -> None:
-        """Open a folder that does not allow what is `needed`, if the user owns it."""
+        """Give the user full permissions on a folder of theirs that lacks the `needed` access, and remember its
+        mode.
+        """
         with suppress(OSError):
             if not os.access(path, needed) and stat.S_ISDIR(mode := read_status(path, follow=False).st_mode):
                 Path(path).chmod(stat.S_IMODE(mode) | stat.S_IRWXU)
                 self._modes.setdefault(path, stat.S_IMODE(mode))
 
     def open_all(self, paths: Iterable[str]) -> None:
-        """Open several folders for reading and writing, the outermost first."""
+        """Temporarily give the user full permissions on several folders, the outermost first."""
         for path in sorted(paths):
             self.open(path)
 

@@ -1,4 +1,7 @@
-"""What a restore brings back, to which paths, and what it reports. `capsa.client.gets.restore` carries it out."""
+"""The specification of a restore: which versions to restore, to which local paths, and what to report.
+
+`capsa.client.gets.restore` carries it out.
+"""
 
 from __future__ import annotations
 
@@ -37,10 +40,7 @@ Wanted: TypeAlias = Callable[[VersionEntry], bool]
 
 
 class Restored(Struct, frozen=True):
-    """The outcome for one file, link or empty folder; `error` is set if it failed.
-
-    `lacking` names the attributes that it could not get. A folder with files has an outcome only with either.
-    """
+    """The outcome of restoring one file, link or folder. A non-empty folder is reported only if it had a problem."""
 
     version: VersionEntry
     place: RestorePath | None = None
@@ -48,44 +48,45 @@ class Restored(Struct, frozen=True):
     seconds: float = 0.0
     error: CapsaError | None = None
     lacking: tuple[str, ...] = ()
+    """Descriptions of the attributes that could not be restored."""
 
 
 class Comparison(Struct, frozen=True):
-    """The result of comparing the files on the disk with the stored ones.
-
-    The keys in `same` match, unless their files changed after `since_ns`.
-    `may_replace` is asked, on a lane, before the file of a key is overwritten.
-    """
+    """The result of comparing the files on disk with the stored versions before a restore."""
 
     same: Container[str]
+    """The stored paths whose local files were found identical."""
     may_replace: Callable[[str], bool]
+    """Called in a worker thread with a stored path, just before its file is overwritten; False keeps the file."""
     since_ns: int
+    """The Unix time of the comparison. Files that have changed since must be compared again."""
 
 
 @dataclass(frozen=True, slots=True)
 class Order:
-    """The files to restore, the target folder, and whether to replace existing files; `report` is called for each."""
+    """The options of a restore: the files, the destination folder, and whether to replace existing files."""
 
     selection: Selection
     target: Path
     overwrite: bool
     report: Callable[[Restored], None] = field(repr=False)
+    """Called with the outcome of each file."""
     progress: Progress = field(repr=False, default=ignore_progress)
     all_links: bool = False
-    """Whether links are made whatever their targets are."""
+    """Whether symbolic links are restored even if they point outside the restored folder."""
     name: str = ""
-    """What the restored folder is called on the disk, if chosen; then existing folders get their modes, too."""
+    """The name of the restored folder on disk, if the user chose one. Existing folders then get their modes too."""
     attributes: AttributeRules | None = None
     """How owners, extended attributes, hard links and holes are restored; None for another member's files."""
     compared: Comparison | None = None
-    """What is known of the existing files; with it, those that are the same get their permissions, too."""
+    """An earlier comparison with the existing files. If it is set, identical files get their permissions too."""
     wanted: Wanted = field(repr=False, default=lambda version: True)
     _names: DiskNames = field(repr=False, default_factory=DiskNames)
     _places: dict[str, RestorePath] = field(repr=False, default_factory=dict)
-    """By the key of a folder, the place of any file in it."""
+    """A cache that maps each stored folder to the destination of one of its files."""
 
     async def versions(self, contents: CatalogView) -> AsyncIterator[VersionEntry]:
-        """Yield the wanted versions as `selected` does."""
+        """Yield the selected versions that pass the filter `wanted`, in path order."""
         async for version in selected(contents, self.selection):
             if version.kind is Kind.FOLDER:
                 self._names.learn(version)
@@ -111,20 +112,20 @@ class Order:
         return place
 
     def may_replace(self, key: str) -> bool:
-        """Whether what is in the place of a key may be overwritten."""
+        """Whether the existing file at the destination of a stored path may be overwritten."""
         return self.overwrite and (self.compared is None or self.compared.may_replace(key))
 
     @property
     def renews(self) -> bool:
-        """Whether files and folders that are there get the stored permissions."""
+        """Whether files and folders that already exist get the stored permissions."""
         return self.overwrite or self.compared is not None
 
 
 async def selected(contents: CatalogView, selection: Selection) -> AsyncIterator[VersionEntry]:
-    """Yield the current versions of a selection, by key, the metadata of a folder before its files.
+    """Yield the current versions in a selection in path order, with each folder's metadata before its files.
 
-    A folder that was stored empty and has something in it now has metadata in its place. So has a deep folder
-    (`capsa.core.files.long_paths`), whose files may come before it. The selection's key may exceed the limit.
+    A folder that was stored empty and has files now is yielded as folder metadata. So is a deeply nested folder
+    (`capsa.core.files.long_paths`), whose files may come before it. The selection's path may exceed the length limit.
     """
     async for version in _by_path(contents, selection):
         yield _with_files(version)
@@ -180,7 +181,10 @@ def _may_be_filled(view: PathView) -> bool:
 
 
 async def pack_by_pack(versions: AsyncIterator[VersionEntry]) -> AsyncIterator[list[VersionEntry]]:
-    """Yield lists of versions whose root pages are in one pack, or in none: neighbours may be in many packs."""
+    """Group versions by the pack that holds their root pages, so that each pack is rarely fetched twice.
+
+    Files with adjacent paths may be in many different packs. Unpacked versions form separate groups.
+    """
     unpacked, packed, count = list[VersionEntry](), dict[BlockId, list[VersionEntry]](), 0
     async for version in versions:
         (packed.setdefault(version.root, []) if version.packing else unpacked).append(version)
@@ -196,7 +200,7 @@ async def pack_by_pack(versions: AsyncIterator[VersionEntry]) -> AsyncIterator[l
 
 
 def hard_link_identity(version: VersionEntry) -> object | None:
-    """Return what the names of one file have in common; None if it had a single name."""
+    """Return a value that is equal for all hard links to the same file; None if the file had no hard links."""
     stored = read_attributes(version)
     if stored is None or not stored.extras.inode:
         return None

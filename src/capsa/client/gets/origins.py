@@ -1,4 +1,4 @@
-"""Note where a restore has put the files of the owner's other computers, as a put notes where it found its own.
+"""Record in the journal where on disk a restore has written the files of the owner's other computers.
 
 A mirror removes only files that it knows to have been in the folder (`capsa.client.puts.mirror`).
 """
@@ -27,10 +27,15 @@ from capsa.runtime import Lane, Workers
 
 
 class RestoredOrigins:
-    """The notes of one restore. One that cannot be written is left out: then a mirror leaves its file."""
+    """Records where one restore writes files, so that a later backup can tell when they are deleted.
+
+    Errors are ignored: without its record, a deleted file merely stays stored.
+    """
 
     def __init__(self, journal: Journal, current: CatalogView, order: Order, home: NodeId, workers: Workers) -> None:
-        """Note only versions in the `current` catalog, of files that this `home` did not store last."""
+        """Record only versions that are in the catalog `current`, and that this computer (`home`) did not store
+        last.
+        """
         self._journal = journal
         self._current = current
         self._order = order
@@ -39,9 +44,10 @@ class RestoredOrigins:
         self._waiting: list[tuple[VersionEntry, RestorePath]] = []
 
     async def begin(self) -> None:
-        """Forget that the files were here before: else those that an interrupted restore leaves out would seem deleted.
+        """Delete earlier records of the files at this destination, before the restore starts.
 
-        What is known of other places stays, so that a restore into another folder does not disturb a backup.
+        Otherwise the files that an interrupted restore has not reached would seem deleted. Records of other locations
+        stay, so that a restore into another folder does not disturb a backup.
         """
         versions = selected(self._current, self._order.selection)
         wanted = (one.key async for one in versions if self._counts(one) and self._order.wanted(one))
@@ -63,7 +69,7 @@ class RestoredOrigins:
             await self.flush()
 
     async def flush(self) -> None:
-        """Write what was noted."""
+        """Write the buffered locations of restored files to the journal."""
         restored, self._waiting = self._waiting, []
         with suppress(CapsaError):
             views = await self._current.look_up_all(one.key for one, _ in restored)

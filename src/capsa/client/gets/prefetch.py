@@ -1,4 +1,4 @@
-"""Fetch the blocks that a restore will need from the holders that are online now, and serve them when it does.
+"""Restore from holders that are never online together, by prefetching blocks from each while it is online.
 
 The pages that name a file's blocks may be at a holder who comes later. So blocks are found through the owner's claims,
 which list them without any key. Files are identified by their root blocks here: the files of a pack share one.
@@ -44,14 +44,17 @@ _SPOOL_PERCENT: Final = 95
 
 
 class Prefetcher:
-    """The block source of one restore, which takes one round for each visit of a holder."""
+    """The block source of a restore that runs in rounds, one for each time that a holder comes online.
+
+    Between rounds, it fetches the blocks of unfinished files into a spool on disk.
+    """
 
     def __init__(self, link: ControlClient, facts: Greeted, workers: Workers) -> None:
         self._link = link
         self._facts = facts
         self._workers = workers
         self._patient: PatientBlocks | None = PatientBlocks(link)
-        """Bridges short interruptions, until a holder has turned out to be offline."""
+        """A block source that retries during short outages; None once a holder has turned out to be offline."""
         self._packs = PackCache()
         self._unreachable = set[BlockId]()
         self._settled = HashSet()
@@ -64,7 +67,10 @@ class Prefetcher:
         self.spool = Spool()
         self._spooled = self.spool.stored[Spooled.BLOCK]
         self.knows_all_files = True
-        """If not, used blocks are kept: a file that is not listed yet may share a pack with a restored one."""
+        """Whether the whole catalog was readable.
+
+        If not, spooled blocks are kept after use, because an unlisted file may share a pack with a restored file.
+        """
         self.rounds = 0
         self.postponed: list[VersionEntry] = []
         """The files of the last round that need a holder who is offline."""
@@ -98,11 +104,11 @@ class Prefetcher:
         return (await self._link.call(FetchOnline(block, size), Got))[1]
 
     async def fetch_several(self, blocks: Sequence[BlockId], /) -> Mapping[BlockId, memoryview]:
-        """Return those small blocks that the node has at once."""
+        """Return the small blocks that the node can deliver immediately, except those that are already spooled."""
         return await self._link.fetch_several([block for block in blocks if block not in self._spooled])
 
     def counting_once(self, progress: Progress) -> Progress:
-        """Return the progress callback for the next round, which reports the beginnings of postponed files again."""
+        """Wrap a progress callback for the next round, so that the bytes of retried files are not counted twice."""
         reached = self._settled_size
 
         def count(size: int) -> None:
@@ -114,7 +120,7 @@ class Prefetcher:
         return count
 
     def is_due(self, version: VersionEntry) -> bool:
-        """Whether no earlier round has restored a version, or failed for good."""
+        """Whether a version still has to be restored: no earlier round has restored it, or failed for good."""
         return version.is_folder_metadata or version.key not in self._settled
 
     async def begin_round(self, due: AsyncIterator[VersionEntry]) -> None:
@@ -135,12 +141,13 @@ class Prefetcher:
         await self._collect_claims((await self._link.ask(TellPresence(), Presence)).online)
         self._blocks_of = await self._workers.run(Lane.SEAL, self._blocks_by_root, claims)
         self._roots_using = Counter(block for blocks in self._blocks_of.values() for block in blocks)
-        if space < 0:  # blocks of other files were fetched while the list of files could not be read
+        # Blocks of other files were fetched while the catalog could not be read.
+        if space < 0:
             unneeded = self._spooled.keys() - self._roots_using.keys() - self._reread
             await self._workers.run(Lane.SEAL, self.spool.discard, Spooled.BLOCK, unneeded)
 
     async def settle(self, version: VersionEntry) -> None:
-        """Note that a version needs no further round, and delete the spooled blocks that no other one needs."""
+        """Mark a version as restored or finally failed, and delete the spooled blocks that no other file needs."""
         if version.is_folder_metadata:
             return
         self._settled.add(version.key)
@@ -160,10 +167,10 @@ class Prefetcher:
         return any(block in self._spooled for block in self._unreachable)
 
     async def prefetch(self, online: Sequence[bytes], versions: AsyncIterator[VersionEntry] | None) -> set[bytes]:
-        """Spool what the restore of these versions still needs; return the nodes that have given all that they have.
+        """Download the blocks that the restore still needs into the spool; return the nodes with no more to give.
 
-        Without `versions`, the list of files cannot be read yet. Then any block of the owner may be needed, and they
-        are fetched into at most half of the free space.
+        `versions` is None if the catalog cannot be read yet. Any of the owner's blocks may then be needed, and they are
+        fetched into at most half of the free disk space.
         """
         visited = await self._collect_claims(online)
         sizes, pages = await self._workers.run(Lane.SEAL, self._claimed_blocks)
@@ -189,7 +196,8 @@ class Prefetcher:
                 visited.difference_update(*(holders[block] for block in blocks if block not in self._spooled))
                 now_online = (await self._link.ask(TellPresence(), Presence)).online
                 if versions is None and not set(online).issuperset(now_online):
-                    return set()  # the list of files may be readable now
+                    # Another holder has come online, so the catalog may be readable now.
+                    return set()
         return visited.intersection((await self._link.ask(TellPresence(), Presence)).online)
 
     async def _spool_block(self, block: BlockId, size: int) -> None:

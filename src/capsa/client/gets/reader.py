@@ -30,24 +30,24 @@ from capsa.errors import IntegrityError, RefusedError
 from capsa.runtime import Lane, Workers, flat_task_group, wait_uncancelled
 
 WINDOW = 16
-"""Blocks that are requested at once."""
+"""The maximum number of blocks of one file that are fetched concurrently."""
 _OPENED_TOGETHER = 6
 _PACKS_AT_ONCE = WINDOW // 2
 _STRETCH_SIZE = 24 * 1024 * 1024
-"""Bytes of a packed file's pieces in memory, each counted with its `_PIECE_COST`."""
+"""The memory budget for a packed file's fetched chunks, in bytes. Each chunk also counts `_PIECE_COST`."""
 _PIECE_COST = 1024
 FLUSH_SIZE = 32 * 1024 * 1024
 """Plaintext bytes after which a growing part file is flushed."""
 
 
 class Writable(Protocol):
-    """Takes plaintext in order; called on a lane."""
+    """A destination for a file's decrypted bytes. `write` is called in order, in a worker thread."""
 
     def write(self, data: memoryview, /) -> object: ...
 
 
 class Discard:
-    """Takes plaintext and keeps only how far it has come."""
+    """A sink that discards the bytes written to it, and only tracks the current offset."""
 
     place = 0
 
@@ -65,7 +65,7 @@ class FileReader:
         self._shape = shape
 
     async def open(self, cap: Cap, block: Buffer | None = None) -> Root:
-        """Return the root page of a file, link or folder; its `block` may be there already.
+        """Fetch and decrypt the root page of a file, link or folder. Pass `block` if it is already fetched.
 
         Raises `NotFoundError`, `UnreachableError`, or `IntegrityError` if the cap's key is wrong.
         """
@@ -74,7 +74,10 @@ class FileReader:
         return open_root(cap, await self._blocks.fetch(cap.root) if block is None else block, self._shape)
 
     async def inlined(self, root: Root) -> Root:
-        """Return a root with the content of a small file in it, even if that is a chunk; raises as `read`."""
+        """Return a small file's root page with its content inline, fetching its only chunk if necessary.
+
+        The root page of a larger file is returned unchanged. Raises the errors of `read`.
+        """
         if root.size > self._shape.inline_max or len(root.entries) != 1 or root.height:
             return root
         if not isinstance(entry := root.entries[0], PieceRef):
@@ -116,9 +119,10 @@ class FileReader:
         overwrite: bool = False,
         progress: Progress = ignore_progress,
     ) -> None:
-        """Fetch a file, or a `span` of its bytes, to `target`, with time and permissions; or leave `target` as it is.
+        """Download a file, or the byte range `span`, to `target` atomically, with its time and permissions.
 
-        Continues an interrupted fetch of the whole file, after checking its part file. That of a span begins anew.
+        An interrupted download of the whole file is resumed after its partial file is verified. A download of a range
+        starts again.
         """
         check_is_file(root, at_terminal("Restore it with `capsa get -r PATH`."))
         tag = "" if span is None else f".{span[0]}-{span[1]}"
@@ -136,7 +140,7 @@ class FileReader:
             await wait_uncancelled(asyncio.ensure_future(self._workers.run(Lane.SEAL, part.close)))
 
     async def fill(self, part: PartFile, root: Root, *, progress: Progress = ignore_progress) -> None:
-        """Complete a part file, continuing from the part of it that is right."""
+        """Download a file into its partial file, resuming after the bytes that are already correct."""
         digest = blake3()
         kept = await self._check_part(root, part, digest)
         await self._workers.run(Lane.SEAL, part.expect, root.size)
@@ -146,7 +150,7 @@ class FileReader:
             await self._copy(root, _Sink(part, root, digest), kept, root.size, flusher.following(progress))
 
     async def _check_part(self, root: Root, part: PartFile, digest: blake3) -> int:
-        """Return how many bytes of an earlier fetch are right; cut off the rest."""
+        """Verify a partial download, truncate it at the first wrong chunk, and return its remaining size."""
         kept = 0
         if part.size and root.entries:
             buffer = memoryview(bytearray(root.chunk_size))
@@ -174,7 +178,9 @@ class FileReader:
         window: deque[tuple[BlockRef, int, asyncio.Task[memoryview]]] = deque()
 
         async def take_next() -> None:
-            """Wait for the first block, and open it in one job with those behind it that have come."""
+            """Wait for the next block, and decrypt and write it together with the following blocks that have
+            arrived.
+            """
             came: list[tuple[BlockRef, memoryview, slice]] = []
             while window and len(came) < sink.together and (not came or window[0][2].done()):
                 entry, offset, task = window.popleft()
@@ -195,7 +201,10 @@ class FileReader:
     async def _copy_pieces(
         self, root: Root, sink: _Sink, start: int, stop: int, progress: Progress, group: asyncio.TaskGroup
     ) -> None:
-        """Copy a packed file by stretches: its chunks may take turns in many packs, each fetched once a stretch."""
+        """Fetch and write a byte range of a packed file, in segments of bounded size.
+
+        Consecutive chunks may alternate between many packs, so each pack is fetched only once per segment.
+        """
         stretch: list[tuple[PieceRef, slice]] = []
         size = 0
         async with aclosing(self._chunks(root, start, stop)) as chunks:
@@ -275,11 +284,14 @@ class _Flusher:
 
 
 class _Sink:
-    """Opens chunks and writes them out. Its methods run on the lane, one after the other."""
+    """Decrypts, hashes and writes a file's chunks. Its methods run in a worker thread, one at a time."""
 
     def __init__(self, out: Writable, root: Root, digest: blake3 | None) -> None:
         self.together = _OPENED_TOGETHER if isinstance(out, PartFile) else 1
-        """Blocks in one job, which cannot be cancelled: a pipe may take long for each."""
+        """The number of blocks that one job writes.
+
+        It is 1 for a pipe, which may block, as jobs cannot be cancelled.
+        """
         self._out = out
         self._root = root
         self._digest = digest

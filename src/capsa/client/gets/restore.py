@@ -46,7 +46,7 @@ from capsa.platform.folders import HAS_TYPED_LINKS
 from capsa.runtime import Lane, Workers, concurrently, flat_task_group, in_parallel, loop_time, wait_uncancelled
 
 BUDGET: Final = 32 * 1024 * 1024
-"""Bytes of all files under way. A large file counts with at most half of this, for its window of blocks."""
+"""The memory budget for all files being restored, in bytes. A large file counts for at most half of it."""
 _WEIGHT_MIN: Final = 4096
 """The least number of bytes that a file counts for, because of its bookkeeping."""
 _STREAM_WEIGHT_MIN: Final = 256 * 1024
@@ -56,14 +56,14 @@ BATCH_FILES: Final = 256
 _PACKS_AT_ONCE: Final = 8
 """How many packs with chunks are fetched at once for one batch."""
 _KEPT_MAX: Final = 16_384
-"""Links and folders that wait in memory for their turn. If there are more, they are read again."""
+"""The maximum number of links and folders kept in memory for later passes. Beyond it, they are listed again."""
 _ENTERABLE: Final = stat.S_IRUSR | stat.S_IXUSR
 
 _OnWritten: TypeAlias = Callable[[PendingFile], None]
 
 
 class Restorer:
-    """One restore of one tree, through the home's node."""
+    """Restores one tree of stored files to disk."""
 
     def __init__(
         self,
@@ -86,7 +86,7 @@ class Restorer:
         self._unmade: list[VersionEntry] = []
         """The folders that are to be made before the next batch."""
         self._linked: dict[object, RestoredName] = {}
-        """By the identity of each file that has several names, the last one that was restored."""
+        """For each file with hard links, by its identity, the path that was restored last."""
         self._under_way = set[object]()
         self._has_released = asyncio.Event()
         self._has_postponed = False
@@ -134,7 +134,7 @@ class Restorer:
         waiting = self._pending(versions)
 
         def on_written(file: PendingFile) -> None:
-            """Let other files be fetched while a streamed one waits for its sync: it needs no memory for that."""
+            """Release a streamed file's memory budget, so that other files are fetched while it waits for its sync."""
             nonlocal weight
             freed = max(0, min(weight, self._weight(file.version)) - _STREAM_WEIGHT_MIN)
             weight -= freed
@@ -154,7 +154,7 @@ class Restorer:
             self._limiter.leave(weight)
 
     def _pending(self, versions: Iterable[VersionEntry]) -> list[PendingFile]:
-        """Return versions with their places; report those that can have none."""
+        """Determine the destination and metadata of each version, and report those without a valid destination."""
         order, files, parsed = self._order, [], dict[bytes, Attributes | None]()
         for version in versions:
             try:
@@ -204,7 +204,7 @@ class Restorer:
         self._report(files, loop_time() - began)
 
     async def _compare(self, file: PendingFile) -> None:
-        """Compare a long file that is there with the stored one, slice by slice."""
+        """Compare a large existing file at the destination with the stored version, slice by slice."""
         if isinstance(existing := file.there, ExistingFile):
             try:
                 while (existence := await self._workers.run(Lane.DISK, existing.compare)) is None:
@@ -312,7 +312,7 @@ class Restorer:
             await self._workers.run(Lane.DISK, self._writer.begin_folders, folders)
 
     async def _finish_folders(self, versions: AsyncIterator[VersionEntry]) -> None:
-        """Set the times and permissions of folders. Those that will keep their owner out come last, from the inside."""
+        """Set the times and permissions of folders. Those that become inaccessible come last, innermost first."""
         closed: list[PendingFile] = []
         async for some in self._in_batches(versions):
             folders = self._pending(some)
@@ -334,7 +334,10 @@ class Restorer:
 
 
 class _Passes:
-    """The versions of a restore, kind by kind. They are read only once, unless links and folders are very many."""
+    """Supplies a restore's versions in separate passes for files, links and folders.
+
+    The catalog is read only once, unless there are too many links and folders to keep in memory.
+    """
 
     def __init__(self, versions: Callable[[], AsyncIterator[VersionEntry]]) -> None:
         self._versions = versions
@@ -342,7 +345,7 @@ class _Passes:
         self._counts = Counter[Kind | None]()
 
     async def first(self) -> AsyncIterator[VersionEntry]:
-        """Yield all versions."""
+        """Yield all versions, and remember the links and folders for the later passes."""
         async for version in self._versions():
             if version.kind is not Kind.FILE:
                 if len(self._kept) < _KEPT_MAX:
@@ -365,7 +368,7 @@ def _pass_of(version: VersionEntry) -> Kind | None:
 
 
 def _identity_of(file: PendingFile) -> object | None:
-    """Return what the names of a file have in common, if it is restored with its hard links."""
+    """Return a value that is equal for all hard links to a file; None if no hard links are to be restored."""
     attributes = file.outfit.attributes
     return hard_link_identity(file.version) if attributes and attributes.extras.inode else None
 

@@ -82,7 +82,7 @@ class Spool:
                 (self.stored[kind].pop(digest) / digest.hex()).unlink()
 
     def free_size(self) -> int:
-        """Return the free bytes of the disk that is written to."""
+        """Return the free space, in bytes, of the disk that holds the spool."""
         for folder in self.folders[-1].absolute().parents:
             with suppress(OSError):
                 return available_space(folder).free

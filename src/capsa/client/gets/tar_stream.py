@@ -44,7 +44,10 @@ _PLAIN_ACCOUNT: Final = re.compile(r"[A-Za-z_][A-Za-z0-9_.@$-]*")
 
 
 class TarStream:
-    """For each version, call `open` and then `add`; at the end, `finish`. `privileged` is as in `AttributeRules`."""
+    """Writes stored files as a tar archive. Call `open` and `add` for each version, and then `finish`.
+
+    Devices, setuid bits and privileged extended attributes are included only with `privileged`.
+    """
 
     def __init__(self, reader: FileReader, out: Writable, workers: Workers, *, privileged: bool) -> None:
         self._reader = reader
@@ -64,7 +67,7 @@ class TarStream:
         return await self._reader.inlined(root)
 
     async def add(self, name: str, version: VersionEntry, root: Root, progress: Progress) -> list[str]:
-        """Write one member, and return what it lacks. If this raises, the stream ends within the member."""
+        """Write one archive member, and return the attributes that were omitted. An error truncates the archive."""
         member = tarfile.TarInfo(name)
         member.type, member.mode, member.linkname = _TYPES[version.kind], root.mode, as_text(unspell(root.link_target))
         member.mtime, headers = version.mtime_ns // 10**9, {"mtime": f"{Decimal(version.mtime_ns).scaleb(-9):f}"}

@@ -1,6 +1,7 @@
-"""The file that a get writes: verified plaintext beside the target, which takes the target's name once it is durable.
+"""Write a downloaded file atomically: to a temporary file, which gets its final name once it is durable.
 
-Synchronous; it runs on a lane. A part file outlives an interrupted get, so that the next one continues it.
+This code blocks, and runs in a worker thread. A part file (a partial download) outlives an interrupted get, so that the
+next get resumes it.
 """
 
 from __future__ import annotations
@@ -48,23 +49,23 @@ _OPEN_TRIES_MAX: Final = 8
 _PRIVATE_MODE: Final = 0o600
 _NOTHING_THERE: Final = {errno.ENOENT, errno.ENOTDIR, errno.ELOOP}
 _SAFE: Final = {"ext4", "xfs", "tmpfs"}
-"""File systems on which bytes synced before the file has a name last. Btrfs may lose them, and ZFS is slow."""
+"""The file systems on which `O_TMPFILE` is used. Btrfs may lose data synced before linking, and ZFS is slow."""
 
 
 class OpenFolder(Struct, frozen=True):
     """A folder in which several files are being written."""
 
     path: Path
-    """For messages only."""
+    """The folder's path, used only in messages."""
     descriptor: int
     has_unnamed_files: bool
-    """Whether new files in it may be `UnnamedFile`s."""
+    """Whether files in this folder can safely be created with `O_TMPFILE`."""
     is_new: bool = False
-    """Whether the restore has made it, so that it has no part files."""
+    """Whether this restore created the folder, which therefore contains no partial downloads."""
 
 
 class OpenTarget(ABC):
-    """An open file that will take the name of its target."""
+    """An open temporary file that gets its destination's name once it is completely written."""
 
     _descriptor = -1
     _size = 0
@@ -76,7 +77,7 @@ class OpenTarget(ABC):
     @property
     @abstractmethod
     def target(self) -> Path:
-        """Return the path that it will have."""
+        """The path that the finished file will have."""
 
     @property
     def descriptor(self) -> int:
@@ -95,7 +96,7 @@ class OpenTarget(ABC):
         self._size += len(data)
 
     def apply_metadata(self, outfit: Outfit) -> None:
-        """Set its time, permissions and other attributes; nothing may be written afterwards."""
+        """Set the file's time, permissions and other attributes. Nothing may be written afterwards."""
         try:
             if self.sparse:  # it may end with a hole
                 os.ftruncate(self._descriptor, self._size)
@@ -108,7 +109,7 @@ class OpenTarget(ABC):
         begin_writing(self._descriptor)
 
     def sync(self) -> None:
-        """Sync its bytes to the drive, for `flush_all`; if that fails, cut off those that may not be there."""
+        """Sync the file to the drive, whose cache `flush_all` then flushes. On failure, truncate the unsynced bytes."""
         size = self._size
         try:
             sync_to_drive(self._descriptor)
@@ -121,13 +122,13 @@ class OpenTarget(ABC):
 
     @abstractmethod
     def take_name(self) -> None:
-        """Give it the target's name; that is durable once its folder is synced.
+        """Give the file its final name. The name is durable once the folder is synced.
 
         Raises `RefusedError` if the target exists now and may not be overwritten.
         """
 
     def close(self) -> None:
-        """Close it; a repeat does nothing."""
+        """Close the file. Further calls do nothing."""
         if self._descriptor >= 0:
             os.close(self._descriptor)
         self._descriptor = -1
@@ -164,7 +165,7 @@ def flush_all(files: Sequence[OpenTarget]) -> CapsaError | None:
 
 
 def _without_zeros(data: bytes) -> Iterator[tuple[int, int]]:
-    """Yield the ranges of some bytes that are left without the blocks that have only zeros."""
+    """Yield the start and end offsets of the ranges of `data` between its all-zero blocks of 4 KiB."""
     start = 0
     for at in range(0, len(data), len(_ZEROS)):
         if data.startswith(_ZEROS, at):
@@ -176,7 +177,7 @@ def _without_zeros(data: bytes) -> Iterator[tuple[int, int]]:
 
 
 def part_name(target: str, root: BlockId, tag: str = "") -> str:
-    """Return the name of a part file: after that of its target, or after a hash if that would be too long."""
+    """Return the name of the partial download for a file name. A hash replaces a name that would be too long."""
     name = f".{target}{tag}{PART_SUFFIX}"
     if len(encoded := os.fsencode(name)) <= _NAME_SIZE_MAX:
         return name
@@ -189,10 +190,10 @@ def part_path(target: Path, root: BlockId, tag: str = "") -> Path:
 
 
 class PartFile(OpenTarget):
-    """A locked, private file beside the target.
+    """A partial download: a locked, private temporary file beside the destination, which can be resumed.
 
-    Check what an earlier get left in it: read it with `read_into`, cut it with `truncate` where it stops being right,
-    then `write` on from there and `finish`. To stop halfway, `close`.
+    To resume, verify the existing bytes with `read_into`, `truncate` at the first wrong byte, `write` the rest, and
+    call `finish`. To stop halfway, call `close`.
     """
 
     def __init__(
@@ -238,7 +239,7 @@ class PartFile(OpenTarget):
 
     @property
     def size(self) -> int:
-        """Return how many bytes it holds."""
+        """The current size of the partial file, in bytes."""
         return self._size
 
     def read_into(self, buffer: memoryview, offset: int) -> int:
@@ -285,7 +286,7 @@ class PartFile(OpenTarget):
             begin_writing(self._descriptor, self._synced - _CACHED_TAIL_SIZE)
 
     def finish(self, *, mtime_ns: int, mode: int) -> None:
-        """Make it durable under the target's name, with its time and permission bits, and close.
+        """Set the file's time and permission bits, sync it, rename it to its final name, and close it.
 
         Raises `RefusedError`, and keeps the part file, if the target exists now and may not be overwritten.
         """
@@ -308,7 +309,7 @@ class PartFile(OpenTarget):
         self.close()
 
     def close(self) -> None:
-        """Close it. A part file with content stays for the next get; a repeat does nothing."""
+        """Close the file. Unless it is empty, it stays on disk for the next get. Further calls do nothing."""
         if self._descriptor >= 0:
             self._remove_empty()
         super().close()
@@ -405,7 +406,7 @@ class PartFile(OpenTarget):
             raise
 
     def take_name(self) -> None:
-        """Give it the target's name; durable once the folder is. Raises as `finish`.
+        """Rename the file to its final name, which is durable once the folder is synced. Raises as `finish` does.
 
         If `may_replace` spares the target, the part file is removed: the user may well keep that file for good.
         """
@@ -446,7 +447,7 @@ class UnnamedFile(OpenTarget):
 
 
 def may_be_unnamed(folder: int) -> bool:
-    """Whether files in that folder, an open descriptor, may begin without a name."""
+    """Whether files can safely be created with `O_TMPFILE` in the folder with this open descriptor."""
     return HAS_UNNAMED_FILES and _is_safe(read_status(folder).st_dev)
 
 

@@ -48,7 +48,7 @@ from capsa.platform.folders import (
 from capsa.platform.status import HAS_PLACEHOLDERS, Status, is_placeholder, is_same_file, read_status, stub_of
 
 _OPEN_MAX: Final = 32
-"""Folders that are kept open, for the next files in them."""
+"""The maximum number of folder descriptors that are kept open for the following files."""
 _UNSYNCED_MAX: Final = 64
 _OTHER_PLACE: Final = at_terminal("Use --force to replace it, or -o for another place.")
 _OTHER_CASE: Final = "a name there that differs only in upper and lower case"
@@ -56,11 +56,11 @@ _AT_ONCE_SIZE: Final = 1024 * 1024
 _SLICE_SIZE: Final = 64 * 1024 * 1024
 _READ_SIZE: Final = 1024 * 1024
 _CLOUD_TICK_NS: Final = 10**9
-"""Cloud services keep times only to the second."""
+"""The tolerance for comparing a cloud placeholder's time, because cloud services keep only whole seconds."""
 
 
 class OnlineOnlyError(RefusedError):
-    """A cloud placeholder is in the way."""
+    """A restore would have to replace or delete a cloud placeholder (an online-only file)."""
 
     def __init__(self, path: Path) -> None:
         super().__init__(
@@ -69,7 +69,10 @@ class OnlineOnlyError(RefusedError):
 
 
 class TargetTree:
-    """The folder at `root`, which may itself be reached by a link, and all below it."""
+    """Creates and inspects files below a restore's destination folder, without following symbolic links.
+
+    Only the path `root` itself may contain links.
+    """
 
     def __init__(self, root: Path) -> None:
         self.root = root
@@ -79,7 +82,7 @@ class TargetTree:
         self._folder_path = lru_cache(_OPEN_MAX)(lambda folders: root.joinpath(*folders))
 
     def path_of(self, place: RestorePath) -> Path:
-        """Return the path of a place, for messages only."""
+        """Return the full path of a destination, for use in messages only."""
         return self._folder_path(place.folders) / place.name
 
     def open(self, folders: tuple[str, ...], *, make: bool = False) -> int:
@@ -101,7 +104,10 @@ class TargetTree:
         return self._folders[folders]
 
     def find(self, place: RestorePath) -> Status | None:
-        """Return the status of a place, of a link itself; None if nothing is there. Raises `RefusedError` as `open`."""
+        """Return the `lstat` result of a destination, or None if it does not exist.
+
+        Raises `RefusedError` like `open`.
+        """
         try:
             folder = self.open(place.folders)
         except NotFoundError:
@@ -117,7 +123,7 @@ class TargetTree:
         return found
 
     def is_new(self, place: RestorePath) -> bool:
-        """Whether a place is in a folder that this tree has made, so that nothing was there before."""
+        """Whether a destination is in a folder that this restore has created, so that no file can be in its way."""
         return place.folders in self._made
 
     def open_file(self, place: RestorePath) -> int:
@@ -149,7 +155,10 @@ class TargetTree:
         return is_new
 
     def make_special(self, place: RestorePath, outfit: Outfit, *, overwrite: bool = False) -> bool:
-        """Make the fifo, socket or device that an outfit's attributes describe, if that is allowed; as `make_link`."""
+        """Create the FIFO, socket or device that the stored attributes describe; return whether it was created.
+
+        Missing permission is recorded in the metadata's `lacking`. Existing files are treated as in `make_link`.
+        """
         assert outfit.attributes is not None
         kind, device = stat.S_IFMT(outfit.attributes.mode), join_device(*outfit.attributes.extras.device or (0, 0))
         folder = self.open(place.folders, make=True)
@@ -173,10 +182,10 @@ class TargetTree:
     def make_hard_link(
         self, first: RestorePath, place: RestorePath, spare: str, *, overwrite: bool, renew: bool = False
     ) -> bool | None:
-        """Give a restored file a further name; return False if it has that already, None if it cannot get it.
+        """Create a hard link to the file `first`; return False if it exists already, and None if it is impossible.
 
-        What is there is replaced only with `overwrite`, at once, by way of the name `spare`; with `renew`, also an
-        equal link, fifo or device.
+        An existing file is replaced only with `overwrite`, atomically through the temporary name `spare`. With `renew`,
+        an equal symbolic link, FIFO or device is replaced too.
         """
         source = os.dup(self.open(first.folders))
         try:
@@ -214,7 +223,7 @@ class TargetTree:
         return path_in(place.name, folder=folder, folder_path=self._folder_path(place.folders))
 
     def apply_metadata(self, place: RestorePath, outfit: Outfit, *, permissions: bool) -> None:
-        """Set the time of a file that was there already and, with `permissions`, all else."""
+        """Set an existing file's modification time and, with `permissions`, its other attributes."""
         if HAS_PLACEHOLDERS and (found := self.find(place)) and is_placeholder(found):
             return  # opening it may download it
         descriptor = self.open_file(place)
@@ -227,7 +236,7 @@ class TargetTree:
             os.close(descriptor)
 
     def make_folder(self, place: RestorePath, outfit: Outfit, *, overwrite: bool = False) -> bool:
-        """Make a folder, and dress it if it is empty, or with `overwrite`; return False if it existed already."""
+        """Create a folder, and return whether it is new. Its metadata is set if it is empty, or with `overwrite`."""
         before = self.find(place)
         folder = self.open((*place.folders, place.name), make=True)
         try:
@@ -240,7 +249,7 @@ class TargetTree:
         return before is None
 
     def remove(self, place: RestorePath) -> None:
-        """Remove a file, a link or an empty folder, if it is there; but none that is online only."""
+        """Delete a file, link or empty folder, if it exists. A cloud placeholder raises `OnlineOnlyError`."""
         try:
             if found := self.find(place):
                 if is_placeholder(found):
@@ -282,7 +291,7 @@ class TargetTree:
                 os.close(files.open_file(UNFINISHED_MARK, os.O_WRONLY | os.O_CREAT | os.O_EXCL, folder=folder))
 
     def finish_folder(self, place: RestorePath, outfit: Outfit, *, overwrite: bool = False) -> None:
-        """Set a folder's time and, if it was begun here or with `overwrite`, all else."""
+        """Set a folder's time. Its other attributes are set if a restore created it, or with `overwrite`."""
         folder = self.open((*place.folders, place.name))
         try:
             is_due = _remove_mark(folder) or overwrite
@@ -291,7 +300,7 @@ class TargetTree:
             raise _cannot(error, self.path_of(place)) from error
 
     def leave_private(self, place: RestorePath) -> None:
-        """Finish a folder whose time and permission bits are lost: if it was begun here, it stays its owner's alone."""
+        """Remove the unfinished mark from a folder whose stored metadata is lost, and leave it private to its owner."""
         with contextlib.suppress(OSError, CapsaError):
             folder = self.open((*place.folders, place.name))
             if not _remove_mark(folder) and stat.S_IMODE(read_status(folder).st_mode) == UNFINISHED:
@@ -307,11 +316,11 @@ class TargetTree:
                 remove(name, folder=folder)
 
     def touch(self, place: RestorePath) -> None:
-        """Note that the folder of a place has a new name, to be made durable by `sync`."""
+        """Record that a destination's parent folder has changed, so that `sync` makes the change durable."""
         self._note(place.folders, self.open(place.folders))
 
     def sync(self) -> None:
-        """Sync the folders that were noted."""
+        """Sync all folders whose entries have changed since the last call."""
         synced: list[int] = []
         try:
             while self._unsynced:
@@ -391,7 +400,7 @@ class TargetTree:
 
 
 class Existence(Enum):
-    """What exists at a place."""
+    """Whether a restore's destination is free, holds a different file, or already holds the same file."""
 
     NOTHING = auto()
     OTHER = auto()
@@ -450,10 +459,11 @@ Look: TypeAlias = Existence | ExistingFile
 def look(
     tree: TargetTree, place: RestorePath, version: VersionEntry, found: Status, *, overwrite: bool, same_before: int = 0
 ) -> Look:
-    """Compare what was `found` at a place with a version. A long file is returned for the caller to compare and close.
+    """Compare the existing file at a destination, whose status is `found`, with a stored version.
 
-    A file is known to be the same if its change time is `same_before` this one, in nanoseconds since 1970. Raises
-    `RefusedError` if something else is there and may not be replaced.
+    For a large file, this returns an `ExistingFile`, which the caller compares and closes. A file whose change time is
+    earlier than `same_before`, in Unix nanoseconds, counts as identical without being read. Raises `RefusedError` if
+    the file differs and may not be replaced.
     """
     if is_placeholder(found):  # reading would download it, and replacing it would change it in the cloud
         if found.st_size == version.size and abs(found.st_mtime_ns - version.mtime_ns) < _CLOUD_TICK_NS:
@@ -474,7 +484,7 @@ def look(
 
 
 def is_missing_itself(lacking: str) -> bool:
-    """Whether an item of `Outfit.lacking` says that `make_special` could not make the entry."""
+    """Whether an item in a list of unrestored attributes means that a special file could not be created at all."""
     return lacking.startswith("the ")
 
 
@@ -493,7 +503,7 @@ def _let_owner_in(folder: int) -> None:
 
 
 def _without_content(folder: int, name: str) -> tuple[int, int, str] | None:
-    """Return all that makes up a link, a fifo, a socket or a device; None for a file or a folder."""
+    """Return the type, device number and link target of a link or special file; None for a file or folder."""
     found = read_status(name, follow=False, folder=folder)
     if (kind := stat.S_IFMT(found.st_mode)) in (stat.S_IFREG, stat.S_IFDIR):
         return None
@@ -511,7 +521,7 @@ def _other(path: Path, *, overwrite: bool) -> Existence:
 
 
 def _taken(path: Path) -> RefusedError:
-    """Return the error for a place that something else occupies."""
+    """Return the error for a destination that is occupied by a different file."""
     return RefusedError(f"{path} exists already, and differs from the stored file.", _OTHER_PLACE)
 
 

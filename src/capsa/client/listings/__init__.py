@@ -1,6 +1,7 @@
-"""Listings are frozen trees of versions. `patch` writes one from the one before, the last stage of a backup.
+"""Listings are immutable trees of file versions, such as the contents of a snapshot or of a published folder.
 
-`snapshots` and `publications` find those that exist, and `pages` reads many together.
+`patch` writes a listing incrementally from its predecessor, which is the last stage of a backup. `snapshots` and
+`publications` find the existing listings, and `pages` reads many listings together.
 
 May use, of the packages beside it: `catalog`, `commit`, `copies`, `files`.
 """

@@ -1,7 +1,7 @@
-"""Read many listings together. They share most of their pages, and each shared page is read once.
+"""Read the file trees (listings) of many snapshots together, so that each shared page is read only once.
 
-A set of listings is an integer with one bit for each, by its place among the roots. A page that cannot be read hides
-only what is below it, and marks the listings that use it.
+A set of listings is a bit mask, indexed by position in the list of roots. An unreadable page hides only its subtree,
+and marks the listings that use it.
 """
 
 from __future__ import annotations
@@ -34,28 +34,32 @@ T = TypeVar("T")
 
 
 class ListingPages:
-    """The pages of some listings. Begin with `read`."""
+    """The tree pages of several listings, such as snapshots, and which listings use each. Create it with `read`."""
 
     def __init__(self, link: ControlClient) -> None:
         self._link = link
         self.leaves: dict[PageRef, Place] = {}
         self.users: defaultdict[PageRef, int] = defaultdict(int)
-        """Each page, with the listings that use it."""
+        """For each page, a bit mask of the listings that use it."""
         self.lost = 0
-        """The listings with a page that no node has, as far as they were read."""
+        """A bit mask of the listings in which a page was found to be missing from every node."""
         self.unreadable = 0
-        """The same, and those with a page that is out of reach."""
+        """A bit mask of the listings in which a page was found to be lost or unreachable."""
         self.is_awaited = False
-        """Whether any page is out of reach, also of a listing that has lost another."""
+        """Whether any page is only temporarily unreachable, even in a listing that has lost another page."""
 
     @property
     def out_of_reach(self) -> int:
-        """Return the listings that may be readable once more nodes answer."""
+        """A bit mask of the unreadable listings that may become readable when more nodes are online."""
         return self.unreadable & ~self.lost
 
     @classmethod
     async def read(cls, link: ControlClient, roots: Sequence[PageRef | None]) -> Self:
-        """Find all pages by reading the inner ones, from the highest down, so that each knows all its users first."""
+        """Discover all pages of the listings with these roots, by reading their inner pages.
+
+        The trees are read level by level from the top, so that all users of a page are known before they are passed on
+        to its children.
+        """
         pages = cls(link)
         for place, root in enumerate(roots):
             if root is not None:
@@ -74,9 +78,9 @@ class ListingPages:
     async def versions(
         self, within: Iterable[PathRange] | None = None, *, skipping: Container[PageRef] = ()
     ) -> AsyncGenerator[tuple[VersionEntry, int]]:
-        """Yield the versions `within` some ranges, by default all, each with the listings that use its leaf.
+        """Yield the versions in the path ranges `within`, by default all, each with a bit mask of its listings.
 
-        A version comes once for each distinct leaf that has it, but for the leaves that the caller is `skipping`.
+        A version is yielded once for each distinct leaf that contains it. The leaves in `skipping` are not read.
         """
         wanted = None if within is None else PathRanges(within)
         leaves = {
@@ -91,7 +95,7 @@ class ListingPages:
                     yield version, users
 
     async def _read_each(self, steps: Mapping[PageRef, Steps[T]]) -> AsyncIterator[tuple[PageRef, T]]:
-        """Yield the result of the steps that read each page; mark the users of the pages that cannot be read."""
+        """Fetch pages in batches and yield each page's parsed result. Mark the listings of unreadable pages."""
         for some in batched(steps, _FETCHED_TOGETHER):
             ids, gathered = tuple(dict.fromkeys(ref.id for ref in some)), Gathered((), lost=False)
             with suppress(UnknownKindError):  # they stay at home, so that they can be read offline

@@ -1,7 +1,7 @@
-"""Patch listings: snapshots, publications and indexes of thumbnails each build on the listing before.
+"""Write the file tree (listing) of a snapshot, publication or thumbnail index incrementally from its predecessor.
 
-Entries are only ever added to a catalog, so the keys of an unchanged leaf did not change. A note in the home says which
-leaves the catalog had last time; without that note, all keys are compared.
+Entries are only ever added to a catalog, so the paths in an unchanged catalog leaf have not changed. A note in the data
+directory says which leaves the catalog had last time. Without that note, all paths are compared.
 """
 
 from __future__ import annotations
@@ -26,32 +26,38 @@ from capsa.core.snapshots.listing import ListingWriter, pages_of, spans_of, vers
 
 PUBLICATIONS: Final = b"publications"
 THUMBNAILS: Final = b"thumbnails"
-"""The purposes of a `lasting_batch`."""
+"""The label from which `lasting_batch` derives the prefix of the claim ids for thumbnails."""
 _VERSIONS_TOGETHER: Final = 1024
-"""More entries than a leaf holds."""
+"""The number of versions that are processed as one batch. It must exceed the capacity of a leaf page."""
 _PAGES_TOGETHER: Final = 64
 _NAME_SIZE: Final = 8
-"""Bytes of a leaf's id that are noted: two of a million leaves have the same once in thirty million catalogs."""
+"""The number of leading bytes by which a catalog leaf's id is remembered.
+
+With a million leaves, a collision occurs in one of thirty million catalogs.
+"""
 
 Shown: TypeAlias = Callable[[PathView], Sequence[VersionEntry]]
-"""Returns the entries of a key that a listing has, in the order of their dots."""
+"""A function that selects which entries of a path belong in a listing, ordered by their dots (unique ids)."""
 Versions: TypeAlias = AsyncIterator[list[VersionEntry]]
 
 
 class Notes(Protocol):
-    """Notes that make a home's next listing quick, each under a name."""
+    """A local cache of named byte strings that speeds up the next snapshot or other listing. It may lose data."""
 
     def read(self, name: str) -> bytes:
-        """Return what was noted last; nothing if that is lost."""
+        """Return the data that was last written under a name; empty if there is none."""
         ...
 
     def write(self, name: str, data: bytes) -> None:
-        """Note something; if that fails, it is lost."""
+        """Store data under a name. Errors are ignored."""
         ...
 
 
 async def find_changed(contents: CatalogView, seen: bytes) -> tuple[PathRanges, bytes]:
-    """Return where a catalog may differ from the one whose leaves were `seen`, and what to note of this one."""
+    """Return the path ranges in which a catalog may have changed, and a summary of its current leaves.
+
+    `seen` is the summary that an earlier call returned.
+    """
     before = {seen[place : place + _NAME_SIZE] for place in range(0, len(seen), _NAME_SIZE)}
     ranges: list[PathRange] = []
     names: list[bytes] = []
@@ -67,20 +73,20 @@ async def find_changed(contents: CatalogView, seen: bytes) -> tuple[PathRanges, 
 
 
 async def find_different(one: CatalogView, other: CatalogView) -> PathRanges:
-    """Return where two listings may differ. Unlike a catalog, each may have lost whole leaves of the other."""
+    """Return the path ranges in which two listings may differ. Unlike a catalog, either may have lost leaves."""
     added, leaves = await find_changed(other, (await find_changed(one, b""))[1])
     removed, _ = await find_changed(one, leaves)
     return PathRanges([*added.ranges(), *removed.ranges()])
 
 
 def current_of(view: PathView) -> Sequence[VersionEntry]:
-    """Return the current version of a key and the metadata of its folder, as far as it has these."""
+    """Return a path's current version and its current folder metadata, if it has them."""
     current = () if view.current is None else view.versions[:1]
     return sorted((*current, view.metadata[0]), key=lambda one: one.dot) if view.metadata else current
 
 
 async def current_in(contents: CatalogView, folder: str, span: PathRange, shown: Shown = current_of) -> Versions:
-    """Yield the versions that are `shown` of a folder's keys in a span, in order.
+    """Yield, in order and in batches, the versions that `shown` selects for a folder's paths within a range.
 
     Each list but the last has more entries than a leaf holds.
     """
@@ -100,7 +106,7 @@ async def current_in(contents: CatalogView, folder: str, span: PathRange, shown:
 async def _patched(
     before: Sequence[VersionEntry], changed: Iterable[PathRange], current: Callable[[PathRange], Versions]
 ) -> Versions:
-    """Yield the versions of a leaf in lists as `current_in` does, with the `current` ones in the `changed` ranges."""
+    """Yield a leaf's old versions in batches, with the ranges in `changed` replaced by what `current` yields."""
     old, found = deque(before), list[VersionEntry]()
     for keys in changed:
         while old and (old[0].key < keys.low or old[0].key in keys):
@@ -115,18 +121,18 @@ async def _patched(
 
 
 def note_name(recorder: Recorder, subject: str) -> str:
-    """Return the name of the note about a folder; it does not reveal the folder's own name."""
+    """Return a keyed hash under which to cache data about a folder, so that the cache does not reveal its name."""
     return blake3(subject.encode(), key=recorder.owner.keys.catalog).hexdigest()[:32]
 
 
 class ListingPatch:
-    """A new listing that takes over the unchanged leaves of an old one, without reading them."""
+    """Writes a new listing (a tree of versions) that reuses the unchanged leaves of an old listing unread."""
 
     _reads_replaced_leaves = False
-    """Whether `_rewrite` needs the versions of a leaf from which none is taken."""
+    """Whether an old leaf is read and passed to `_rewrite` even if all its versions are replaced."""
 
     def __init__(self, recorder: Recorder, contents: CatalogView, writer: ListingWriter) -> None:
-        """`contents` are used to read the old leaves."""
+        """Prepare to write the new listing with `writer`. The old leaves are read through `contents`."""
         self._recorder = recorder
         self._contents = contents
         self._writer = writer
@@ -134,9 +140,10 @@ class ListingPatch:
     async def apply(
         self, leaves: Sequence[Place], changed: PathRanges | None, current: Callable[[PathRange], Versions]
     ) -> PageRef | None:
-        """Write the old `leaves` with the `current` versions in the `changed` ranges, by default in all.
+        """Write and store the new listing, and return its root page; None if it is empty.
 
-        Returns where the new listing begins, once its pages are stored; None if it is empty.
+        It consists of the old `leaves`, with the ranges in `changed` replaced by the versions that `current` yields. If
+        `changed` is None, everything is replaced.
         """
         for span, leaf in spans_of(leaves):
             ranges = [span] if changed is None else await self._to_replace(leaf, span, changed)
@@ -156,21 +163,21 @@ class ListingPatch:
         return self._writer.at_cut
 
     async def _to_replace(self, leaf: Place | None, span: PathRange, changed: PathRanges) -> list[PathRange]:
-        """Return the ranges of a leaf's keys that are not taken from it."""
+        """Return the path ranges of an old leaf whose versions must be replaced by the current versions."""
         return changed.inside(span)
 
     async def _take_over(self, leaf: Child) -> None:
         self._writer.take_over(leaf)
 
     async def _rewrite(self, leaf: Place | None, before: Sequence[VersionEntry], versions: Versions) -> None:
-        """Write `versions` in place of a leaf that had others `before`."""
+        """Write new versions in place of an old leaf. `before` has the leaf's old versions, if they were read."""
         async for some in versions:
             for version in some:
                 self._writer.add(version)
         await self._store_pages()
 
     async def _flush(self) -> None:
-        """Give the writer all that still waits."""
+        """Pass any buffered versions to the writer before the listing is finished. This is a hook for subclasses."""
 
     async def _store_pages(self) -> None:
         for pages in batched(self._writer.take_pages(), _PAGES_TOGETHER):
@@ -178,7 +185,10 @@ class ListingPatch:
 
 
 def lasting_batch(recorder: Recorder, purpose: bytes, device: NodeId) -> bytes:
-    """Return how the ids of all claims begin that a device makes for a purpose, and releases by a sweep of its own."""
+    """Return the fixed prefix of the claim ids that a device uses for a purpose, such as thumbnails.
+
+    The prefix lets that feature find and release its own unused claims.
+    """
     return blake3(purpose + device, key=recorder.owner.keys.catalog).digest(BATCH_SIZE)
 
 
@@ -188,7 +198,7 @@ def new_claim_in(recorder: Recorder, batch: bytes) -> ClaimId:
 
 
 async def claims_in(recorder: Recorder, batch: bytes) -> AsyncIterator[list[ClaimId]]:
-    """Yield this home's unreleased claims whose ids begin with `batch`, up to `LIST_MAX` together."""
+    """Yield this computer's unreleased claims whose ids have the prefix `batch`, in lists of up to `LIST_MAX`."""
     after = b""
     while True:
         claims = (await recorder.link.ask(BatchClaims(batch, after), ClaimsOfBatch)).claims

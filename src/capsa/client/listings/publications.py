@@ -8,7 +8,10 @@ from capsa.core.publications import ListPublications, PublicationList, SignedPub
 
 
 async def read_publications(link: ControlClient, network: NetworkId, *, own: bool = False) -> list[SignedPublication]:
-    """Return what members publish, as far as the home's node knows; with `own`, only this owner's, without waiting."""
+    """Return the signed records of the members' published folders that the local node knows.
+
+    With `own`, only this owner's records are returned, without waiting for other members.
+    """
     values: list[SignedPublication] = []
     after = b""
     while True:

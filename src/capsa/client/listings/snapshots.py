@@ -1,4 +1,4 @@
-"""Find the snapshots in an owner's catalog, open what they show, and count the copies that they lack."""
+"""Find the snapshots in an owner's catalog, open their file trees, and count their missing copies."""
 
 from __future__ import annotations
 
@@ -44,25 +44,23 @@ from capsa.core.snapshots.runs import RunRecord
 from capsa.errors import LostConnectionError, NotFoundError, UnknownKindError, UnreachableError
 
 FOLDER: Final = ".capsa-snapshots"
-"""Where the files of snapshots lie: devices of capsa 0.1.0 list them."""
+"""The hidden catalog folder that holds the snapshot records. capsa 0.1.0 lists them as ordinary files."""
 _OVERLAY: Final = NodeId(bytes(31) + b"\1")
 _IN_MEMORY: Final = bytes(32)
-"""A key for pages that are never stored."""
+"""The dummy encryption key for tree pages that exist only in memory."""
 
 
 class StoredSnapshot(Struct, frozen=True):
-    """A snapshot, and the entry of its file in the catalog.
-
-    If several devices wrote that file at once, the entry with the latest state counts, and `others` are the rest.
-    """
+    """A snapshot's record, and the catalog entry of the small file that stores the record."""
 
     entry: VersionEntry
     record: SnapshotRecord
     others: tuple[VersionEntry, ...] = ()
+    """Further entries for the record that other devices wrote concurrently. `entry` has the most advanced state."""
 
     @property
     def dots(self) -> frozenset[Dot]:
-        """Return the dots of all these entries: a new entry replaces only them."""
+        """The dots (unique ids) of all known catalog entries of this snapshot's record, which an update replaces."""
         return frozenset(entry.dot for entry in (self.entry, *self.others))
 
     @property
@@ -83,7 +81,10 @@ class StoredSnapshot(Struct, frozen=True):
 
     @property
     def maker(self) -> NodeId:
-        """Return the computer whose folder it shows; `device` is another one if that has written it anew."""
+        """The computer whose folder was backed up.
+
+        It differs from `device` if another computer rewrote the snapshot.
+        """
         return self.record.maker if isinstance(self.record, InheritedRecord) else self.device
 
     @property
@@ -96,12 +97,12 @@ class StoredSnapshot(Struct, frozen=True):
 
     @property
     def run(self) -> RunRecord | None:
-        """Return the run over a folder that made it; None if it shows the catalog."""
+        """The details of the backup that made the snapshot; None if the snapshot was taken of the catalog instead."""
         return self.record.run if isinstance(self.record, FolderSnapshotRecord | RepackedRecord) else None
 
     @property
     def partial(self) -> bool:
-        """Whether its run could not store all that it found."""
+        """Whether the snapshot's backup failed to store some files."""
         return bool(self.run and self.run.failed)
 
     @property
@@ -118,10 +119,10 @@ class StoredSnapshot(Struct, frozen=True):
 
 
 class UnreadableSnapshot(StoredSnapshot, frozen=True):
-    """A snapshot whose file cannot be read. Its record has only what the catalog tells: its computer, time and id."""
+    """A snapshot whose record cannot be read. Only its computer, time and id are known, from the catalog."""
 
     lost: bool = False
-    """Whether all nodes answered, and none has the file."""
+    """Whether all nodes answered, and none has the snapshot's record."""
 
     @classmethod
     def of(cls, view: PathView, *, lost: bool) -> UnreadableSnapshot:
@@ -135,21 +136,21 @@ class UnreadableSnapshot(StoredSnapshot, frozen=True):
 
 
 def by_number(snapshot: StoredSnapshot) -> int:
-    """Sort the snapshots of one device and folder in the order in which they were made."""
+    """Return the sort key that orders the snapshots of one device and folder by creation."""
     return snapshot.number
 
 
 def open_snapshot(
     link: ControlClient, snapshot: StoredSnapshot, pages: dict[BlockId, Page] | None = None
 ) -> CatalogView:
-    """Return what a snapshot shows; `pages` is a cache to share with others."""
+    """Return a view of the files in a snapshot. `pages` is an optional page cache to share with other views."""
     return CatalogView(link, {LISTING: snapshot.record.listing}, pages)
 
 
 def open_entries(
     link: ControlClient, entries: Iterable[VersionEntry], beneath: CatalogView | None = None
 ) -> CatalogView:
-    """Return versions as a listing that is stored nowhere, together with what the contents `beneath` show."""
+    """Return an in-memory view of the given versions, merged with the view `beneath` if there is one."""
     writer = ListingWriter(_IN_MEMORY, lambda: UNCLAIMED, {})
     for entry in sorted(entries, key=order_of):
         writer.add(entry)
@@ -159,7 +160,7 @@ def open_entries(
 
 
 async def open_remains(link: ControlClient, snapshot: StoredSnapshot) -> CatalogView:
-    """Return what the readable pages of a damaged snapshot show."""
+    """Return a view of the files that can still be listed in a damaged snapshot."""
     pages = await ListingPages.read(link, [snapshot.record.listing])
     return open_entries(link, [version async for version, _ in pages.versions()])
 
@@ -167,9 +168,10 @@ async def open_remains(link: ControlClient, snapshot: StoredSnapshot) -> Catalog
 async def open_snapshots(
     link: ControlClient, snapshots: Sequence[StoredSnapshot], lasting: LastingPages | None = None
 ) -> CatalogView:
-    """Return what snapshots, given the oldest first, show together: each key as the newest that covers it has it.
+    """Return a combined view of snapshots, in which each path comes from the newest snapshot that covers it.
 
-    Makes a listing in memory that shares their leaves. `lasting` is a cache to share with others.
+    `snapshots` must be ordered oldest first. The view is an in-memory listing that shares their leaves. `lasting` is an
+    optional page cache.
     """
     if len(snapshots) == 1:
         return CatalogView(link, {LISTING: snapshots[0].record.listing}, lasting=lasting)
@@ -197,11 +199,11 @@ async def open_snapshots(
 async def read_snapshots(
     link: ControlClient, contents: CatalogView, *states: SnapshotState, with_unreadable: bool = False
 ) -> list[StoredSnapshot]:
-    """Return the snapshots in these states, by default the whole ones, the oldest first.
+    """Return the snapshots in the given states, by default the finished snapshots, oldest first.
 
-    One whose file cannot be read is left out or, `with_unreadable`, returned as an `UnreadableSnapshot`. If another
-    device wrote it and it is only out of reach, it is also a gap of the `contents`. Raises `FormatError` for one of a
-    later capsa.
+    A snapshot whose record cannot be read is left out, unless `with_unreadable` asks for an `UnreadableSnapshot`. An
+    unreachable record of another device is also noted as a gap in `contents`. Raises `FormatError` for a record of a
+    later version of capsa.
     """
     views = [view async for view in contents.scan_all(FOLDER + SEPARATOR) if view.snapshots]
     records: dict[bytes, SnapshotRecord] = {}
@@ -233,7 +235,7 @@ async def read_snapshots(
 
 
 async def read_forgotten(link: ControlClient, contents: CatalogView, snapshot_id: str) -> StoredSnapshot | None:
-    """Return a snapshot that was forgotten, if the bins still have its file."""
+    """Return a forgotten snapshot by its id, if its record is still in a node's bin."""
     cursor = UnionCursor(contents.roots.values(), PathRange.under(FOLDER + SEPARATOR))
     files: list[VersionEntry] = []
     while found := await contents.drive(cursor.next_entries()):
@@ -249,7 +251,7 @@ async def read_forgotten(link: ControlClient, contents: CatalogView, snapshot_id
 
 
 async def is_whole_record(link: ControlClient, entry: VersionEntry) -> bool:
-    """Whether a file of a snapshot can be read, and says that the snapshot is whole."""
+    """Whether a snapshot's record can be read, and says that the snapshot is finished."""
     state = None
     with unless_unreadable():
         state = _parse_record(entry, await link.fetch(BlockId(entry.root), keep=True)).state
@@ -266,9 +268,10 @@ async def fetch_small(
     entries: Sequence[VersionEntry],
     out_of_reach: set[BlockId] | None = None,
 ) -> dict[BlockId, memoryview]:
-    """Return the blocks of these small files, without the lost ones: most come together.
+    """Fetch the blocks of single-block files, mostly in one request. Lost blocks are left out.
 
-    Those that are `out_of_reach` are added to that set. Without it, one of this device raises `UnreachableError`.
+    Unreachable blocks are added to `out_of_reach`. If that set is not given, an unreachable block of this device raises
+    `UnreachableError`.
     """
     blocks = dict(await link.fetch_several([BlockId(entry.root) for entry in entries]))
     gathered = Gathered((), lost=False)
@@ -297,9 +300,10 @@ async def fetch_small(
 
 
 async def recount(link: ControlClient, snapshots: Sequence[StoredSnapshot], home: NodeId) -> list[StoredSnapshot]:
-    """Return these snapshots, each with the number of versions that lack copies now: missing copies come later.
+    """Return the snapshots with an up-to-date count of their versions that have too few copies.
 
-    Counts only those that this `home` made.
+    The recorded count may be stale, because missing copies are made later. Only the snapshots of this computer (`home`)
+    are recounted.
     """
     whole = (one for one in snapshots if one.record.state is SnapshotState.WHOLE)
     due = [one for one in whole if one.record.lacking and one.device == home]

@@ -1,4 +1,4 @@
-"""Grade needed data by what the node knows of its claims: for the health status, and for each snapshot."""
+"""Assess how well the owner's needed data is replicated, for the health status and for each snapshot."""
 
 from __future__ import annotations
 
@@ -32,28 +32,34 @@ _DAMAGED_NAMED_MAX: Final = 100
 
 
 class Grading:
-    """Grades needs, and adds up what that means for the snapshots that use them."""
+    """Looks up the replication of needed data, and derives which snapshots are damaged or have too few copies."""
 
     def __init__(self, needed: NeededData, *, as_claimed: bool = False, with_targets: bool = False) -> None:
-        """With `as_claimed`, a claim needs the copies that it names, even if the owner has lowered that number.
+        """Choose the standard by which replication is judged.
 
-        Targets count only `with_targets`. That is for reports: a decision must not wait for a disk, or rely on one.
+        With `as_claimed`, a claim needs the number of copies that it names, even if the owner has lowered that number.
+        With `with_targets`, copies on targets count. That is only for reports, because a decision must not wait for a
+        disk or rely on one.
         """
         self._needed = needed
         self._as_claimed = as_claimed
         self._with_targets = with_targets
         self._damaged = 0
         self._last_copies: defaultdict[str, int] = defaultdict(int)
-        """By the id of a target: the snapshots that need data which it has, and which no node has."""
+        """For each target id, a bit mask of the snapshots that need data which is on that target but on no node."""
         self._short: defaultdict[int, int] = defaultdict(int)
-        """By a number of copies on other computers: the snapshots with a claim that has so many, and wants more."""
+        """For each number of remote copies, a bit mask of the snapshots with an under-replicated claim at that
+        number.
+        """
         self._short_records: defaultdict[int, int] = defaultdict(int)
-        """The same for the records that replaced earlier ones, which `_short` leaves out."""
+        """For each number of remote copies, a bit mask of the snapshots whose rewritten record is short at that
+        number.
+        """
         self.is_exact = True
-        """Whether no member that could not be asked may have copies that seem to be missing."""
+        """Whether the counts are certain. It is false if an unreachable member may have copies that seem missing."""
 
     async def grade(self, needs: AsyncIterator[Need]) -> AsyncIterator[list[tuple[Need, Replication]]]:
-        """Yield the needs in batches, each with the replication of its claim."""
+        """Yield the needed versions and pages in batches, each with the replication of its claim."""
         link, home = self._needed.link, self._needed.contents.owner.device
         async for batch in abatched(needs, LIST_MAX):
             # A computer that was lost may not have sent all parts of a claim.
@@ -123,7 +129,7 @@ class Grading:
 
     @property
     def without_listing(self) -> list[StoredSnapshot]:
-        """Return those of the `damaged` snapshots whose listing was read in vain."""
+        """The damaged snapshots whose file trees have lost pages, so that not all their files can be listed."""
         return self._needed.select(self._needed.pages.lost)
 
     def find_sole_targets(self) -> dict[str, list[str]]:
@@ -135,10 +141,10 @@ class Grading:
         return dict(found)
 
     def copies(self, *, despite_damage: bool = False, with_records: bool = True) -> dict[str, int]:
-        """Return the copies of each snapshot's worst block on other computers, by its id; or `COMPLETE`, `DAMAGED`.
+        """Map each snapshot's id to `COMPLETE`, `DAMAGED`, or the remote copies of its least replicated block.
 
-        `despite_damage`, a snapshot with lost files is judged by its other files. Unless `with_records`, it is judged
-        as if a record that replaced an earlier one had its copies: even a full holder accepts such a record.
+        With `despite_damage`, a snapshot with lost files is judged by its other files. If `with_records` is false, a
+        rewritten snapshot record is assumed to have its copies, because even a full holder accepts such a record.
         """
         found = dict.fromkeys((one.id for one in self._needed.snapshots), COMPLETE)
         short = [*self._short.items(), *(self._short_records.items() if with_records else ())]
@@ -164,7 +170,7 @@ async def grade_snapshots(
     as_claimed: bool = False,
     with_targets: bool = False,
 ) -> Grading:
-    """Grade all that some snapshots need; `as_claimed` and `with_targets` are as in `Grading`."""
+    """Assess the replication of all data that the snapshots need. `Grading` explains the options."""
     needed = await NeededData.open(link, contents, snapshots)
     grading = Grading(needed, as_claimed=as_claimed, with_targets=with_targets)
     async for _ in grading.grade(needed.of_snapshots()):
@@ -173,7 +179,10 @@ async def grade_snapshots(
 
 
 async def count_files(link: ControlClient, contents: CurrentContents, summary: GradeSummary, now: float) -> None:
-    """Grade all that a catalog needs, and have the node remember it. `summary` is from before the catalog was read."""
+    """Count the owner's files by replication grade, and store the result in the node for the health status.
+
+    `summary` must be from before the catalog was read.
+    """
     loop = asyncio.get_running_loop()
     began, files, rest, is_whole = loop.time(), [0] * len(Grade), Grade.SAFE, False
     needed, knows_snapshots = await NeededData.open(link, contents, ()), False

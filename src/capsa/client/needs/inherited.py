@@ -12,7 +12,7 @@ from capsa.core.snapshots.listing import UNCLAIMED
 
 
 class InheritedNeeds:
-    """Examines the graded needs of one walk."""
+    """Finds the needed data of revoked computers for which this computer has no claim."""
 
     def __init__(self, needed: NeededData) -> None:
         self._link = needed.link
@@ -20,7 +20,9 @@ class InheritedNeeds:
         self._revoked = {self._home: False}
 
     async def find_unclaimed(self, graded: Sequence[tuple[Need, Replication]]) -> list[Need]:
-        """Return the inherited needs whose claims are lost, or were signed again only by another computer."""
+        """Return the needed data of revoked computers whose claims are lost, or were renewed only by another
+        computer.
+        """
         return [
             need
             for need, replication in graded

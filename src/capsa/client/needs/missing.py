@@ -23,12 +23,12 @@ _NAMED_MAX: Final = 1000
 
 
 class Missing(Struct):
-    """What cannot be restored."""
+    """The files and snapshots that cannot be restored at the moment."""
 
     files: int = 0
     """How many files of the catalog lack their current version or an earlier one."""
     paths: list[str] = []
-    """The first thousand of these."""
+    """The paths of the first thousand files that cannot be restored."""
     snapshots: list[str] = []
     """The ids of the snapshots that cannot be restored completely."""
     is_catalog_whole: bool = False
@@ -39,7 +39,7 @@ class Missing(Struct):
 
 
 async def find_missing(link: ControlClient, contents: CurrentContents) -> Missing:
-    """Look for all blocks of the catalog's versions and of all snapshots. No file's content is read."""
+    """Find the files and snapshots with blocks that no reachable node or target has, without reading their content."""
     missing, damaged, last_path = Missing(), 0, None
     is_readable: dict[int, bool] = {}  # by the hash of a cap: most versions are in the catalog and in snapshots
     with unless_unreadable():
@@ -62,7 +62,10 @@ async def find_missing(link: ControlClient, contents: CurrentContents) -> Missin
 async def _find_unreadable(
     link: ControlClient, contents: CurrentContents, versions: Sequence[VersionEntry]
 ) -> Sequence[VersionEntry]:
-    """Ask the members only about the versions that this computer and its targets lack."""
+    """Return the versions with unavailable blocks.
+
+    Members are asked only if this computer and its targets lack some.
+    """
     for question in (partial(Holders, here_only=True), partial(Holders, here_only=False)):
         proofs = await prove_remains(link, versions, home=contents.owner.device, question=question)
         versions = [version for version, proof in zip(versions, proofs, strict=True) if not proof.readable]

@@ -1,4 +1,4 @@
-"""Offload files: have other nodes hold all copies, and free this home's disk. Also fetch them back."""
+"""Offload files: have other nodes hold all copies, and delete the local copy. Also undo this."""
 
 from __future__ import annotations
 
@@ -40,24 +40,23 @@ from capsa.errors import CapsaError, NotFoundError, UnknownKindError, Unreachabl
 
 _TOGETHER: Final = 256
 _SIZE_TOGETHER: Final = 1024 * 1024 * 1024
-"""Files, and their bytes, that are offloaded together: small ones share requests, and a failure costs little."""
+"""The size in bytes at which a batch of files is offloaded. Small files share requests, and a failure costs little."""
 _ORDINALS: Final = ("second", "third", "fourth", "fifth", "sixth", "seventh", "eighth", "ninth")
 
 
 class Offloaded(Struct, frozen=True):
-    """The outcome for one key: the bytes of its versions that were offloaded, or fetched back; `error` if that failed.
-
-    `stays` says why a file is left as it is: it is `small`, or another `device` stored it and keeps it.
-    """
+    """The outcome of offloading one stored file, or of fetching it back."""
 
     key: str
     size: int = 0
+    """The total size of the versions that were offloaded or fetched back, in bytes."""
     stays: str = ""
+    """Why the file was skipped: "small", or "device" if another computer stored it; otherwise empty."""
     error: CapsaError | None = None
 
 
 class _File(Struct, frozen=True):
-    """A key, and those versions that can be offloaded."""
+    """A stored path, and those of its versions that can be offloaded."""
 
     key: str
     versions: tuple[VersionEntry, ...]
@@ -78,14 +77,14 @@ class _File(Struct, frozen=True):
 
 
 class _Short(Struct):
-    """Claims that too few other nodes have, and the last reply about some."""
+    """The claims with too few remote copies to be offloaded, and the node's last reply that reported any."""
 
     claims: set[ClaimId] = field(default_factory=set)
     reply: OffloadReply = OffloadReply()
 
 
 class FileOffloader:
-    """Offloads files that this home stored or inherited."""
+    """Deletes the local copies of files that this computer stored or inherited, once other nodes have them."""
 
     def __init__(
         self,
@@ -98,7 +97,10 @@ class FileOffloader:
         progress: Callable[[int], None] = lambda size: None,
         small: int = PAGE_BLOCK_SIZE_MAX,
     ) -> None:
-        """With `undo`, files are fetched back. `progress` gets bytes. Files of up to `small` bytes are left alone."""
+        """Prepare to offload files or, with `undo`, to fetch them back.
+
+        `progress` is called with numbers of bytes. Files of up to `small` bytes keep their local copy.
+        """
         self._link = link
         self._contents = contents
         self._home = home
@@ -109,7 +111,7 @@ class FileOffloader:
         self._own: dict[NodeId, bool] = {}
 
     def offload(self, keys: Sequence[str]) -> AsyncIterator[Offloaded]:
-        """Offload all versions of each key; yield the outcomes. A key that fails does not stop the rest."""
+        """Offload all versions of each path, and yield the outcomes. A failed path does not stop the others."""
 
         async def named() -> AsyncIterator[PathView]:
             for some in batched(dict.fromkeys(keys), _TOGETHER):
@@ -123,7 +125,7 @@ class FileOffloader:
         return self._offload_all(view async for view in self._contents.scan_folder(selection.key) if view.versions)
 
     async def claims_of(self, views: Iterable[PathView]) -> list[ClaimId]:
-        """Return the claims that keep the versions of these keys at home."""
+        """Return the claims, including those of snapshots, that keep the local copies of these files."""
         files = [one for view in views if view.versions and isinstance(one := await self._select(view), _File)]
         return [claim for file in await self._with_snapshots(files) for claim in sorted(file.all_claims)]
 
@@ -141,7 +143,7 @@ class FileOffloader:
             yield outcome
 
     async def _select(self, view: PathView) -> _File | Offloaded:
-        """Return what is to be done for a key, or the outcome if nothing is."""
+        """Return the versions of a path to offload or fetch back, or the final outcome if there is nothing to do."""
         if not view.versions:
             return Offloaded(view.key, error=await self._nothing(view.key))
         for device in {version.dot.device for version in view.versions} - self._own.keys():
@@ -160,7 +162,7 @@ class FileOffloader:
         return _File(view.key, own)
 
     def _is_large(self, version: VersionEntry) -> bool:
-        """Whether a version keeps much here; a small one does so in a large pack."""
+        """Whether a version is worth offloading, because it or the pack that contains it is large."""
         return max(version.size, version.packing.pack_size if version.packing else 0) > self._small
 
     async def _finish(self, batch: Sequence[_File | Offloaded]) -> list[Offloaded]:
@@ -175,7 +177,7 @@ class FileOffloader:
         return [next(done) if isinstance(one, _File) else one for one in batch]
 
     async def _with_snapshots(self, files: Sequence[_File]) -> list[_File]:
-        """Find the claims of snapshots on these files: they would keep the data here."""
+        """Add to each file the claims of snapshots on its data, which would otherwise keep the local copy."""
         found: defaultdict[str, set[ClaimId]] = defaultdict(set)
         versions = [(version, file.key) for file in files for version in file.versions]
         # Among inherited claims on the same packs, the node cannot tell those of snapshots from those of other files.
@@ -240,7 +242,7 @@ class FileOffloader:
         return outcomes
 
     def _done(self, file: _File, before: set[ClaimId]) -> Offloaded:
-        """Return the outcome for a file that is as it should be; `before`, these claims were offloaded."""
+        """Return the outcome for a file that succeeded. `before` has the claims that were offloaded beforehand."""
         changed = (version.size for version in file.versions if (version.claim in before) is self._undo)
         return Offloaded(file.key, sum(changed))
 
@@ -263,7 +265,7 @@ class FileOffloader:
         }
 
     async def _take(self, step: OffloadStep, claims: Sequence[ClaimId]) -> _Short:
-        """Have the node take a step with all parts of these claims."""
+        """Have the node run one offload step on the claims, and return those that have too few remote copies."""
         short = _Short()
         for some in batched(claims, BATCH_MAX):
             part = 0
@@ -281,7 +283,10 @@ class FileOffloader:
 
 
 async def ask_room(link: ControlClient, claims: Sequence[ClaimId] = ()) -> RoomReply | None:
-    """Return what the home's node says of its room; None if it is too old to shed files."""
+    """Ask the local node for its free disk space, and whether the claims' local copies were dropped.
+
+    Returns None if the node is too old to drop local copies.
+    """
     with suppress(UnknownKindError):
         return await link.ask(TellRoom(tuple(claims)), RoomReply)
     return None

@@ -36,16 +36,16 @@ _CATALOG: Final = "catalog"
 
 
 def file_of(version: VersionEntry) -> tuple[object, int]:
-    """Return what stays the same when a file is moved, compacted or stored again."""
+    """Return a file's identity by content and modification time, which survives moves, compaction and new puts."""
     return content_of(version), version.mtime_ns
 
 
 class ReleaseCheck(Struct, frozen=True):
-    """Which claims may be released. Those in neither set are named by a snapshot that stays."""
+    """Which claims may be released now, and which must wait. A remaining snapshot uses those in neither set."""
 
     free: set[ClaimId]
     waiting: set[ClaimId]
-    """The claims whose data is needed under another claim, which lacks copies that these have."""
+    """The claims that must stay for now, because the claim that is to keep their data has fewer copies."""
 
 
 class _Weakest(Struct, frozen=True):
@@ -57,12 +57,12 @@ class _Weakest(Struct, frozen=True):
 
 
 class ReleaseGate:
-    """Checks the claims of versions that go out of the catalog, or with forgotten snapshots, batch by batch."""
+    """Checks that releasing the claims of removed versions or forgotten snapshots costs no needed data a copy."""
 
     def __init__(self, needed: NeededData) -> None:
         self._needed = needed
         self._weakest: Mapping[object, _Weakest] | None = None
-        """By content that lacks copies."""
+        """For each under-replicated file content, the needed version that has the fewest copies."""
 
     async def check(self, going: Sequence[VersionEntry]) -> ReleaseCheck:
         """Return which claims of these versions may be released."""
@@ -119,10 +119,11 @@ class ReleaseGate:
 async def find_relied_on(
     needed: NeededData, claims: Collection[ClaimId], versions: Mapping[ClaimId, VersionEntry]
 ) -> set[ClaimId]:
-    """Return those of some claims, which nothing names, that keep copies which needed data lacks.
+    """Return the unreferenced claims that must stay, because they keep copies that needed data would otherwise lack.
 
-    Of some claims, the `versions` are known. Others are compared by their blocks. Each is compared with the catalog's
-    pages, too: until these have their copies, members may fall back on an earlier catalog that names it.
+    Claims are matched with needed data by their blocks, and by their files if they are in `versions`. Each claim is
+    also compared with the catalog's pages: until these have their copies, members may fall back on an earlier catalog
+    that refers to it.
     """
     link, weakest = needed.link, dict[object, tuple[int, ClaimId]]()
     async for need, copies in _find_short(link, needed.everything()):
@@ -145,7 +146,7 @@ async def _find_short(link: ControlClient, needs: AsyncIterator[Need]) -> AsyncI
 
 
 def _subjects_of(need: Need) -> Sequence[object]:
-    """Return what another claim may have in common with a need: its file, its first block, or the catalog."""
+    """Return the values by which other claims are matched with needed data: its file, its block, or the catalog."""
     if isinstance(need.entry, VersionEntry):
         return file_of(need.entry), need.entry.root
     return [_CATALOG if is_page_claim(need.claim) else need.entry.id]

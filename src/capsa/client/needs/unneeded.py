@@ -44,10 +44,12 @@ _NOT_NOW: Final = "Unneeded data cannot be released now"
 
 
 class Swept(Struct, frozen=True):
-    """How many claims were `released`, and how many `unexplained` ones stay for now."""
+    """The result of one garbage collection of claims."""
 
     released: int = 0
+    """The number of claims that were released."""
     unexplained: int = 0
+    """The number of claims that nothing refers to, but that are kept for now."""
     hindered: bool = False
     """Whether the pass could not be finished."""
 
@@ -60,19 +62,26 @@ class _Unneeded(Struct):
 
 
 class ClaimSweeper:
-    """One pass. The caller lets only one command of a home change snapshots at a time."""
+    """Garbage collection: finds and releases the claims that neither the catalog nor a snapshot needs.
+
+    The caller must ensure that no other command of this computer changes snapshots at the same time.
+    """
 
     def __init__(self, recorder: Recorder, notes: Notes, devices: Iterable[NodeId]) -> None:
-        """`devices` are the computers whose claims are meant: this one, and maybe revoked ones."""
+        """Prepare to collect the claims of `devices`: this computer, and possibly revoked computers."""
         self._recorder = recorder
         self._link = recorder.link
         self._notes = notes
         self._spared = {lasting_batch(recorder, THUMBNAILS, device) for device in devices}
-        """How the ids of claims begin that are released by those who make them."""
+        """The id prefixes of the claims for thumbnails and publications, which release their unused claims
+        themselves.
+        """
         self._spared.add(lasting_batch(recorder, PUBLICATIONS, recorder.owner.device))
 
     async def run(self, *, at_once: bool = False) -> Swept:
-        """Release what is due; `at_once`, all unexplained claims, also those of revoked computers.
+        """Release the unneeded claims whose grace period has ended.
+
+        With `at_once`, there is no grace period, and the claims of revoked computers are included.
 
         Raises `UnreachableError` unless the members confirm that this computer has the whole catalog.
         """

@@ -35,15 +35,15 @@ from capsa.errors import UnknownKindError
 
 
 class Need(Struct, frozen=True, gc=False):
-    """A version or a page that is needed, under the claim that is to keep it."""
+    """A file version or metadata page that must stay stored, and what refers to it."""
 
     entry: VersionEntry | PageRef
     device: NodeId
     """The computer that made the claim."""
     view: PathView | None = None
-    """The history of its key, if it is a version in the catalog."""
+    """All catalog entries of the version's path; None unless this is a version in the catalog."""
     snapshots: int = 0
-    """The snapshots that need it, as bits by their places in `NeededData.snapshots`."""
+    """A bit mask of the snapshots that need this data, indexed by position in `NeededData.snapshots`."""
 
     @property
     def claim(self) -> ClaimId:
@@ -56,28 +56,28 @@ class Need(Struct, frozen=True, gc=False):
 
     @property
     def version(self) -> VersionEntry | None:
-        """Return the owner's file, link or folder that it is; None for metadata."""
+        """The version of the user's file, link or folder; None if the needed data is metadata."""
         return self.entry if isinstance(self.entry, VersionEntry) and not self.entry.is_snapshot else None
 
     @property
     def record(self) -> VersionEntry | None:
-        """Return the small file that stands for a snapshot, if it is that."""
+        """The catalog entry of a snapshot's record; None if the needed data is anything else."""
         entry = self.entry
         return entry if isinstance(entry, VersionEntry) and entry.is_snapshot and self.snapshots else None
 
     @property
     def is_schedule(self) -> bool:
-        """Whether it is the record of what a computer backs up."""
+        """Whether the needed data is the record of a computer's scheduled backups."""
         return isinstance(self.entry, VersionEntry) and self.entry.is_snapshot and not self.snapshots
 
     @property
     def is_current(self) -> bool:
-        """Whether it is the current version of a file in the catalog."""
+        """Whether the needed data is the current version of a file in the catalog."""
         return self.view is not None and self.entry is self.view.current
 
 
 class NeededData:
-    """All that one state of the catalog needs. Begin with `open`.
+    """Enumerates all versions and metadata that a catalog and its snapshots refer to. Create it with `open`.
 
     A snapshot that cannot be read never ends a walk: it is noted in `unreadable`, and the walk goes on.
     """
@@ -98,7 +98,7 @@ class NeededData:
     async def open(
         cls, link: ControlClient, contents: CurrentContents, snapshots: Sequence[StoredSnapshot] | None = None
     ) -> Self:
-        """Find the pages of these `snapshots`, by default of all."""
+        """Create an instance by reading the tree structure of the given snapshots, by default of all snapshots."""
         if snapshots is None:
             snapshots = await read_snapshots(link, contents, with_unreadable=True)
         return cls(link, contents, snapshots, await ListingPages.read(link, [one.record.listing for one in snapshots]))
@@ -109,11 +109,11 @@ class NeededData:
         return self.select(self.pages.unreadable)
 
     def select(self, bits: int) -> list[StoredSnapshot]:
-        """Return the snapshots that `Need.snapshots` stands for, the oldest first."""
+        """Return the snapshots that a bit mask selects, oldest first."""
         return [self.snapshots[place] for place in indexes_of(bits)]
 
     async def everything(self) -> AsyncIterator[Need]:
-        """Yield all that is needed, the catalog's versions first. A claim of snapshots may come repeatedly."""
+        """Yield all needed versions and metadata, the catalog's versions first. Snapshots may repeat a claim."""
         is_empty = not self.snapshots
         async for need in self.in_catalog():
             is_empty = False
@@ -128,7 +128,10 @@ class NeededData:
             yield need
 
     async def versions(self, within: Sequence[PathRange] | None = None) -> AsyncIterator[tuple[VersionEntry, Need]]:
-        """Yield the needed versions `within` some ascending ranges of keys, by default all: the catalog's first."""
+        """Yield the versions of the catalog, and then of the snapshots.
+
+        `within` limits them to ascending path ranges.
+        """
         for needs in (self.in_catalog(within), self.in_snapshots(within)):
             async for need in needs:
                 if (version := need.version) is not None:
@@ -162,7 +165,7 @@ class NeededData:
             yield self._used_by(version, users)
 
     async def of_snapshots(self) -> AsyncIterator[Need]:
-        """Yield all that the snapshots need: their versions, their pages and their files."""
+        """Yield all data that the snapshots need: their file versions, their tree pages and their records."""
         async for need in self.in_snapshots():
             yield need
         for page, users in self.pages.users.items():

@@ -1,9 +1,9 @@
-"""Publish folders: write a listing of each, and sign where it begins.
+"""Publish folders to the other members: write a listing (a tree of versions) for each, and sign its root.
 
-A listing names versions with their own claims. So a file is there for others as long as it is stored, and no longer.
+A listing makes no claims on its files. So other members can read a file only for as long as its owner stores it.
 
-Each device writes listings under claims of its own, and builds only on pages that these keep: another one may be about
-to release its own.
+Each device stores its listings under its own claims, and reuses only the pages that these keep, because another device
+may be about to release its pages.
 """
 
 from __future__ import annotations
@@ -56,11 +56,11 @@ _REF_SIZE: Final = 1 + 34 + 34 + 18
 """Bytes of an encoded reference to a page."""
 
 Change: TypeAlias = Callable[[Published], Awaitable[Sequence[Folder]]]
-"""Returns the folders that are to be published in place of what is."""
+"""A function that computes the new list of published folders from the current publication."""
 
 
 async def _find_changed(catalog: CatalogView, indexes: CatalogView, seen: bytes) -> tuple[PathRanges, bytes]:
-    """Return where files or their thumbnails may have changed, as `find_changed` does."""
+    """Return the path ranges in which files or thumbnails may have changed, and the next value for `seen`."""
     files, leaves = await find_changed(catalog, seen)
     with if_readable():
         thumbnails, more = await find_changed(indexes, seen)
@@ -69,14 +69,14 @@ async def _find_changed(catalog: CatalogView, indexes: CatalogView, seen: bytes)
 
 
 class _WholeLeaves(ListingPatch):
-    """Replaces leaves without reading them, so that one that has rotted cannot fail a publication."""
+    """A listing update that replaces changed leaves unread, so that a corrupt leaf cannot fail a publication."""
 
     async def _to_replace(self, leaf: Place | None, span: PathRange, changed: PathRanges) -> list[PathRange]:
         return [span] if changed.within(span) or not self._is_at_cut else []
 
 
 class Publisher:
-    """Publishes folders of this home's owner, one command at a time: the caller sees to that."""
+    """Publishes the owner's folders to the other members. The caller must prevent concurrent changes."""
 
     def __init__(self, recorder: Recorder, notes: Notes) -> None:
         self._recorder = recorder
@@ -84,14 +84,14 @@ class Publisher:
         self._owner = recorder.owner
         self._notes = notes
         self._batch = lasting_batch(recorder, PUBLICATIONS, self._owner.device)
-        """The beginning of the claim ids of all listings that this home wrote."""
+        """The prefix of the claim ids of all published listings that this computer writes."""
 
     async def published(self) -> Published:
         """Return what this owner publishes."""
         return combine(await read_publications(self._link, self._owner.network, own=True))
 
     async def publish(self, key: str, name: str, *, replacing: bool = True) -> None:
-        """Publish the folder of this key under a name; `RefusedError` if another has that, unless `replacing` it."""
+        """Publish a stored folder under a name. If the name is taken and `replacing` is false, raise `RefusedError`."""
 
         async def add(now: Published) -> Sequence[Folder]:
             number, contents = now.next_number, await self._recorder.contents()
@@ -118,7 +118,7 @@ class Publisher:
         await self._change(remove)
 
     async def follow(self, route: Route) -> None:
-        """Publish the folders that move by a route at their new keys, under the same names."""
+        """Update the published folders that a move affects to their new paths, keeping their published names."""
 
         async def move(now: Published) -> Sequence[Folder]:
             folders = tuple(
@@ -132,7 +132,7 @@ class Publisher:
         await self._change(move)
 
     async def renew(self) -> None:
-        """Let others see what changed in the published folders; costs next to nothing if there are none."""
+        """Update the published folders to their current contents. This is cheap if nothing is published."""
 
         async def look(now: Published) -> Sequence[Folder]:
             return await self._renewed(now, await self._recorder.contents())
@@ -163,7 +163,7 @@ class Publisher:
     # --- listings
 
     async def _list(self, contents: CurrentContents, key: str, before: PageRef | None) -> PageRef | None:
-        """Write what a folder holds now, in proportion to what changed; return where it begins, None if it is empty."""
+        """Write the listing of a folder's current files incrementally; return its root page, or None if it is empty."""
         contents.check_whole("Published folders cannot be changed now")
         graded = await ask_replication(self._link, await self.claims())
         own = {claim for claim, one in graded.items() if not one.is_lost_at_nodes}  # lost pages are written again
@@ -195,7 +195,9 @@ class Publisher:
         return before if root and before and root.id == before.id else root
 
     def _noted(self, key: str) -> tuple[PageRef | None, bytes]:
-        """Return where the last listing of a folder that this home wrote begins, and which leaves it had seen."""
+        """Return the cached root of this computer's last listing of a folder, and the catalog leaves it was made
+        from.
+        """
         noted = self._notes.read(note_name(self._recorder, f"published {key}"))
         try:
             return decode(PageRef, noted[:_REF_SIZE], size_max=_REF_SIZE), noted[_REF_SIZE:]
@@ -203,16 +205,16 @@ class Publisher:
             return None, b""
 
     async def _pages(self, contents: CatalogView, root: PageRef | None) -> tuple[list[Place], dict[bytes, PageRef]]:
-        """Return the leaves and pages of a listing; nothing if some are lost: it is written anew then."""
+        """Return the leaves and all pages of a listing. Both are empty if it is unreadable, so that it is rewritten."""
         try:
             return await contents.drive(pages_of(root))
         except (IntegrityError, NotFoundError, UnreachableError):
             return [], {}
 
     async def _tidy(self, folders: Sequence[Folder]) -> None:
-        """Release the pages that this home once wrote and no listing has, also those of a command that died.
+        """Release this computer's listing pages that no published folder uses, including those of crashed commands.
 
-        If a listing cannot be read now, a later change does it.
+        If a listing cannot be read now, nothing is released until a later change.
         """
         used: set[bytes] = set()
         for folder in folders:
@@ -225,5 +227,5 @@ class Publisher:
         await self._recorder.release(left)
 
     async def claims(self) -> list[ClaimId]:
-        """Return the claims on pages of listings that this home has not released."""
+        """Return this computer's unreleased claims on the pages of published listings."""
         return [claim async for claims in claims_in(self._recorder, self._batch) for claim in claims]

@@ -1,6 +1,6 @@
-"""Read folders of other members: what they publish, as files below `@NAME/FOLDER`, and what they share by a cap.
+"""Read other members' folders: published folders, as `@NAME/FOLDER`, and folders that were shared by a cap.
 
-Names, keys and links come from other people: keys are checked here, and `get -r` writes nothing outside its folder.
+Names, paths and links come from other people. Paths are checked here, and `get -r` writes nothing outside its folder.
 """
 
 from __future__ import annotations
@@ -42,7 +42,7 @@ class PublishingMember(Struct, frozen=True):
 
 
 class FoundFolder(Struct, frozen=True):
-    """A published folder, and what its path begins with, as it was typed: `@Ann/films`."""
+    """A member's published folder, and its path as the user typed it, such as `@Ann/films`."""
 
     member: PublishingMember
     folder: Folder
@@ -50,14 +50,14 @@ class FoundFolder(Struct, frozen=True):
 
 
 def path_of(publisher: PublishingMember, names: Iterable[str]) -> str:
-    """Return `@NAME`, or `@` and the beginning of the id of a member whose name others among `names` have, too."""
+    """Return the path of a member's publications: `@NAME`, or `@` and an id prefix if the name is not unique."""
     wanted = publisher.name.casefold()
     is_unique = sum(name.casefold() == wanted for name in names) == 1
     return SIGN + (publisher.name if wanted and is_unique else format_id(publisher.owner)[:_ID_SHOWN])
 
 
 def find_publishers(asked: str, members: Mapping[OwnerId, str]) -> tuple[str, list[OwnerId]]:
-    """Return the beginning of a path that names a member, such as `@Ann`, and who is meant; the path may go on.
+    """Parse the member at the start of a path such as `@Ann/films`; return that prefix and the matching members.
 
     Raises `NotFoundError` if no member is.
     """
@@ -103,7 +103,7 @@ def find_folder(asked: str, publishers: Iterable[PublishingMember], members: Map
 
 
 class OthersContents(CatalogView):
-    """The files of another member's folder, under keys that begin with a `path` in place of the folder's own key."""
+    """A view of another member's published or shared folder, with its files renamed to appear below `path`."""
 
     def __init__(
         self, link: ControlClient, listing: PageRef | None, key: str, path: str, *, is_own: bool = False
@@ -112,10 +112,10 @@ class OthersContents(CatalogView):
         self._key = key
         self.path = path
         self.is_own = is_own
-        """Whether this is a folder that the reader's own owner publishes."""
+        """Whether the reading user is the member who publishes this folder."""
 
     def _opened(self, page: Page) -> Page:
-        """Return a page with the paths as keys: their order stays the same."""
+        """Return a page with the publisher's path prefix replaced by the reader's, which preserves the order."""
         if isinstance(page, Inner):
             return Inner(page.height, tuple(replace(child, key=self._renamed(child.key)) for child in page.items))
         return Leaf(tuple(map(self._entry, page.items)))

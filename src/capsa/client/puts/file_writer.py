@@ -40,7 +40,7 @@ _PLAIN = PutOptions()
 
 
 class FileWriter:
-    """Puts an owner's files through the home's node."""
+    """Stores an owner's files through the local node, and holds the objects that remove, move and restore them."""
 
     def __init__(
         self,
@@ -54,7 +54,10 @@ class FileWriter:
         packs: bool = False,
         pages: LastingPages | None = None,
     ) -> None:
-        """With `packs`, write these and compact pages once those who are to read them can. `pages` is a cache."""
+        """Connect the stages of a put. `pages` is an optional cache of catalog pages.
+
+        With `packs`, packs and compact pages are written, provided that all computers that must read them can.
+        """
         self.device = owner.device
         self.workers = workers
         self.clock = clock
@@ -104,7 +107,7 @@ class FileWriter:
         return self.dropper.put(self._put, jobs, options, progress)
 
     async def destination_after(self, key: str, before: VersionEntry | None, options: PutOptions) -> Destination:
-        """Return how to store a version that follows another: by default as private, and in as many copies."""
+        """Return the storage options for a new version, which by default inherits privacy and copies from `before`."""
         owner, private, copies = self.recorder.owner, options.private, options.copies
         if private is None and before is not None and labels_of(before).may_be_private:
             private = bool(await self.roots.find_private([before]))
@@ -114,7 +117,10 @@ class FileWriter:
         return Destination(key, self.recorder.new_claim(), copies, secret, options.retain_until)
 
     def intake(self, destination: Destination, room: IntakeRoom | None = None) -> Intake:
-        """Return what encodes bytes that arrive in the event loop; senders share the buffers of a `room`."""
+        """Return a receiver that encrypts and stores an async stream.
+
+        Concurrent uploads share the buffers of `room`.
+        """
         return Intake(self.catalog, destination, room or IntakeRoom(self.shape), self.workers)
 
     def put_unlisted(
@@ -124,9 +130,9 @@ class FileWriter:
         return PutPipeline(self._stages, options, progress).put_unlisted(jobs)
 
     def preview(self, jobs: Iterable[Job], options: PutOptions = _PLAIN) -> AsyncIterator[Preview]:
-        """Yield what a put would do with each file. Reads files only if necessary; sends and writes nothing.
+        """Yield what a put would do with each file (a dry run). Files are read only if necessary.
 
-        A file under a new key may turn out to be unreadable only when it is put, but a missing one is reported.
+        A missing file is reported, but a new file may turn out to be unreadable only when it is really put.
         """
         return PutPipeline(self._stages, options, ignore_progress).preview(jobs)
 

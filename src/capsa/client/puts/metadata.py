@@ -58,7 +58,7 @@ class MetadataUpdater:
         self._entropy = entropy
 
     async def store(self, changes: Sequence[MetadataChange]) -> dict[str, Stored]:
-        """Add the new versions; return the outcomes by key, except for those with a missing block."""
+        """Add versions with the new metadata; return the outcomes by path, except for files with a missing block."""
         stored: dict[str, Stored] = {}
         # The root pages of a batch, which hold small files whole, are to fit into a little memory.
         for some in batched(changes, size_max=ROOTS_SIZE, size=lambda one: min(one.version.size, INLINE_SIZE_MAX)):

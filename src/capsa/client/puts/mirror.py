@@ -1,8 +1,8 @@
-"""Find the keys whose files are no longer in the folder that this home stored them from, and remove them.
+"""Mirror deletions: remove the stored files that are no longer in the local folder that they were stored from.
 
-Nothing of other devices, of other folders or of single puts is found, nor what `StoredFolder` is not sure about. The
-files of a computer that this one replaced count once they were in the folder here, by a put or a restore: so a folder
-that was restored in part removes nothing.
+Files from other devices, other folders or single puts are never removed, nor are files whose absence `StoredFolder`
+cannot confirm. The files of a computer that this computer replaced count only once a put or a restore has seen them in
+the local folder, so a partly restored folder causes no removals.
 """
 
 from __future__ import annotations
@@ -41,28 +41,29 @@ from capsa.runtime import Lane
 
 
 class LocalState(Enum):
-    """What is at home in the place of a stored file."""
+    """Whether a stored file still exists in the local folder."""
 
     THERE = "there"
     UNKNOWN = "unknown"
-    """Nothing that a put would store, but that proves nothing: it may be excluded, or its folder unreadable."""
+    """The file was not found, but it may be excluded or in an unreadable folder, so it does not count as deleted."""
 
 
 class _Level(Struct):
-    """An open folder: its names by parts of keys; None if it cannot be looked into."""
+    """One local folder on the way from the top folder to the path that is being looked up."""
 
     key: str
     path: str
     place: FolderPlace
     rules: Rules
     names: dict[str, str] | None = None
+    """The names on disk, by their form in stored paths; None if the folder is unreadable or excluded."""
 
 
 class StoredFolder:
-    """A folder at home, compared with the keys that begin with its `prefix`.
+    """Checks which stored paths below `prefix` still exist in a local folder.
 
-    What is excluded, skipped or unreadable now is not missing, nor is anything below it. Ask for keys in their order:
-    it holds one listing for each level. Synchronous; it runs on a lane.
+    Anything that is excluded, skipped or unreadable does not count as missing, nor does anything below it. Look up
+    paths in sorted order, because only one listing per level is cached. The methods block, and run in a worker thread.
     """
 
     def __init__(
@@ -74,7 +75,7 @@ class StoredFolder:
         borders: ScanLimits = NO_BORDERS,
         former: Sequence[str] = (),
     ) -> None:
-        """Begin with a `folder` as `walk` does, with the same rules and borders; it was moved from `former` paths."""
+        """Use the same exclusion rules and limits as the backup's walk. `former` has the folder's earlier locations."""
         self._former = former
         self.folder = folder
         self.prefix = f"{prefix}{SEPARATOR}" if prefix else ""
@@ -93,20 +94,20 @@ class StoredFolder:
             return True
 
     def begin(self) -> None:
-        """Begin with the first key again, and look at all mounts and folders anew."""
+        """Start a new pass: read the mounts again, and discard the cached folder listings."""
         self._mounts = Mounts(self.folder)
         self._levels: list[_Level] = []
 
     def look_up_all(self, keys: Iterable[str]) -> dict[str, LocalState | str]:
-        """Return the state of each key; that of a missing file is the place where it must have been (`Job.place`).
+        """Return the local state of each stored path or, for a deleted file, its former location (`Job.place`).
 
-        If a disk in the folder came or went since `begin`, nothing is known of any.
+        If a disk in the folder was mounted or unmounted since `begin`, all states are unknown.
         """
         found = {key: self._look_up(key) for key in keys}
         return dict.fromkeys(found, LocalState.UNKNOWN) if self._mounts.have_changed() else found
 
     def with_former(self, place: str) -> list[str]:
-        """Return the place of a missing file, and those that it had before the folder was moved."""
+        """Return a missing file's location, followed by the locations that it had before its folder was moved."""
         return [place, *(place.replace(f"\0{self._mounts.top.path}/", f"\0{path}/", 1) for path in self._former)]
 
     def _look_up(self, key: str) -> LocalState | str:
@@ -139,7 +140,7 @@ class StoredFolder:
         )
 
     def _entered(self, above: _Level, part: str) -> _Level:
-        """Go into a folder; what is none, or lies outside the borders, is as closed as one that cannot be read."""
+        """List a subfolder. An entry that is no folder, or that the scan would skip, is treated as unreadable."""
         assert above.names is not None
         path = os.path.join(above.path, above.names[part])  # noqa: PTH118 - bytes that are no text stay as they are
         key = f"{above.key}{SEPARATOR}{part}" if above.key else part
@@ -164,28 +165,29 @@ class StoredFolder:
 
 
 class Staying(StrEnum):
-    """Why a file stays in the view though it is not in the folder."""
+    """Why a file stays in the catalog although it is missing from the local folder."""
 
     UNRESTORED = "unrestored"
-    """A computer that this one replaced stored it, and it never was here."""
+    """A computer that this computer replaced stored the file, and it was never restored to this folder."""
     ANOTHERS = "another computer's"
-    """It was here, but a computer that this one does not replace stored a version of it."""
+    """The file was in this folder, but another computer, not a replaced one, has stored a version of it."""
 
 
 class PathShare(Struct, frozen=True):
-    """Some keys of a folder: how many have their files `there`, and those whose files are gone.
-
-    What is `retained` is gone, too, but stays stored, as do the keys in `staying`.
-    """
+    """The result of comparing one batch of stored paths with the local folder."""
 
     there: int
+    """The number of files that still exist locally."""
     gone: Sequence[PathView]
+    """The files that were deleted locally, and can be removed from the catalog."""
     retained: Sequence[Removed]
+    """The files that were deleted locally, but are under retention."""
     staying: Mapping[str, Staying]
+    """The other missing files that stay stored, each with the reason."""
 
 
 class FolderMirror:
-    """Compares what is stored from a folder with the folder."""
+    """Finds the stored files that were deleted from a local folder, and removes them from the catalog."""
 
     def __init__(
         self,
@@ -196,11 +198,11 @@ class FolderMirror:
         findings: Findings | None = None,
         placeholders: Placeholders | None = None,
     ) -> None:
-        """Compare a folder with what this device and its `predecessors` stored from it.
+        """Compare a local folder with the files that this device and its `predecessors` stored from it.
 
-        `unstored` are sizes and times of files that could not be stored: one may have been renamed, so what is equal
-        stays. The folders around files that failed are not empty, so they keep their metadata. If the `findings` of the
-        put tell which keys have changed, only these are compared.
+        `unstored` has the sizes and times of the files that could not be stored. Such a file may have been renamed, so
+        matching stored files are kept. The parents of failed files are not empty, so they keep their metadata. If
+        `findings` tells which paths have changed, only these are compared.
         """
         self._occupied = {folder for key in (findings.failed if findings else ()) for folder in folders_of(key)}
         self._findings = findings or Findings()
@@ -212,7 +214,10 @@ class FolderMirror:
         self._own = {files.device, *predecessors}
 
     async def shares(self) -> AsyncIterator[PathShare]:
-        """Yield the folder's keys, in order; `IncompleteError` rather than a guess."""
+        """Compare the stored paths with the local folder, and yield the results in batches, in path order.
+
+        Raises `IncompleteError` if files seem deleted while a part of the catalog is unreadable.
+        """
         self.folder.begin()
         contents = await self._files.catalog.contents()
         batches = abatched(contents.scan(prefix := self.folder.prefix), LIST_MAX)
@@ -226,7 +231,7 @@ class FolderMirror:
             yield share
 
     def remove(self, views: Sequence[PathView]) -> AsyncIterator[Removed]:
-        """Remove keys with all their versions, except those that hold another version now."""
+        """Remove the paths with all their versions, except paths that have got a new version since the comparison."""
         expected = {version_id(view.versions[0]) for view in views}
         return self._files.remover.remove(
             [view.key for view in views], expected=lambda held: held in expected, spared_folders=self._occupied
@@ -270,7 +275,10 @@ class FolderMirror:
         return PathShare(sum(states[key] is LocalState.THERE for key in own), gone, retained, staying)
 
     def _placed(self, view: PathView) -> Sequence[VersionEntry]:
-        """Return the versions that count if they were here: a restore passes over those of an interrupted backup."""
+        """Return the versions of a path whose recorded locations can show that the file was in this folder.
+
+        For an inherited file, all versions count, because a restore skips the versions of an interrupted backup.
+        """
         return view.versions if self._is_inherited(view) else view.versions[:1]
 
     def _is_inherited(self, view: PathView) -> bool:
