@@ -17,8 +17,9 @@ import pytest
 from msgspec.structs import replace
 from playwright.sync_api import Browser, Page, expect
 
-from capsa.api.schedule.status import read_records, write_records
-from capsa.core.schedule import DAY, QUIET_S
+from capsa.api.backup.jobs.status import read_records, write_records
+from capsa.core.backup.settings import DAY
+from capsa.core.schedule import QUIET_S
 from capsa.frontends.cli.demo.processes import NodeProcess
 from tests.big.changing_folder import look
 from tests.browser.conftest import DESKTOP, check_accessible, log_in

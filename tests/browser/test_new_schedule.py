@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from playwright.sync_api import expect
 
-from capsa.api.schedule.folders import read_schedules
+from capsa.api.backup.jobs.editing import read_schedules
 from capsa.core.snapshots.rules import KEEP_EVERYTHING
 from capsa.frontends.cli.demo.processes import run_well
 from tests.api.household import fill

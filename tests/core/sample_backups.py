@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from capsa.core.backups import (
+from capsa.core.backup.records import (
     FolderRecord,
     SettingsRecord,
     mark_of,

@@ -9,7 +9,7 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
-from capsa.core.backups import (
+from capsa.core.backup.records import (
     AlertUrls,
     Candidate,
     FolderRecord,

@@ -7,24 +7,17 @@ from zoneinfo import ZoneInfo
 
 import pytest
 
-from capsa.core.schedule import (
-    BUSY_S,
-    DAY,
+from capsa.core.backup.history import (
     PAST_RUNS_MAX,
-    QUIET_S,
-    BackupSettings,
     FolderHistory,
-    Pace,
     PastRun,
     Run,
     describe_failures,
     describe_gap,
     history_of,
-    is_due,
-    is_overdue,
-    may_snapshot,
-    next_time,
 )
+from capsa.core.backup.settings import DAY, BackupSettings
+from capsa.core.schedule import BUSY_S, QUIET_S, Pace, is_due, is_overdue, may_snapshot, next_time
 
 BERLIN = ZoneInfo("Europe/Berlin")
 HOUR = 3600

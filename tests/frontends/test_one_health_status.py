@@ -11,10 +11,10 @@ from contextlib import ExitStack, closing
 import pytest
 
 import capsa
+from capsa.api.backup.jobs.status import write_troubles
 from capsa.api.drill.record import change_drills
 from capsa.api.health.alarms import Alarms
 from capsa.api.runtime import ThreadWorkers
-from capsa.api.schedule.status import write_troubles
 from capsa.core.drill import DrillHistory
 from capsa.core.health.alarms import Problem, Trouble
 from capsa.core.text.times import show_day

@@ -10,7 +10,7 @@ from pathlib import PureWindowsPath
 
 import pytest
 
-from capsa.core.backups import VERSION, FolderRecord, SettingsRecord
+from capsa.core.backup.records import VERSION, FolderRecord, SettingsRecord
 from capsa.platform.machine.paths import exchanged_path
 from tests.homes import stop_all
 from tests.releases.capsas import COMMITS, FIRST, TODAY, install, released, until

@@ -17,18 +17,19 @@ from unittest import mock
 
 from msgspec.structs import replace
 
+from capsa.api.backup.arguments import default_settings
 from capsa.api.home.connection import connect_home
 from capsa.api.keystore.unlock import unlock_with
 from capsa.api.restore import run as restore
 from capsa.api.restore.tar import restore_as_tar
-from capsa.api.schedule.folders import new_rule
 from capsa.api.schedule.run import keep_folder
 from capsa.client.files.disk_paths import as_text, encode_name
 from capsa.client.scan import sources
+from capsa.core.backup.history import FolderHistory
 from capsa.core.files.filenames import spell, spell_exactly
 from capsa.core.files.long_paths import shorten
 from capsa.core.files.windows_names import describe_renamed
-from capsa.core.schedule import FolderHistory, RunOrder
+from capsa.core.schedule import RunOrder
 from capsa.frontends.cli.output import path_as_text
 from capsa.platform.accounts import HAS_OWNERS, own_account
 from tests.frontends.cli.inprocess import run
@@ -151,7 +152,7 @@ class History:
         between = self.is_watched and not is_first
 
         async def night():
-            rule = replace(new_rule(self.folder / "a" / "tree", "tree"), movable=self.chance.random() < 0.5)
+            rule = replace(default_settings(self.folder / "a" / "tree", "tree"), movable=self.chance.random() < 0.5)
             async with connect_home(self.folder / "home", unlock=unlock_with(None)) as connection:
                 return await keep_folder(connection, RunOrder("", rule, FolderHistory(), 0.0, snapshot=not between))
 

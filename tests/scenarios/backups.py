@@ -16,11 +16,11 @@ from capsa.api.home.node_status import ask_status
 from capsa.api.restore.run import restore_folder
 from capsa.api.snapshots.listing import list_snapshots
 from capsa.client.scan.sources import Fingerprint
+from capsa.core.backup.settings import BackupSettings
 from capsa.core.catalog.pages import NewPage
 from capsa.core.control.commands import BinEmptied, EmptyBin
 from capsa.core.files.mirror import ALL_MAY_GO
 from capsa.core.ids import block_id
-from capsa.core.schedule import BackupSettings
 from capsa.core.snapshots.rules import KeepRules
 from capsa.testing.world.world import simulate
 from tests.scenarios.friends import Friends

@@ -22,8 +22,8 @@ from capsa.api.snapshots.listing import list_snapshots
 from capsa.api.snapshots.point_in_time import catalog_at
 from capsa.api.targets.listing import ask_targets
 from capsa.client.scan.jobs import Job, PutOptions
+from capsa.core.backup.settings import DAY
 from capsa.core.control.status import Status, StatusReply
-from capsa.core.schedule import DAY
 from capsa.errors import CapsaError
 from capsa.testing.world.homes import connect, lay_out_home
 from capsa.testing.world.members import TIMING, Circle, Content

@@ -16,7 +16,7 @@ from capsa.api.home.node_status import ask_status
 from capsa.api.members.choices import set_copies
 from capsa.client.copies.counts import ask_copies
 from capsa.client.copies.replication import ask_replication
-from capsa.core.schedule import BackupSettings
+from capsa.core.backup.settings import BackupSettings
 from tests.scenarios.backups import INTERIM, LAST, among  # noqa: F401 - a fixture
 
 pytestmark = pytest.mark.gate

@@ -17,7 +17,7 @@ from capsa.api.members.revoke import revoke
 from capsa.api.restore.run import restore_folder
 from capsa.api.snapshots.listing import find_snapshots
 from capsa.client.gets.spool import Spool
-from capsa.core.schedule import DAY, BackupSettings
+from capsa.core.backup.settings import DAY, BackupSettings
 from capsa.core.snapshots.rules import KeepRules
 from capsa.errors import IncompleteError, UnreachableError
 from capsa.testing.world.inspection import lose_store

@@ -11,6 +11,7 @@ from unittest import mock
 
 import pytest
 
+from capsa.api.backup.command import backup
 from capsa.api.backup.request import BackupRequest
 from capsa.api.backup.run import run_with_hooks
 from capsa.api.copies.compaction import compact
@@ -27,7 +28,6 @@ from capsa.api.home.node_status import ask_status
 from capsa.api.members.choices import set_copies
 from capsa.api.members.revoke import revoke
 from capsa.api.restore.run import restore_folder
-from capsa.api.schedule.folders import backup
 from capsa.api.search.usage import measure
 from capsa.api.snapshots.create import make_snapshot, snapshot_service
 from capsa.api.snapshots.forget import SnapshotChoice, forget_snapshots, take_out
@@ -46,7 +46,8 @@ from capsa.client.scan.walk import walk
 from capsa.client.snapshots.maker import SnapshotService
 from capsa.client.snapshots.recorder import SnapshotFiles
 from capsa.client.snapshots.settings import read_settings_records, write_settings_record
-from capsa.core.backups import VERSION, SettingsRecord
+from capsa.core.backup.records import VERSION, SettingsRecord
+from capsa.core.backup.settings import BackupSettings
 from capsa.core.catalog.chains import ChainReply, TellChain
 from capsa.core.catalog.pages import NewPage
 from capsa.core.catalog.scan import PathRange
@@ -55,7 +56,6 @@ from capsa.core.control.commands import BinEmptied, EmptyBin
 from capsa.core.files.caps import parse_cap
 from capsa.core.files.restore_paths import Selection
 from capsa.core.ids import block_id, format_id
-from capsa.core.schedule import BackupSettings
 from capsa.core.snapshots.listing import pages_of
 from capsa.core.snapshots.record import SnapshotState
 from capsa.core.snapshots.rules import COMPLETE, KeepRules
@@ -787,7 +787,7 @@ async def rot_until_the_backup_ends(net, monkeypatch, name, then=lambda: None):
         then()
 
     await net.rot(pack := (await net.version(name)).root)
-    monkeypatch.setattr("capsa.api.backup.upkeep.compact_if_due", read_the_pack)
+    monkeypatch.setattr("capsa.api.backup.stages.upkeep.compact_if_due", read_the_pack)
 
 
 @pytest.mark.parametrize("by_hand", [True, full(False)])
@@ -821,7 +821,7 @@ def test_a_backup_that_loses_its_own_listing_counts_each_new_file_once(among, mo
     @among()
     async def story(net):
         async def rot_once(home):
-            monkeypatch.setattr("capsa.api.backup.upkeep.compact_if_due", mock.AsyncMock())
+            monkeypatch.setattr("capsa.api.backup.stages.upkeep.compact_if_due", mock.AsyncMock())
             page = (await find_snapshots(home))[-1].record.listing.id
             net.flip_bit(bytes(await home.link.fetch(page)))
             with suppress(NotFoundError):
@@ -830,7 +830,7 @@ def test_a_backup_that_loses_its_own_listing_counts_each_new_file_once(among, mo
         net.write(thesis=3000, letter=3000)
         await net.back_up()
         net.write(note=3000)
-        monkeypatch.setattr("capsa.api.backup.upkeep.compact_if_due", rot_once)
+        monkeypatch.setattr("capsa.api.backup.stages.upkeep.compact_if_due", rot_once)
         done = await net.back_up()
         assert (done.new, done.files, done.failed) == (1, 3, 0)
 

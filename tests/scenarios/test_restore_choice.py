@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
+from capsa.api.backup.command import backup
 from capsa.api.copies.compaction import compact
 from capsa.api.copies.reconciliation import repair_copies
 from capsa.api.restore.run import restore_folder
-from capsa.api.schedule.folders import backup
 from capsa.api.snapshots.forget import SnapshotChoice, forget_snapshots
 from capsa.api.snapshots.listing import find_snapshots
 from capsa.client.listings.pages import ListingPages

@@ -12,9 +12,9 @@ from capsa.api.members.replacement import replace_computer
 from capsa.api.members.revoke import revoke
 from capsa.api.members.roster import ask_members
 from capsa.api.targets.tasks import remove_target, run_task
+from capsa.core.backup.settings import DAY
 from capsa.core.bucket.objects import OBJECTS
 from capsa.core.control.targets import Task
-from capsa.core.schedule import DAY
 from capsa.core.targets.layout import DESCRIPTOR
 from capsa.errors import CapsaError, DiskError, RefusedError
 from capsa.testing.world.bucket import Trouble

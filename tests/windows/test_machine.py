@@ -12,8 +12,8 @@ import platformdirs
 import pytest
 
 from capsa.api.desktop.local_folders import look_into, typed_folder, usual_folders
+from capsa.api.home.backup_settings import parse_folders
 from capsa.api.home.places import abbreviated, doubt_about, local, portable
-from capsa.api.home.schedule_settings import parse_folders
 from capsa.api.home.target_places import SystemPlaces
 from capsa.core.control.targets import TargetAddress
 from capsa.errors import UsageError

@@ -1,4 +1,4 @@
-"""Everything that a program does with a home. Each face (the command line, a web page, …) stands on it.
+"""The application layer: every operation that a frontend offers, and the public Python API on top of these.
 
 Use it from here, or as `capsa.Client` and so on:
 
@@ -23,7 +23,6 @@ A method of a client calls one function of these packages, and so does a command
 | let all members read a folder | `publications` |
 | make and find small pictures of photos | `thumbnails` |
 | verify, repair, offload, evict, leave | `copies` |
-| keep a copy on a disk or in a bucket | `targets` |
 | run several nodes on this computer | `cluster` |
 | try a recovery | `drill` |
 | status, metrics, `doctor` | `health` |
@@ -40,6 +39,7 @@ from typing import TYPE_CHECKING, Final
 
 if TYPE_CHECKING:
     from capsa.api.async_client import AsyncClient
+    from capsa.api.backup.arguments import BackupArguments
     from capsa.api.backup.request import BackupSummary
     from capsa.api.backup.target_bins import EmptiedTargetBin
     from capsa.api.blocking_client import Client
@@ -101,7 +101,6 @@ if TYPE_CHECKING:
         Version,
         WatchedFolder,
     )
-    from capsa.api.schedule.folders import BackupArguments
     from capsa.api.search.find import FindArguments, FoundFile
     from capsa.api.search.usage import DiskUsage, UsedFolder
     from capsa.api.snapshots.listing import Snapshot

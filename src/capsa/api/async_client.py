@@ -10,6 +10,12 @@ from datetime import datetime
 from pathlib import Path
 from typing import BinaryIO, Self, Unpack
 
+from capsa.api.backup.arguments import BackupArguments
+from capsa.api.backup.command import backup
+from capsa.api.backup.jobs.editing import continue_backup, stop_backup
+from capsa.api.backup.jobs.listing import list_backups
+from capsa.api.backup.jobs.resume import dismiss_backup, restore_backup, resume_backup
+from capsa.api.backup.jobs.targets import stop_using_target, use_target
 from capsa.api.backup.request import BackupSummary
 from capsa.api.backup.target_bins import EmptiedTargetBin, empty_target_bin
 from capsa.api.backup.targets import sync_targets
@@ -58,10 +64,6 @@ from capsa.api.results import (
     file_of,
     narrow,
 )
-from capsa.api.schedule.backups import list_backups
-from capsa.api.schedule.folders import BackupArguments, backup, continue_backup, stop_backup
-from capsa.api.schedule.resume import dismiss_backup, restore_backup, resume_backup
-from capsa.api.schedule.targets import stop_using_target, use_target
 from capsa.api.search import find
 from capsa.api.search.find import FindArguments, FoundFile
 from capsa.api.search.usage import DiskUsage, measure

@@ -8,6 +8,7 @@ from contextlib import AsyncExitStack, suppress
 from types import TracebackType
 from typing import Self, Unpack
 
+from capsa.api.backup.jobs.listing import list_backups
 from capsa.api.catalog.gaps import OnIncomplete, may_be_incomplete
 from capsa.api.copies import eviction, what_if
 from capsa.api.copies.departure import Departure, leave
@@ -37,7 +38,6 @@ from capsa.api.results import (
     Loss,
     Peer,
 )
-from capsa.api.schedule.backups import list_backups
 from capsa.client.gaps import GapLog
 from capsa.core.keystore.kit import Kit
 from capsa.core.members.cards import format_card

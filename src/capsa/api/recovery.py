@@ -8,13 +8,13 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from capsa.advice import Advice
+from capsa.api.backup.jobs.listing import list_backups
 from capsa.api.home.create import RecoverySource, is_home_of, recovering, run_in_thread
 from capsa.api.home.folder import DataDirectory, home_folder
 from capsa.api.home.recovery_phrase import read_phrase
 from capsa.api.keystore.new_passphrase import does_unlock, set_passphrase
 from capsa.api.members.replacement import replace_computer
 from capsa.api.results import RecoveredHome
-from capsa.api.schedule.backups import list_backups
 from capsa.api.targets.addresses import BucketArguments, parse_address
 from capsa.api.targets.other_stores import find_other_store
 from capsa.api.targets.recovery import IF_DESCRIPTOR_IS_LOST, find_target_source

@@ -1,7 +1,7 @@
 """Formats and decisions as pure functions: time and entropy are arguments. No I/O, no clock, no randomness.
 
 - An owner's data: `files` turns bytes into blocks, `catalog` lists them, `claims` keep them; `snapshots`, `search`,
-  `conflicts`, `publications`, `thumbnails`, `schedule`, `backups` and `drill` build on these.
+  `conflicts`, `publications`, `thumbnails`, `schedule`, `backup` and `drill` build on these.
 - The network: `members` says who belongs, `gossip` spreads what they sign, `peers` judges which nodes are there.
   `mesh` is for the peer-to-peer library, whose networks have no members.
 - Storing: `copies` decides where blocks go and when they lack copies, `store` what a node's disk keeps, `bucket`

@@ -12,10 +12,10 @@ from blake3 import blake3
 from msgspec import Meta, Struct
 from msgspec.structs import replace
 
+from capsa.core.backup.settings import DAY
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.files.pages import CHUNK_SIZE
 from capsa.core.ids import ID_SIZE
-from capsa.core.schedule import DAY
 from capsa.core.text.quantities import count_of
 
 SAMPLE_SIZE: Final = 200 * 10**6

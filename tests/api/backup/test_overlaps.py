@@ -5,12 +5,13 @@ from __future__ import annotations
 import pytest
 
 import capsa
+from capsa.api.backup.command import backup
+from capsa.api.backup.jobs.editing import read_schedules
+from capsa.api.backup.jobs.resume import resume_backup
 from capsa.api.desktop.backups import add_backup
 from capsa.api.health.status import read_status
 from capsa.api.members.replacement import replace_computer
 from capsa.api.runtime import SystemEntropy
-from capsa.api.schedule.folders import backup, read_schedules
-from capsa.api.schedule.resume import resume_backup
 from capsa.api.view.access_keys import AccessKeys, new_access_key
 from capsa.core.access import Right
 from capsa.errors import RefusedError, UnreachableError

@@ -5,12 +5,13 @@ import shutil
 
 import pytest
 
+from capsa.api.backup.command import backup
+from capsa.api.backup.jobs.editing import stop_backup
+from capsa.api.backup.jobs.listing import list_backups
 from capsa.api.desktop.backups import add_backup, back_up_soon, list_local_backups
 from capsa.api.desktop.local_folders import look_into, typed_folder, usual_folders
 from capsa.api.members.replacement import replace_computer
 from capsa.api.publications.folders import publish
-from capsa.api.schedule.backups import list_backups
-from capsa.api.schedule.folders import backup, stop_backup
 from capsa.errors import CapsaError, NotFoundError, RefusedError, UsageError
 from tests.api.household import fill, household, put
 

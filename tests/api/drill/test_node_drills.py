@@ -17,7 +17,7 @@ from capsa.api.keystore.unlock import change_passphrase
 from capsa.api.runtime import SystemClock, ThreadWorkers
 from capsa.api.schedule.scheduler import Scheduler
 from capsa.api.schedule.supervisor import Supervisor
-from capsa.core.schedule import BackupSettings
+from capsa.core.backup.settings import BackupSettings
 from tests.api.schedule.stubs import AtOnce
 from tests.node.network import live, secret_of, until, write
 

@@ -10,13 +10,13 @@ from base64 import b64encode
 import pytest
 
 import capsa
+from capsa.api.backup.jobs.status import write_troubles
 from capsa.api.health import alerts, notifications
 from capsa.api.health.alarms import RemoteAlarms
 from capsa.api.health.alerts import Destinations, check_alerts, send_test
 from capsa.api.home.folder import DataDirectory
 from capsa.api.home.settings import HomeSettings, read_settings, write_settings
 from capsa.api.node_runner import run_home
-from capsa.api.schedule.status import write_troubles
 from capsa.core.health.alarms import Alarm, AlarmEvent, Problem, Trouble
 from capsa.core.health.alerts import Service, alert_of
 from capsa.core.health.files import Safety

@@ -7,13 +7,13 @@ from threading import Event
 
 import pytest
 
+from capsa.api.backup.jobs.status import KeptRecords, write_records
 from capsa.api.health.backups import check_backups
 from capsa.api.home.folder import DataDirectory
 from capsa.api.keystore.unattended import note_given
 from capsa.api.results import KeysState
-from capsa.api.schedule.status import KeptRecords, write_records
+from capsa.core.backup.history import FolderHistory
 from capsa.core.health.diagnosis.findings import Level
-from capsa.core.schedule import FolderHistory
 
 NOW = 1_800_000_000.0
 OPEN, LOCKED = KeysState(passphrase=False, unlocked=True), KeysState(passphrase=True, unlocked=False)

@@ -10,12 +10,12 @@ import pytest
 from msgspec.structs import replace
 
 import capsa
+from capsa.api.backup.jobs.status import write_troubles
 from capsa.api.desktop.backups import add_backup
 from capsa.api.health import event_log
 from capsa.api.health.notifications import look_in_process, notification, notifier_of, show_event
 from capsa.api.home.settings import HomeSettings
 from capsa.api.node_runner import run_home
-from capsa.api.schedule.status import write_troubles
 from capsa.api.web.endpoint import read_local_secret
 from capsa.core.health.alarms import Alarm, AlarmEvent, Problem, Trouble
 from capsa.node.app import Node

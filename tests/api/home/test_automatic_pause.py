@@ -11,6 +11,7 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 
 from capsa import AsyncClient, create_home
+from capsa.api.backup.jobs.status import KeptRecords, write_records
 from capsa.api.desktop.backups import add_backup
 from capsa.api.desktop.preferences import NewPreferences, change_preferences, read_preferences
 from capsa.api.health.assessment import assess
@@ -20,11 +21,11 @@ from capsa.api.home.settings import read_settings
 from capsa.api.machine import has_network_mounts
 from capsa.api.node_runner import run_home
 from capsa.api.schedule.scheduler import Scheduler
-from capsa.api.schedule.status import KeptRecords, write_records
+from capsa.core.backup.history import FolderHistory
+from capsa.core.backup.settings import DAY
 from capsa.core.control.targets import TargetAddress
 from capsa.core.health.alarms import Problem
 from capsa.core.pause import Conditions
-from capsa.core.schedule import DAY, FolderHistory
 from capsa.core.target_kinds import FOLDER_KIND, S3_KIND, SFTP_KIND
 from capsa.errors import RefusedError
 from capsa.node.blocks.sender import BlockSender

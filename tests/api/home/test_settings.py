@@ -8,9 +8,9 @@ from msgspec.structs import replace
 
 from capsa.api.home.folder import home_folder
 from capsa.api.home.settings import HomeSettings, add_folder, read_settings, write_settings
-from capsa.core.backups import FolderRecord
+from capsa.core.backup.records import FolderRecord
+from capsa.core.backup.settings import BackupSettings
 from capsa.core.files.mirror import MirrorLimit
-from capsa.core.schedule import BackupSettings
 from capsa.core.snapshots.rules import KEEP_ALL, KeepRules
 from capsa.errors import UsageError
 from capsa.net.tls import TlsFiles

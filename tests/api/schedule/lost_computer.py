@@ -14,7 +14,8 @@ from capsa.api.home.connection import connect_home
 from capsa.api.home.settings import read_settings
 from capsa.api.keystore.unlock import unlock_with
 from capsa.api.schedule import run
-from capsa.core.schedule import FolderHistory, RunOrder, may_snapshot
+from capsa.core.backup.history import FolderHistory
+from capsa.core.schedule import RunOrder, may_snapshot
 from capsa.core.snapshots.rules import KeepRules
 
 NIGHTLY = """

@@ -6,7 +6,8 @@ import asyncio
 from collections.abc import Callable
 from typing import ParamSpec, TypeVar
 
-from capsa.core.schedule import BackupSettings, FolderHistory, Run
+from capsa.core.backup.history import FolderHistory, Run
+from capsa.core.backup.settings import BackupSettings
 from capsa.runtime import Lane
 
 HOUR = 3600.0

@@ -13,14 +13,15 @@ from types import SimpleNamespace
 import pytest
 
 import capsa
+from capsa.api.backup.jobs.status import kept_folders, kept_histories
 from capsa.api.health.alarms import Alarms
 from capsa.api.home.settings import read_settings
 from capsa.api.schedule.changes import follow
 from capsa.api.schedule.scheduler import Scheduler
-from capsa.api.schedule.status import kept_folders, kept_histories
+from capsa.core.backup.history import Run
+from capsa.core.backup.settings import DAY, BackupSettings
 from capsa.core.health.backups import check_backup
 from capsa.core.health.diagnosis.findings import Level
-from capsa.core.schedule import DAY, BackupSettings, Run
 from capsa.testing.world.loop import run
 from tests.api.schedule.stubs import HOUR, AtOnce, Folders, Wall
 

@@ -15,12 +15,12 @@ import pytest
 from msgspec.structs import replace
 
 import capsa
+from capsa.api.backup.jobs.listing import store_settings
+from capsa.api.backup.jobs.status import KeptRecords, known_backups, noted_settings, write_records
 from capsa.api.health.warnings import check_warnings
 from capsa.api.home.settings import read_settings
 from capsa.api.runtime import SystemClock
 from capsa.api.schedule import run, supervisor
-from capsa.api.schedule.backups import store_settings
-from capsa.api.schedule.status import KeptRecords, known_backups, noted_settings, write_records
 from capsa.api.snapshots.create import snapshot_service
 from capsa.api.snapshots.file_warnings import note_file_warnings
 from capsa.api.snapshots.listing import find_snapshots
@@ -31,11 +31,12 @@ from capsa.client.listings import snapshots as lookup
 from capsa.client.snapshots.checkpoints import write_checkpoint
 from capsa.client.snapshots.recorder import SnapshotFiles
 from capsa.client.snapshots.series import newest_first
+from capsa.core.backup.history import FolderHistory
+from capsa.core.backup.settings import DAY
 from capsa.core.catalog.scan import PathRange
 from capsa.core.control.copies import Finding, Verified, Verify
 from capsa.core.copies.redundancy import CopyStatus
 from capsa.core.ids import format_id
-from capsa.core.schedule import DAY, FolderHistory
 from capsa.core.snapshots.runs import RunRecord
 from capsa.errors import IncompleteError, IncompleteWarning, NotFoundError, RefusedError, UnreachableError, UsageError
 from capsa.frontends.cli.demo import processes

@@ -20,8 +20,10 @@ from capsa.api.results import Copies, FailedFile, StoredFile
 from capsa.api.schedule.run import run_once
 from capsa.api.snapshots.create import make_snapshot
 from capsa.api.snapshots.listing import find_snapshots
+from capsa.core.backup.history import FolderHistory, Run
+from capsa.core.backup.settings import BackupSettings
 from capsa.core.files.mirror import MirrorLimit
-from capsa.core.schedule import BackupSettings, FolderHistory, Run, RunOrder
+from capsa.core.schedule import RunOrder
 from capsa.core.snapshots.rules import KeepRules
 from capsa.errors import ChangedError, DiskError, NoSpaceError
 from capsa.frontends.cli.demo.processes import NodeProcess, run
@@ -127,7 +129,7 @@ async def test_a_full_disk_is_a_problem_and_one_bad_file_is_none(
         for outcome in outcomes:
             yield outcome
 
-    monkeypatch.setattr("capsa.api.backup.upload.put_sources", put)
+    monkeypatch.setattr("capsa.api.backup.stages.upload.put_sources", put)
     order = order_for(home, tmp_path)
     assert await run_once(order) == Run(files=1, failed=1, failure="It cannot be read", changed=True, size=0)
     outcomes[1] = FailedFile("b", DiskError("caf\udce9 cannot be read."))

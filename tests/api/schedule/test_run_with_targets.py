@@ -8,7 +8,9 @@ import pytest
 
 import capsa
 from capsa.api.schedule.run import run_once
-from capsa.core.schedule import BackupSettings, FolderHistory, RunOrder
+from capsa.core.backup.history import FolderHistory
+from capsa.core.backup.settings import BackupSettings
+from capsa.core.schedule import RunOrder
 from capsa.frontends.cli.demo.processes import NodeProcess
 from tests.frontends.cli.inprocess import run_well
 from tests.photos import photo

@@ -9,9 +9,10 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
+from capsa.api.backup.jobs.status import RECORDS_FILE, KeptRecords, read_records, request_run, write_records
 from capsa.api.schedule.scheduler import Scheduler
-from capsa.api.schedule.status import RECORDS_FILE, KeptRecords, read_records, request_run, write_records
-from capsa.core.schedule import DAY, BackupSettings, FolderHistory, Run
+from capsa.core.backup.history import FolderHistory, Run
+from capsa.core.backup.settings import DAY, BackupSettings
 from capsa.testing.world.loop import run
 from tests.api.schedule.stubs import HOUR, AtOnce, Folders, Wall
 

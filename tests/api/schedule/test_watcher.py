@@ -19,7 +19,7 @@ from capsa.api.schedule import watcher
 from capsa.api.schedule.changes import notice_changes
 from capsa.api.schedule.watcher import ALIVE, BEGAN, CHANGED, inotify_reports, library_reports, watch_folder
 from capsa.client.scan.mounts import CACHE_TAG
-from capsa.core.schedule import BackupSettings
+from capsa.core.backup.settings import BackupSettings
 
 linux = pytest.mark.skipif(sys.platform != "linux", reason="only Linux has inotify")
 ODD = os.fsdecode(b"caf\xe9")

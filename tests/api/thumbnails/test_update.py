@@ -21,8 +21,9 @@ from capsa.client.link import ControlClient
 from capsa.client.listings.patch import claims_in
 from capsa.client.publications import publisher
 from capsa.client.thumbnails.index import open_indexes
+from capsa.core.backup.history import FolderHistory
 from capsa.core.files.caps import parse_cap
-from capsa.core.schedule import FolderHistory, RunOrder
+from capsa.core.schedule import RunOrder
 from capsa.core.thumbnails.references import attach
 from capsa.errors import BusyError, NoSpaceError, NotFoundError, UnreachableError
 from tests.api.household import household

@@ -5,9 +5,10 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
+from capsa.core.backup.history import FolderHistory
+from capsa.core.backup.settings import DAY, BackupSettings
 from capsa.core.health.backups import check_backup
 from capsa.core.health.diagnosis.findings import Level
-from capsa.core.schedule import DAY, BackupSettings, FolderHistory
 
 OK, NOTE, WARNING, ERROR = Level
 NOW = 1_800_000_000.0

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from capsa.core.backups import mark_of
+from capsa.core.backup.records import mark_of
 from capsa.core.targets.record import RecordedTarget, TargetsRecord
 
 HERE, LOST, OTHER = (bytes([number]) * 32 for number in (1, 2, 3))

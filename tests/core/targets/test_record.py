@@ -9,7 +9,7 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
-from capsa.core.backups import mark_of
+from capsa.core.backup.records import mark_of
 from capsa.core.catalog.gaps import Gap, remedy
 from capsa.core.control.targets import TargetAddress, TargetLine
 from capsa.core.targets.record import RecordedTarget, TargetsRecord, advise_on_target, find_other_targets

@@ -18,8 +18,10 @@ from capsa.api.members.loss import foresee
 from capsa.api.schedule.run import keep_folder
 from capsa.api.targets import addresses
 from capsa.client.listings.pages import ListingPages
+from capsa.core.backup.history import FolderHistory
+from capsa.core.backup.settings import BackupSettings
 from capsa.core.drill import Outcome
-from capsa.core.schedule import BackupSettings, FolderHistory, RunOrder
+from capsa.core.schedule import RunOrder
 from capsa.errors import DiskError, NotFoundError
 from capsa.node.targets.connection import TargetConnection
 from tests.frontends.cli.disk_owner import FILM, Computer, delete, rot, truncate

@@ -11,9 +11,9 @@ from pathlib import Path
 import pytest
 
 import capsa
-from capsa.api.schedule.status import KeptRecords, announce_watch, request_run, write_records, write_troubles
+from capsa.api.backup.jobs.status import KeptRecords, announce_watch, request_run, write_records, write_troubles
+from capsa.core.backup.history import FolderHistory
 from capsa.core.health.alarms import Problem, Trouble
-from capsa.core.schedule import FolderHistory
 from capsa.frontends.cli import main
 from capsa.frontends.cli.demo.processes import NodeProcess, command
 from tests.frontends.cli.inprocess import run_well

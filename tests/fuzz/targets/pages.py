@@ -12,8 +12,8 @@ from typing import Final
 import msgspec
 from msgspec.structs import astuple
 
-from capsa.api.home.schedule_settings import folder_table
-from capsa.core.backups import SettingsRecord, describe_backup
+from capsa.api.home.backup_settings import folder_table
+from capsa.core.backup.records import SettingsRecord, describe_backup
 from capsa.core.catalog import pages as catalog
 from capsa.core.catalog.entries import NewerEntry, RemovalEntry, order_of
 from capsa.core.encryption import pad, unseal

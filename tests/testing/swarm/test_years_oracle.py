@@ -8,8 +8,8 @@ from unittest import mock
 
 import pytest
 
+from capsa.api.backup.command import backup
 from capsa.api.files.remove import remove
-from capsa.api.schedule.folders import backup
 from capsa.client.catalog.versions import version_id
 from capsa.testing.swarm.contents import content
 from capsa.testing.swarm.ledger import PutStatus

@@ -1,10 +1,16 @@
-"""Back up a folder once. `capsa.api.schedule` says when, and with which settings.
+"""Backups: their options, the jobs that repeat them, and each run. `capsa.api.schedule` starts the jobs that are due.
 
-Begin with `pipeline`, whose stages are `changes`, `upload`, `deletions` and `upkeep`. `run` carries out an `request` by
-running it between two `hooks`. `ownership` keeps folders of one name apart, `history_import` adds older states, and
-`mass_changes` notices when most files go or change. `overlaps` keeps backups and the folders of programs apart.
-`progress` tells other processes how far a run is. `targets` updates the targets after a run, and `target_bins`
-empties their bins.
+A backup passes through these modules, in this order:
 
-May use, of the packages beside it: `copies`, `files`, `home`, `keystore`, `snapshots`, `targets`.
+1. `command` is the entry point of `capsa backup`. It turns the `arguments` into a `request`.
+2. `run` takes the folder's lock, runs the user's `hooks`, and opens the `sources`.
+3. `pipeline` connects the `stages`, which store the changed files, and makes the snapshot.
+4. `targets` copies the result to the targets.
+
+`jobs` manages the saved settings of scheduled backups. Three modules are safeguards: `ownership` keeps two folders from
+sharing a stored path, `overlaps` keeps backups out of the folders that programs write to, and `mass_changes` notices
+when many files are deleted or changed. `history_import` imports older states of a folder, `progress` reports to other
+processes, and `target_bins` empties the bin of a target.
+
+May use, of the packages beside it: `copies`, `files`, `home`, `keystore`, `restore`, `snapshots`, `targets`.
 """

@@ -11,7 +11,7 @@ from typing import Final
 
 from capsa.api.keystore.unlock import VARIABLE
 from capsa.api.pipes import CommandOutput
-from capsa.core.schedule import BackupSettings
+from capsa.core.backup.settings import BackupSettings
 from capsa.errors import CapsaError, NotFoundError, from_os_error
 from capsa.platform.processes import may_hide_failure, start_shell, terminate
 

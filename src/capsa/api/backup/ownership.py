@@ -3,22 +3,20 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Iterable
 from pathlib import Path
 from typing import Final
 
 from capsa.advice import at_terminal
 from capsa.api.home.connection import CommandContext
 from capsa.api.home.places import absolute, find_place, local, without_links
-from capsa.api.snapshots.listing import find_recorded_snapshots
+from capsa.api.snapshots.listing import find_recorded_snapshots, last_backup
 from capsa.client.batches import abatched
 from capsa.client.catalog.contents import CatalogView
 from capsa.client.files.blocks import unless_unreadable
 from capsa.client.files.disk_paths import decode_name, part_of, status_of
 from capsa.client.gets.order import selected
-from capsa.client.listings.snapshots import StoredSnapshot, open_snapshot
+from capsa.client.listings.snapshots import open_snapshot
 from capsa.client.scan.walk import shown
-from capsa.client.snapshots.series import newest_first
 from capsa.core.catalog.disk_names import DiskNames
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.files.names import SEPARATOR
@@ -28,12 +26,6 @@ from capsa.errors import RefusedError
 from capsa.shell import quote
 
 _SAMPLE: Final = 100
-
-
-def last_backup(snapshots: Iterable[StoredSnapshot]) -> StoredSnapshot | None:
-    """Return the snapshot whose folder has the key now, whatever the clocks say: that of a backup, else of a put."""
-    runs = newest_first(one for one in snapshots if one.run and not one.imported)
-    return next((one for one in runs if one.run and one.run.owns), next(iter(runs), None))
 
 
 async def find_clash(connection: CommandContext, folder: str, key: str) -> RefusedError | None:

@@ -11,13 +11,13 @@ from typing import Final
 from msgspec import Struct
 
 from capsa.advice import advise
-from capsa.api.backup.changes import FolderChanges
-from capsa.api.backup.deletions import Deletions
 from capsa.api.backup.losses import Losses, find_losses, glance_at_losses
 from capsa.api.backup.mass_changes import note_folder_change
 from capsa.api.backup.request import BackupRequest, BackupSummary, SnapshotRule
-from capsa.api.backup.upkeep import apply_retention, collect_garbage, find_late_backup, forget_replaced
-from capsa.api.backup.upload import store_changes
+from capsa.api.backup.stages.changes import FolderChanges
+from capsa.api.backup.stages.deletions import Deletions
+from capsa.api.backup.stages.upkeep import apply_retention, collect_garbage, find_late_backup, forget_replaced
+from capsa.api.backup.stages.upload import store_changes
 from capsa.api.copies.local_copy import fetch_local_copy
 from capsa.api.copies.reconciliation import renew_claims
 from capsa.api.copies.wait import wait_for_copies

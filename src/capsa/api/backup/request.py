@@ -14,7 +14,7 @@ from capsa.api.snapshots.listing import Snapshot
 from capsa.api.targets.tasks import TargetUpdate
 from capsa.client.scan.exclude_files import ExcludeFiles
 from capsa.client.scan.jobs import Progress, ignore_progress
-from capsa.core.schedule import BackupSettings
+from capsa.core.backup.settings import BackupSettings
 
 Stage: TypeAlias = Literal["preparing", "storing", "copying", "finishing", "targets"]
 """What a backup does: scan the folder, store files, wait for remote copies, make the snapshot, or update targets."""

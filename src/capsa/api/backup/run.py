@@ -14,8 +14,8 @@ from capsa.api.backup.pipeline import DAMAGED, run_pipeline
 from capsa.api.backup.progress import ProgressNotes
 from capsa.api.backup.request import BackupRequest, BackupSummary, ignore_stage
 from capsa.api.backup.sources import sources_of, with_unfinished_restores
+from capsa.api.backup.stages.upkeep import count_small_catalog, forget_replaced
 from capsa.api.backup.targets import relying_only_on, sync_targets
-from capsa.api.backup.upkeep import count_small_catalog, forget_replaced
 from capsa.api.files.put_run import PutResult
 from capsa.api.home.connection import CommandContext
 from capsa.api.home.node_status import ask_status

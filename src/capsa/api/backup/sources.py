@@ -26,9 +26,9 @@ from capsa.client.scan.exclusions import matches_source
 from capsa.client.scan.mounts import CACHE_TAG
 from capsa.client.scan.walk import shown
 from capsa.client.snapshots.series import newest_first
+from capsa.core.backup.settings import BackupSettings
 from capsa.core.files.restore_paths import Selection
 from capsa.core.hash_set import HashSet
-from capsa.core.schedule import BackupSettings
 from capsa.platform.source_files import allow_downloads
 
 __all__ = ["ExcludeFiles", "ExcludedFileError", "check_not_excluded", "sources_of", "with_unfinished_restores"]

@@ -27,7 +27,7 @@ from capsa.client.snapshots.settings import (
     read_targets_records,
     write_settings_record,
 )
-from capsa.core.backups import SETTLED_MAX, mark_of
+from capsa.core.backup.records import SETTLED_MAX, mark_of
 from capsa.core.batches import batched
 from capsa.core.catalog.chains import ChainReply, TellChain
 from capsa.core.control.commands import Done

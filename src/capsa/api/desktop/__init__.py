@@ -5,5 +5,5 @@ which the node may need the `passphrase`. `preferences` are the settings that th
 local copy and the disks of targets.
 
 May use, of the packages beside it: `backup`, `copies`, `files`, `health`, `home`, `keystore`, `members`,
-`publications`, `restore`, `schedule`, `snapshots`.
+`publications`, `restore`, `snapshots`.
 """

@@ -11,9 +11,14 @@ from typing import Final, Literal
 from msgspec import Struct
 from msgspec.structs import replace
 
+from capsa.api.backup.arguments import default_settings
+from capsa.api.backup.jobs.editing import continue_backup, read_schedules, save_schedule
+from capsa.api.backup.jobs.listing import list_backups
+from capsa.api.backup.jobs.retention import RetentionPreview, preview_retention
+from capsa.api.backup.jobs.status import is_requested, read_records, request_run
 from capsa.api.backup.mass_changes import check_changes
 from capsa.api.backup.overlaps import check_backup_folder
-from capsa.api.backup.ownership import find_clash, last_backup
+from capsa.api.backup.ownership import find_clash
 from capsa.api.backup.progress import BackupProgress, running_backups
 from capsa.api.backup.settled import check_folder
 from capsa.api.copies.local_copy import find_other_places, keeps_local_copy
@@ -25,20 +30,17 @@ from capsa.api.home.settings import read_settings
 from capsa.api.keystore.unattended import can_open_unattended
 from capsa.api.publications.folders import list_published
 from capsa.api.results import moment_if
-from capsa.api.schedule.backups import list_backups
-from capsa.api.schedule.folders import continue_backup, new_rule, read_schedules, save_schedule
-from capsa.api.schedule.retention import RetentionPreview, preview_retention
-from capsa.api.schedule.status import is_requested, read_records, request_run
 from capsa.api.snapshots.file_warnings import describe_cloud_only
-from capsa.api.snapshots.listing import find_snapshots
+from capsa.api.snapshots.listing import find_snapshots, last_backup
 from capsa.api.snapshots.notes import is_taken, lock_of
 from capsa.client.copies.replication import cached_summary
 from capsa.client.files.disk_paths import part_of
-from capsa.core.backups import FolderRecord, describe_schedule
+from capsa.core.backup.history import describe_failures, history_of
+from capsa.core.backup.records import FolderRecord, describe_schedule
+from capsa.core.backup.settings import BackupSettings
 from capsa.core.control.claims import BIN_DAYS
 from capsa.core.files.names import SEPARATOR, check_new_path
 from capsa.core.health.lost_catalogs import describe_lost_catalogs
-from capsa.core.schedule import BackupSettings, describe_failures, history_of
 from capsa.core.snapshots.rules import KEEP_EVERYTHING, KeepRules, default_rules, describe_rules
 from capsa.core.text.times import moment
 from capsa.errors import NotFoundError, RefusedError, UsageError
@@ -50,7 +52,7 @@ _NAMES_TRIED: Final = 20
 
 
 class BackupRun(Struct, frozen=True):
-    """One run of a scheduled backup. The fields mean the same as in `capsa.core.schedule.PastRun`."""
+    """One run of a scheduled backup. The fields mean the same as in `capsa.core.backup.history.PastRun`."""
 
     began: datetime
     outcome: str
@@ -209,7 +211,7 @@ async def _find_rule(connection: CommandContext, folder: str) -> tuple[BackupSet
     taken = {one.key for one in others} | {one.key for one in read_schedules(root)}
     albums = {one.key.partition(SEPARATOR)[0] for one in await list_published(connection)}  # all members would read it
     key = await _free_stored_path(connection, path, taken | albums)
-    return replace(new_rule(path, key), every=_EVERY_S, forget=_RULES), True
+    return replace(default_settings(path, key), every=_EVERY_S, forget=_RULES), True
 
 
 async def _free_stored_path(connection: CommandContext, path: Path, taken: set[str]) -> str:

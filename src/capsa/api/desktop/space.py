@@ -9,12 +9,12 @@ from pathlib import Path
 
 from msgspec import Struct
 
+from capsa.api.backup.jobs.editing import schedule_local_copy
 from capsa.api.copies.local_copy import find_other_places
 from capsa.api.desktop.disks import DiskMeter
 from capsa.api.home.connection import CommandContext
 from capsa.api.home.settings import read_settings
 from capsa.api.members.network import ask_balance
-from capsa.api.schedule.folders import schedule_local_copy
 from capsa.core.control.targets import TargetLine
 from capsa.core.targets.layout import FOLDER
 from capsa.errors import NotFoundError, RefusedError

@@ -3,6 +3,6 @@
 These ask the node; `capsa.core.health` judges its replies. `warnings` is the table of the stored warnings, which
 an `acknowledgement` ends.
 
-May use, of the packages beside it: `backup`, `catalog`, `drill`, `home`, `keystore`, `members`, `schedule`,
-`snapshots`, `targets`, `web`.
+May use, of the packages beside it: `backup`, `catalog`, `drill`, `home`, `keystore`, `members`, `snapshots`, `targets`,
+`web`.
 """

@@ -14,6 +14,7 @@ from typing import Final
 
 import msgspec
 
+from capsa.api.backup.jobs.status import TROUBLES_FILE, read_troubles, write_troubles
 from capsa.api.health.alerts import Destinations, deliver
 from capsa.api.health.assessment import assess
 from capsa.api.health.notifications import notification
@@ -21,7 +22,6 @@ from capsa.api.home.connection import watch_node
 from capsa.api.home.folder import DataDirectory
 from capsa.api.keystore.unlock import VARIABLE
 from capsa.api.runtime import SystemClock, ThreadWorkers
-from capsa.api.schedule.status import TROUBLES_FILE, read_troubles, write_troubles
 from capsa.core.health.alarms import RETRY_S, Alarm, Problem, judge, unheard, with_unknown
 from capsa.core.health.alerts import PING, Alert, alert_of, is_all_well
 from capsa.core.health.records import UNREADABLE_RECORD

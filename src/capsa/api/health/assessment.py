@@ -13,6 +13,7 @@ from typing import Final
 from msgspec import Struct, structs
 
 from capsa.advice import advise
+from capsa.api.backup.jobs.listing import refresh_backups
 from capsa.api.backup.mass_changes import look_for_changes, was_compared
 from capsa.api.backup.overlaps import check_overlaps
 from capsa.api.drill.record import read_drills
@@ -24,7 +25,6 @@ from capsa.api.home.node_status import NodeStatus, ask_peers, ask_status
 from capsa.api.keystore.kit import were_words_shown
 from capsa.api.keystore.unlock import look_at_keys, only_unlocked, unlock_with
 from capsa.api.results import KeysState, moment_if
-from capsa.api.schedule.backups import refresh_backups
 from capsa.api.targets.listing import Target, ask_targets, describe_targets, overdue_days
 from capsa.client.catalog.cache import CatalogCache
 from capsa.client.catalog.current import CatalogLostError, ask_heads, find_missing_roots

@@ -9,13 +9,13 @@ from pathlib import Path
 from typing import Final
 
 from capsa.advice import advise
+from capsa.api.backup.jobs.status import kept_histories, known_backups, read_records, watched_folders
 from capsa.api.home.folder import DataDirectory
 from capsa.api.home.places import local
 from capsa.api.results import Backup, KeysState, OtherTarget
-from capsa.api.schedule.status import kept_histories, known_backups, read_records, watched_folders
 from capsa.api.web.endpoint import saved_address
 from capsa.client.files.disk_paths import status_of
-from capsa.core.backups import describe_lapse
+from capsa.core.backup.records import describe_lapse
 from capsa.core.catalog.heads import Head
 from capsa.core.control.targets import TargetLine
 from capsa.core.health.backups import check_backup

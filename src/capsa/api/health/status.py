@@ -9,6 +9,7 @@ from datetime import datetime
 from msgspec import Struct
 from msgspec.structs import asdict, replace
 
+from capsa.api.backup.jobs.status import kept_folders, known_backups, watched_folders
 from capsa.api.health.assessment import Assessment, assess
 from capsa.api.health.backups import targets_left_behind
 from capsa.api.home.adjustments import paused_until
@@ -31,7 +32,6 @@ from capsa.api.results import (
     named_nodes_of,
     offline_of,
 )
-from capsa.api.schedule.status import kept_folders, known_backups, watched_folders
 from capsa.api.targets.listing import Target
 from capsa.api.web.endpoint import saved_address
 from capsa.client.catalog.current import ask_heads

@@ -14,14 +14,14 @@ from typing import Any, ClassVar, Final, Generic, Protocol, TypeVar
 
 from msgspec import Struct
 
+from capsa.api.backup.jobs.listing import find_backups
+from capsa.api.backup.jobs.status import OTHER_BACKUPS, RUNS
 from capsa.api.backup.mass_changes import FOLDER_CHANGES, WATCH, accept_changes, check_changes, look_for_changes
 from capsa.api.catalog.conflicts import acknowledge_conflicts, find_conflicts
 from capsa.api.drill.record import DRILLS, read_drills
 from capsa.api.health.alerts import ALERT_FAILURES, check_alerts
 from capsa.api.home.connection import CommandContext
 from capsa.api.members.lost_catalogs import acknowledge_lost_catalogs, find_lost_catalogs
-from capsa.api.schedule.backups import find_backups
-from capsa.api.schedule.status import OTHER_BACKUPS, RUNS
 from capsa.api.snapshots.create import find_own_pins, unpin
 from capsa.api.snapshots.file_warnings import FILE_WARNINGS, FileWarnings
 from capsa.api.snapshots.late import LINEAGE, acknowledge_late_backups, check_late_backups, find_late_backups

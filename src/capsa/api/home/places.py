@@ -73,7 +73,7 @@ def is_typed_path(text: str) -> bool:
 
 def doubt_about(target: Path, root: Path) -> str:
     """Say why a path from the network is used only if the user names it, too; nothing if it may be used."""
-    from capsa.core.backups import is_delicate  # here, since each put of a folder loads this module
+    from capsa.core.backup.records import is_delicate  # here, since each put of a folder loads this module
 
     if is_foreign(target):
         return f"{typed_path(target.as_posix())} is a path of another operating system"

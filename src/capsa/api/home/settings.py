@@ -28,9 +28,7 @@ from capsa.api.home.addresses import (
     means_off,
     peer_addresses,
 )
-from capsa.api.home.bucket_settings import check_endpoint, check_region, check_store
-from capsa.api.home.folder import expand_tilde
-from capsa.api.home.schedule_settings import (
+from capsa.api.home.backup_settings import (
     check_names,
     folder_table,
     forget_table,
@@ -38,9 +36,11 @@ from capsa.api.home.schedule_settings import (
     parse_folders,
     parse_keep_rules,
 )
-from capsa.core.backups import FolderRecord
+from capsa.api.home.bucket_settings import check_endpoint, check_region, check_store
+from capsa.api.home.folder import expand_tilde
+from capsa.core.backup.records import FolderRecord
+from capsa.core.backup.settings import BackupSettings
 from capsa.core.members.statements import check_name
-from capsa.core.schedule import BackupSettings
 from capsa.core.snapshots.rules import KeepRules
 from capsa.core.store.owner_limits import parse_limit
 from capsa.core.text.charsets import decode_text

@@ -11,7 +11,7 @@ from capsa.api.home.addresses import check_alert_url, check_ntfy_url
 from capsa.api.home.connection import CommandContext
 from capsa.api.home.settings import HomeSettings, read_settings, write_settings
 from capsa.client.snapshots.settings import read_settings_records
-from capsa.core.backups import AlertUrls
+from capsa.core.backup.records import AlertUrls
 from capsa.core.ids import NodeId
 from capsa.errors import CapsaError, UsageError
 from capsa.runtime import Lane

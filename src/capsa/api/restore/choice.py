@@ -10,12 +10,11 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from capsa.advice import Advice, advise
-from capsa.api.backup.ownership import last_backup
 from capsa.api.home.connection import CommandContext
 from capsa.api.home.node_status import ask_peers, ask_status
 from capsa.api.home.settings import settings_or_defaults
 from capsa.api.snapshots.late import find_all_late_backups
-from capsa.api.snapshots.listing import Snapshot, find_snapshots, find_unreadable
+from capsa.api.snapshots.listing import Snapshot, find_snapshots, find_unreadable, last_backup
 from capsa.client.catalog.contents import CatalogView
 from capsa.client.catalog.versions import version_id
 from capsa.client.copies.verification import CopyVerifier, VerifiedVersion

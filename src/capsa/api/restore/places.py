@@ -7,9 +7,9 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from capsa.advice import at_terminal
-from capsa.api.backup.ownership import last_backup
 from capsa.api.home.connection import CommandContext
 from capsa.api.home.places import doubt_about, entered, find_place, is_typed_path, local, without_links
+from capsa.api.snapshots.listing import last_backup
 from capsa.client.catalog.contents import CatalogView
 from capsa.client.files.blocks import unless_unreadable
 from capsa.client.files.disk_paths import decode_name, name_of, part_of, status_of

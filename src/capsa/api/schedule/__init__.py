@@ -1,10 +1,8 @@
-"""Folders that are backed up by themselves.
+"""Start the backup jobs when they are due. What a backup does is in `capsa.api.backup`.
 
-Begin with `scheduler`, which starts a process of `run` for each folder that is due; `supervisor` runs it beside the
-node. `folders` changes the schedule, `backups` stores it in the network, and `resume` takes it over on a new
-computer. `restore_plan` chooses the folders to restore there, and `restored` remembers those that are back.
-`targets` continues with the targets of a lost computer, or forgets them.
+`supervisor` runs beside the node, and starts a `scheduler` for the jobs in `capsa.toml`. The scheduler starts `run` in
+a child process for each job that is due. It learns of `changes` in watched folders from `watcher`, another child
+process. Running nodes of earlier releases start `run` and `watcher` by these names.
 
-May use, of the packages beside it: `backup`, `copies`, `files`, `home`, `keystore`, `publications`, `restore`,
-`snapshots`, `targets`, `thumbnails`.
+May use, of the packages beside it: `backup`, `home`, `keystore`, `publications`, `snapshots`, `targets`, `thumbnails`.
 """

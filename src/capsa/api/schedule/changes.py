@@ -16,7 +16,8 @@ from typing import Final
 from msgspec import Struct, to_builtins
 
 from capsa.api.processes import end_process, start_python
-from capsa.core.schedule import BackupSettings, Pace
+from capsa.core.backup.settings import BackupSettings
+from capsa.core.schedule import Pace
 from capsa.errors import CapsaError
 
 _SILENCE_S: Final = 300.0

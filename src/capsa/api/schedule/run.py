@@ -18,28 +18,25 @@ from typing import Final
 
 import msgspec
 
-from capsa.advice import advise
-from capsa.api.backup.request import SCHEDULED, WATCHED, BackupRequest, BackupSummary
+from capsa.api.backup.jobs.listing import store_settings
+from capsa.api.backup.jobs.runs import check_first_run, run_of
+from capsa.api.backup.jobs.status import as_note, escaped
+from capsa.api.backup.request import SCHEDULED, WATCHED, BackupRequest
 from capsa.api.backup.run import run_with_hooks
 from capsa.api.backup.settled import check_folder
 from capsa.api.home.connection import CommandContext, watch_node
 from capsa.api.keystore.unattended import StaleFileError, open_unattended
 from capsa.api.publications.renewal import renewing
-from capsa.api.schedule.backups import RESUME_LOCK, list_backups, store_settings
-from capsa.api.schedule.status import as_note, escaped
-from capsa.api.snapshots.notes import is_taken, named_lock
+from capsa.api.snapshots.notes import is_taken
 from capsa.api.targets.listing import ask_targets
 from capsa.api.targets.tasks import update_targets
 from capsa.api.thumbnails.update import LOCK, update_thumbnails
-from capsa.core.catalog.branches import writer_of
-from capsa.core.files.names import SEPARATOR
+from capsa.core.backup.history import Run
 from capsa.core.health.backups import UNLOCK_FOR_BACKUPS
-from capsa.core.schedule import BackupSettings, Run, RunOrder
+from capsa.core.schedule import RunOrder
 from capsa.errors import (
     CapsaError,
     LockedError,
-    RefusedError,
-    UsageError,
 )
 from capsa.platform.limits import lower_priority
 from capsa.platform.pipes import has_parent_ended
@@ -47,7 +44,6 @@ from capsa.runtime import loop_time
 
 _log = logging.getLogger(__name__)
 _NICENESS: Final = 10
-_PATHS_LOOKED_AT: Final = 100
 _LOOK_S: Final = 60.0
 _HOOK_S: Final = 12 * 3600.0
 """For how long a command of the owner counts as progress."""
@@ -118,53 +114,9 @@ async def keep_folder(connection: CommandContext, order: RunOrder) -> Run:
     return msgspec.structs.replace(done, changed=done.changed or history.changed, kept_back=history.kept_back)
 
 
-def run_of(done: BackupSummary) -> Run:
-    """Return what the node remembers of a backup."""
-    return Run(
-        done.files,
-        done.failed,
-        failure=as_note(done.failure),
-        snapshot=done.snapshot is not None,
-        changed=done.snapshot is None and done.stored > 0,
-        kept_back=as_note(done.left_undone),
-        size=done.size,
-        new_bytes=done.sent,
-        lacks_targets=done.has_enough_targets is False,
-    )
-
-
 def _show_life(seconds: float) -> None:
     if seconds < _HOOK_S:
         os.write(1, b"\n")
-
-
-async def check_first_run(connection: CommandContext, rule: BackupSettings) -> None:
-    """Raise if a folder would replace a paused backup, or mix with another computer's."""
-    async with named_lock(connection.home.root, RESUME_LOCK):
-        backups = await list_backups(connection)
-    if any((one.key, one.state) == (rule.key, "paused") for one in backups.folders):  # its table was written by hand
-        raise RefusedError(
-            f"The backup of {rule.key} is paused.",
-            advise("Run `capsa resume {key}`.", web="Choose Restore my folders.", key=rule.key),
-        )
-    if not rule.named:
-        await _check_own(connection, rule.key)
-
-
-async def _check_own(connection: CommandContext, key: str) -> None:
-    """Raise if another device of the owner has files there: the two would add versions in turn, without end."""
-    contents, looked_at, home = await connection.contents(), 0, connection.home
-    own = (await connection.roster()).predecessors(home.node) | {home.node}
-    async for view in contents.scan(key + SEPARATOR):
-        if writer_of(view.versions[0], view.removals) not in own:
-            raise UsageError(
-                f"{key}/ has files of another device of yours.",
-                "Give this folder its own name ('key' in capsa.toml), or continue the other device's backup with key "
-                f'= "{key}".',
-            )
-        looked_at += 1
-        if looked_at == _PATHS_LOOKED_AT:
-            return
 
 
 def main() -> None:

@@ -14,27 +14,17 @@ from typing import Final, TypeAlias
 import msgspec
 from msgspec.structs import replace
 
+from capsa.api.backup.jobs.status import KeptRecords, is_requested, read_records, take_request, write_records
 from capsa.api.home.folder import DataDirectory
 from capsa.api.home.running_node import link_to_node
 from capsa.api.keystore.unlock import ask_how_long
 from capsa.api.processes import end_process, read_result, start_python
 from capsa.api.runtime import SystemClock
 from capsa.api.schedule.changes import notice_changes
-from capsa.api.schedule.status import KeptRecords, is_requested, read_records, take_request, write_records
 from capsa.api.snapshots.notes import is_taken, lock_of
-from capsa.core.schedule import (
-    LOOK_THROUGH_S,
-    QUIET_S,
-    BackupSettings,
-    FolderHistory,
-    Pace,
-    Run,
-    RunOrder,
-    describe_slower,
-    history_of,
-    is_due,
-    may_snapshot,
-)
+from capsa.core.backup.history import FolderHistory, Run, history_of
+from capsa.core.backup.settings import BackupSettings
+from capsa.core.schedule import LOOK_THROUGH_S, QUIET_S, Pace, RunOrder, describe_slower, is_due, may_snapshot
 from capsa.core.snapshots.rules import KeepRules
 from capsa.errors import CapsaError
 from capsa.platform.processes import refresh_time_zone

@@ -13,12 +13,13 @@ from typing import TYPE_CHECKING, Final
 
 from msgspec.structs import replace
 
+from capsa.api.backup.jobs.status import noted_settings, request_run, settings_record
 from capsa.api.home.folder import DataDirectory
 from capsa.api.home.settings import HomeSettings, read_settings
 from capsa.api.keystore.unattended import note_given
-from capsa.api.schedule.status import noted_settings, request_run, settings_record
-from capsa.core.backups import is_outdated
-from capsa.core.schedule import Pace, Run
+from capsa.core.backup.history import Run
+from capsa.core.backup.records import is_outdated
+from capsa.core.schedule import Pace
 from capsa.errors import CapsaError
 from capsa.runtime import Clock, Lane, Workers, flat_task_group
 

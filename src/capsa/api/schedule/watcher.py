@@ -25,7 +25,7 @@ from capsa.client.scan.exclude_files import ExcludeFiles
 from capsa.client.scan.exclusions import IGNORE_FILE
 from capsa.client.scan.jobs import Stored
 from capsa.client.scan.walk import walk
-from capsa.core.schedule import BackupSettings
+from capsa.core.backup.settings import BackupSettings
 from capsa.platform.status import read_status
 from capsa.platform.watches import HAS_FOLDER_WATCHES, LIMITS, FolderWatches, open_watches, watch_tree
 

@@ -15,6 +15,7 @@ from capsa.api.targets.listing import ask_targets
 from capsa.client.copies.replication import ask_replication, ask_summary, cached_summary
 from capsa.client.listings.snapshots import StoredSnapshot, UnreadableSnapshot, read_snapshots, recount
 from capsa.client.needs.count import Grading, grade_snapshots
+from capsa.client.snapshots.series import newest_first
 from capsa.core.copies.grades import TargetCoverage
 from capsa.core.files.names import Spellings
 from capsa.core.health.targets import unchecked_targets
@@ -227,3 +228,9 @@ async def is_on_enough_targets(connection: CommandContext, made: Snapshot | None
         return False
     grading = await grade_snapshots(connection.link, await connection.contents(), stored, with_targets=True)
     return grading.copies().get(made.id) == COMPLETE
+
+
+def last_backup(snapshots: Iterable[StoredSnapshot]) -> StoredSnapshot | None:
+    """Return the snapshot whose folder has the key now, whatever the clocks say: that of a backup, else of a put."""
+    runs = newest_first(one for one in snapshots if one.run and not one.imported)
+    return next((one for one in runs if one.run and one.run.owns), next(iter(runs), None))

@@ -10,7 +10,7 @@ from typing import Final
 import msgspec
 
 from capsa.api.processes import end_process, read_result, start_python
-from capsa.core.schedule import Run
+from capsa.core.backup.history import Run
 from capsa.errors import CapsaError
 
 _DELAY_SECONDS: Final = 3.0

@@ -20,10 +20,10 @@ from capsa.api.thumbnails.renderer import Renderer
 from capsa.client.catalog.current import CurrentContents
 from capsa.client.files.disk_paths import name_of
 from capsa.client.thumbnails.writer import IndexWriter
+from capsa.core.backup.settings import BackupSettings
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.files.caps import Cap
 from capsa.core.files.names import SEPARATOR
-from capsa.core.schedule import BackupSettings
 from capsa.core.thumbnails.pictures import open_thumbnail
 from capsa.errors import BusyError, IntegrityError, LostConnectionError, NoSpaceError, NotFoundError, UnreachableError
 from capsa.runtime import Lane, loop_time

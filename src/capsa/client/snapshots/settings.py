@@ -15,7 +15,7 @@ from capsa.client.link import ControlClient
 from capsa.client.listings.snapshots import fetch_small
 from capsa.client.puts.file_writer import FileWriter
 from capsa.client.snapshots.recorder import SnapshotFiles
-from capsa.core.backups import SettingsRecord
+from capsa.core.backup.records import SettingsRecord
 from capsa.core.batches import batched
 from capsa.core.encryption import unseal
 from capsa.core.files.names import SEPARATOR

@@ -4,6 +4,6 @@
 `totals` adds up the figures of the owner's computers. `parity` reports the bad sectors of targets, and `fat32` the
 limit of that file system.
 
-May use, of the packages beside it: `catalog`, `control`, `copies`, `files`, `keystore`, `peers`, `snapshots`,
+May use, of the packages beside it: `backup`, `catalog`, `control`, `copies`, `files`, `keystore`, `peers`, `snapshots`,
 `store`, `text`.
 """

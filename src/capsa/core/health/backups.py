@@ -8,10 +8,12 @@ from typing import Final
 from msgspec.structs import replace
 
 from capsa.advice import Advice, advise
+from capsa.core.backup.history import FolderHistory, describe_failures, describe_gap
+from capsa.core.backup.settings import BackupSettings
 from capsa.core.drill import DrillHistory
 from capsa.core.health.diagnosis.findings import Finding, Level
 from capsa.core.pause import PauseReason
-from capsa.core.schedule import BackupSettings, FolderHistory, describe_failures, describe_gap, is_overdue, next_run_by
+from capsa.core.schedule import is_overdue, next_run_by
 from capsa.core.text.times import show_day
 
 UNLOCK_FOR_BACKUPS: Final = advise(

@@ -9,5 +9,5 @@ the owner's other computers which targets a computer uses. `skipped` words which
 `sftp_location` parses the URL of a target on an SFTP server.
 `typed_places` decides which kind of target a typed text means.
 
-May use, of the packages beside it: `bucket`, `catalog`, `control`, `files`, `text`.
+May use, of the packages beside it: `backup`, `bucket`, `catalog`, `control`, `files`, `text`.
 """

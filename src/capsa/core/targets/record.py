@@ -14,7 +14,7 @@ from msgspec import Meta, Struct
 from msgspec.structs import astuple, replace
 
 from capsa.advice import Advice, advise
-from capsa.core.backups import SETTLED_MAX, Mark, mark_of
+from capsa.core.backup.records import SETTLED_MAX, Mark, mark_of
 from capsa.core.catalog.entries import Count, Device
 from capsa.core.control.targets import TARGETS_MAX, TargetLine
 from capsa.core.encoding import decode, encode

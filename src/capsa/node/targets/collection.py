@@ -16,6 +16,7 @@ from typing import Final
 from msgspec import Struct
 
 from capsa.advice import Hint, advise
+from capsa.core.backup.settings import DAY
 from capsa.core.batches import batched
 from capsa.core.bucket.objects import OBJECTS
 from capsa.core.bucket.writers import WRITERS
@@ -23,7 +24,6 @@ from capsa.core.claims import ClaimPart, ReleaseNote
 from capsa.core.control.targets import HeldBack, Task
 from capsa.core.ids import BlockId, ClaimId
 from capsa.core.messages import LIST_MAX
-from capsa.core.schedule import DAY
 from capsa.core.store.collection import Allowance, ClockHistory, is_upkeep_due
 from capsa.core.targets.deletion import find_never_listed
 from capsa.core.targets.layout import FOLDER, RESERVE, SIDECARS, SPARES, STATES, UNFINISHED, prefix_of, protected_path

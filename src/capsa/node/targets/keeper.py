@@ -8,6 +8,7 @@ from collections.abc import Collection, Coroutine, Mapping, Set
 from contextlib import suppress
 from typing import Any, Final
 
+from capsa.core.backup.settings import DAY
 from capsa.core.bucket.objects import short_id
 from capsa.core.catalog.heads import Head
 from capsa.core.claims import ClaimPart, ReleaseNote
@@ -16,7 +17,6 @@ from capsa.core.copies.grades import TargetCoverage
 from capsa.core.copies.locations import lacked_by_all
 from capsa.core.health.space import SEE_USAGE
 from capsa.core.ids import BlockId, Buffer, ClaimId, NodeId
-from capsa.core.schedule import DAY
 from capsa.core.targets.deletion import reaches_back
 from capsa.core.targets.layout import VERSION, Descriptor
 from capsa.core.targets.pacing import REST_SECONDS_MAX, next_rest

@@ -11,7 +11,8 @@ from capsa.api.home.settings import read_settings
 from capsa.api.keystore.unlock import unlock_with
 from capsa.api.schedule.run import keep_folder
 from capsa.client.scan import sources
-from capsa.core.schedule import FolderHistory, RunOrder
+from capsa.core.backup.history import FolderHistory
+from capsa.core.schedule import RunOrder
 from tests.frontends.cli.inprocess import run
 
 

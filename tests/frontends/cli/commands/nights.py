@@ -6,11 +6,12 @@ import asyncio
 
 import pytest
 
+from capsa.api.backup.jobs.status import read_records
 from capsa.api.home.connection import connect_home
 from capsa.api.home.settings import read_settings
 from capsa.api.schedule.run import run_once
-from capsa.api.schedule.status import read_records
-from capsa.core.schedule import FolderHistory, RunOrder
+from capsa.core.backup.history import FolderHistory
+from capsa.core.schedule import RunOrder
 
 MANY = {f"many/{number}": str(number) for number in range(40)}
 

@@ -15,7 +15,8 @@ from capsa.api.home.settings import read_settings
 from capsa.api.keystore.unlock import unlock_with
 from capsa.api.mount.volume import open_volume
 from capsa.api.schedule.run import keep_folder
-from capsa.core.schedule import FolderHistory, RunOrder
+from capsa.core.backup.history import FolderHistory
+from capsa.core.schedule import RunOrder
 from tests.frontends.cli.commands.backing import ann, deny, on_opening, read, write
 from tests.frontends.cli.commands.changing import keep_changing, on_reading, reasons, store_changes
 from tests.frontends.cli.commands.nights import MANY, night
@@ -82,7 +83,7 @@ def test_keep_rules_go_on_while_a_file_stays_unreadable(ann, monkeypatch):
 def test_a_scheduled_run_waits_a_bounded_time_and_then_reads_all_as_it_is(ann, monkeypatch):
     ann.backup("--daily", "03:00")
     write(ann.docs, {"a": "just written"})
-    monkeypatch.setattr("capsa.api.backup.changes.asyncio", pauses := mock.Mock(sleep=mock.AsyncMock()))
+    monkeypatch.setattr("capsa.api.backup.stages.changes.asyncio", pauses := mock.Mock(sleep=mock.AsyncMock()))
     assert night(ann, quiet_s=3600.0).snapshot
     ann.restore("docs", "-o", "out")
     assert (read("out/docs"), pauses.sleep.call_count) == (read(ann.docs), 3)

@@ -196,7 +196,7 @@ def test_every_file_is_compared_once_a_week_and_when_asked(ann, compared, monkey
     ann.backup("--reread")
     assert "docs/a" in compared
     compared.clear()
-    monkeypatch.setattr("capsa.api.backup.scan_cache.VALID_SECONDS", 0)
+    monkeypatch.setattr("capsa.api.backup.stages.scan_cache.VALID_SECONDS", 0)
     ann.backup()
     assert "docs/a" in compared
 

@@ -116,7 +116,7 @@ def test_placeholders_keep_their_versions_night_after_night(ann, cloud, monkeypa
         for cache in caches:
             cache.unlink()
 
-    a_week_later = partial(monkeypatch.setattr, "capsa.api.backup.scan_cache.VALID_SECONDS", 0)
+    a_week_later = partial(monkeypatch.setattr, "capsa.api.backup.stages.scan_cache.VALID_SECONDS", 0)
     for before in (int, int, delete_cache, int, a_week_later):
         before()
         done = ann.backup("--keep-last", "1", code=len(not_backed_up))

@@ -17,8 +17,8 @@ from capsa.api.catalog.listing import list_files
 from capsa.api.home.connection import connect_home
 from capsa.api.keystore.unlock import unlock_with
 from capsa.api.view.access_keys import AccessKeys
+from capsa.core.backup.settings import BackupSettings
 from capsa.core.catalog.labels import Labels
-from capsa.core.schedule import BackupSettings
 from capsa.errors import CapsaError
 from capsa.frontends.cli.exits import Exit
 from capsa.node.targets import recovery

@@ -8,10 +8,10 @@ from types import SimpleNamespace
 import pytest
 
 from capsa import Client
+from capsa.api.backup.jobs.editing import read_schedules
 from capsa.api.home.connection import connect_home
 from capsa.api.keystore import keychain
 from capsa.api.keystore.unattended import SAVED_FILE, note_given, open_unattended
-from capsa.api.schedule.folders import read_schedules
 from capsa.frontends.cli import main
 from capsa.frontends.cli.keys import unattended
 from capsa.frontends.cli.schedule import dialogue

@@ -59,21 +59,23 @@ from typing import Any, Final, cast
 from msgspec.structs import asdict, replace
 
 from capsa.advice import advise
+from capsa.api.backup.arguments import BackupArguments
+from capsa.api.backup.command import backup
+from capsa.api.backup.jobs.editing import continue_backup, read_schedules, stop_backup
+from capsa.api.backup.jobs.listing import list_backups
+from capsa.api.backup.jobs.retention import RetentionPreview
+from capsa.api.backup.jobs.status import kept_folders
 from capsa.api.backup.request import BackupSummary
 from capsa.api.backup.sources import ExcludedFileError, ExcludeFiles
 from capsa.api.copies.outlook import CopyOutlook, ask_outlook
 from capsa.api.files.put_run import PlannedFile, PutResult, StoredDetails
 from capsa.api.home.connection import CommandContext
 from capsa.api.results import Copies, FailedFile, StoredFile
-from capsa.api.schedule.backups import list_backups
-from capsa.api.schedule.folders import BackupArguments, backup, continue_backup, read_schedules, stop_backup
-from capsa.api.schedule.retention import RetentionPreview
-from capsa.api.schedule.status import kept_folders
 from capsa.api.snapshots.file_warnings import DOWNLOAD_REMEDY
 from capsa.api.targets.tasks import AddedTarget
-from capsa.core.backups import FolderRecord, describe_schedule
+from capsa.core.backup.records import FolderRecord, describe_schedule
+from capsa.core.backup.settings import LOCAL_COPY
 from capsa.core.files.names import last_part
-from capsa.core.schedule import LOCAL_COPY
 from capsa.core.snapshots.rules import describe_rules
 from capsa.core.snapshots.selector import ID_SHOWN
 from capsa.core.target_kinds import FORMS

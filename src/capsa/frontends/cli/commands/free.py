@@ -14,10 +14,10 @@ from argparse import ArgumentParser, Namespace
 from typing import Final
 
 from capsa.advice import advise, at_terminal
+from capsa.api.backup.jobs.editing import choose_local_copy
 from capsa.api.copies.compaction import compact
 from capsa.api.copies.local_copy import drop_local_copy, find_other_places
 from capsa.api.home.connection import CommandContext
-from capsa.api.schedule.folders import choose_local_copy
 from capsa.api.space.reclamation import Reclamation, find_folder, plan_reclamation, reclaim
 from capsa.api.targets.listing import ask_targets, named_target
 from capsa.core.health.space import SEE_USAGE, Use

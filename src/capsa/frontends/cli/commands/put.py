@@ -21,6 +21,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from capsa.api.backup.jobs.status import announce_watch
 from capsa.api.backup.settled import SettledSources, check_folder
 from capsa.api.copies.outlook import ask_outlook
 from capsa.api.files.after_put import finish_put
@@ -33,12 +34,12 @@ from capsa.api.pipes import CommandOutput, Stdin
 from capsa.api.results import FailedFile, StoredFile
 from capsa.api.runtime import SystemClock
 from capsa.api.schedule.changes import follow
-from capsa.api.schedule.status import announce_watch
+from capsa.core.backup.settings import BackupSettings
 from capsa.core.copies.redundancy import Redundancy
 from capsa.core.files.mirror import MirrorLimit, parse_mirror_limit
 from capsa.core.files.names import typed_new_path
 from capsa.core.members.statements import COPIES_MAX
-from capsa.core.schedule import BackupSettings, describe_slower
+from capsa.core.schedule import describe_slower
 from capsa.core.snapshots.moments import parse_retention
 from capsa.core.text.quantities import means_minutes
 from capsa.errors import CapsaError, UsageError

@@ -20,6 +20,7 @@ from contextlib import AbstractAsyncContextManager, contextmanager
 from typing import Final
 
 from capsa.advice import advise, join_advice
+from capsa.api.backup.jobs.listing import list_backups
 from capsa.api.home.connection import CommandContext
 from capsa.api.home.create import FROM_DISK_HINT, is_home_of, recovering
 from capsa.api.home.folder import DataDirectory
@@ -29,7 +30,6 @@ from capsa.api.members.revoke import revoke
 from capsa.api.members.roster import ID_SHOWN
 from capsa.api.recovery import find_source
 from capsa.api.results import Backups, RecoveredHome
-from capsa.api.schedule.backups import list_backups
 from capsa.core.keys import OwnerKeys
 from capsa.core.keystore.recovery_phrase import PHRASE_WORDS
 from capsa.core.members.cards import ContactCard, parse_card_or_invite

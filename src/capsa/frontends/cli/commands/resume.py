@@ -32,20 +32,20 @@ from typing import Final
 from msgspec.structs import asdict
 
 from capsa.advice import Advice, advise
-from capsa.api.home.connection import CommandContext
-from capsa.api.keystore.unattended import WAYS, can_open_unattended
-from capsa.api.results import Backup, Backups, Restoration, Resumption
-from capsa.api.schedule.backups import FoundBackup, list_backups
-from capsa.api.schedule.restore_plan import FolderPlan, find_file_outside_backups, plan_all_folders
-from capsa.api.schedule.resume import (
+from capsa.api.backup.jobs.listing import FoundBackup, list_backups
+from capsa.api.backup.jobs.restore_plan import FolderPlan, find_file_outside_backups, plan_all_folders
+from capsa.api.backup.jobs.resume import (
     dismiss_backup,
     find_named_backup,
     refuse_place,
     restore_backup,
     resume_backup,
 )
+from capsa.api.home.connection import CommandContext
+from capsa.api.keystore.unattended import WAYS, can_open_unattended
+from capsa.api.results import Backup, Backups, Restoration, Resumption
 from capsa.api.targets.listing import warn_of_bad_sectors
-from capsa.core.backups import advise_restore, describe_pinned
+from capsa.core.backup.records import advise_restore, describe_pinned
 from capsa.core.text.quantities import count_of, show_size
 from capsa.core.text.times import show_moment
 from capsa.errors import CapsaError, LostConnectionError, RefusedError, UsageError

@@ -29,11 +29,11 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import Final
 
+from capsa.api.backup.jobs.targets import find_left_behind, stop_using_target, use_target
 from capsa.api.backup.targets import sync_targets
 from capsa.api.health.backups import targets_left_behind
 from capsa.api.home.connection import CommandContext
 from capsa.api.keystore.unlock import only_unlocked, unlock_with
-from capsa.api.schedule.targets import find_left_behind, stop_using_target, use_target
 from capsa.api.targets.listing import ask_targets, list_targets, warn_of_bad_sectors
 from capsa.api.targets.tasks import import_target
 from capsa.core.health.space import is_out_of_space

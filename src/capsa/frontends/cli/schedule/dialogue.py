@@ -13,10 +13,10 @@ from pathlib import Path
 from typing import Final
 
 from capsa.advice import Advice, advise
+from capsa.api.backup.jobs.retention import RetentionPreview
 from capsa.api.home.connection import CommandContext
 from capsa.api.home.settings import settings_or_defaults
 from capsa.api.keystore.unattended import NoWayError, can_open_unattended, can_service_open, check_unattended
-from capsa.api.schedule.retention import RetentionPreview
 from capsa.errors import CapsaError
 from capsa.frontends.cli.homes import home_root
 from capsa.frontends.cli.keys.prompts import is_interactive, somebody_is_there

@@ -35,7 +35,7 @@ from capsa.api.home.node_status import (
     ask_unfinished,
 )
 from capsa.api.home.settings import SECRET_SETTINGS, HomeSettings, read_settings
-from capsa.core.schedule import BackupSettings
+from capsa.core.backup.settings import BackupSettings
 from capsa.core.text.charsets import decode_text
 from capsa.errors import CapsaError
 from capsa.frontends.cli.exits import as_capsa_error

@@ -7,6 +7,7 @@ from typing import Final
 
 from msgspec import Struct
 
+from capsa.api.backup.jobs.retention import RetentionPreview
 from capsa.api.backup.overlaps import find_overlaps
 from capsa.api.desktop.backups import (
     BackupOrigin,
@@ -21,7 +22,6 @@ from capsa.api.desktop.local_folders import LocalFolder, look_into, typed_folder
 from capsa.api.desktop.space import LocalCopy, measure_local_copy, switch_local_copy
 from capsa.api.health.acknowledgement import acknowledge
 from capsa.api.health.warnings import Topic
-from capsa.api.schedule.retention import RetentionPreview
 from capsa.frontends.http.operations import Call, Routes
 from capsa.frontends.http.restorations import RestoreJob
 from capsa.frontends.http.routes.recovery import Folder, restorations_of

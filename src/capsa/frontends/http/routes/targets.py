@@ -10,10 +10,10 @@ from typing import Final
 from msgspec import Struct
 
 from capsa.api import AddedTarget, BucketArguments, Target
+from capsa.api.backup.jobs.targets import find_removable
 from capsa.api.desktop.disks import OfferedDisk, offered_disks
 from capsa.api.desktop.local_folders import mounted_disks, typed_folder
 from capsa.api.desktop.space import TargetSpace, measure_targets
-from capsa.api.schedule.targets import find_removable
 from capsa.api.targets.listing import ask_targets, named_target
 from capsa.core.targets.typed_places import looks_remote, missing_prefix, read_typed_place
 from capsa.core.text.quantities import count_of, show_size

@@ -12,6 +12,11 @@ from itertools import count
 from typing import Final
 
 from capsa.advice import Remedy
+from capsa.api.backup.arguments import BackupArguments
+from capsa.api.backup.command import backup
+from capsa.api.backup.jobs.listing import list_backups
+from capsa.api.backup.jobs.resume import dismiss_backup
+from capsa.api.backup.jobs.targets import stop_using_target
 from capsa.api.backup.targets import sync_targets
 from capsa.api.catalog.listing import list_files
 from capsa.api.copies.reconciliation import repair_copies
@@ -21,21 +26,17 @@ from capsa.api.health.acknowledgement import acknowledge
 from capsa.api.home.connection import CommandContext
 from capsa.api.members.lost_catalogs import acknowledge_lost_catalogs
 from capsa.api.restore.run import dismiss_restore
-from capsa.api.schedule.backups import list_backups
-from capsa.api.schedule.folders import BackupArguments, backup
-from capsa.api.schedule.resume import dismiss_backup
-from capsa.api.schedule.targets import stop_using_target
 from capsa.api.snapshots.forget import SnapshotChoice, forget_snapshots
 from capsa.api.snapshots.listing import list_snapshots
 from capsa.api.targets.disks import acknowledge_bad_sectors
 from capsa.api.targets.listing import ask_targets
 from capsa.client.catalog.versions import version_id
+from capsa.core.backup.settings import DAY
 from capsa.core.bucket.objects import short_id
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.drill import Outcome
 from capsa.core.health.diagnosis.findings import Finding
 from capsa.core.health.files import Safety
-from capsa.core.schedule import DAY
 from capsa.errors import CapsaError, NotFoundError
 from capsa.testing.swarm.targets.media import Shelf
 from capsa.testing.swarm.targets.owner import BIN_DAYS, Owner, is_all_verified

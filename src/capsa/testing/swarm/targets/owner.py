@@ -13,6 +13,9 @@ from typing import Final
 
 from blake3 import blake3
 
+from capsa.api.backup.arguments import BackupArguments
+from capsa.api.backup.command import backup
+from capsa.api.backup.jobs.targets import use_target
 from capsa.api.backup.request import BackupSummary
 from capsa.api.backup.targets import sync_targets
 from capsa.api.copies.reconciliation import verify_and_count
@@ -23,8 +26,6 @@ from capsa.api.members.replacement import replace_computer
 from capsa.api.restore.plan import RestoreArguments
 from capsa.api.restore.run import restore_folder
 from capsa.api.results import RecoveredHome
-from capsa.api.schedule.folders import BackupArguments, backup
-from capsa.api.schedule.targets import use_target
 from capsa.api.snapshots.forget import SnapshotChoice, forget_snapshots
 from capsa.api.snapshots.listing import Snapshot, list_snapshots
 from capsa.api.targets.tasks import AddedTarget, TargetUpdate

@@ -12,10 +12,10 @@ from capsa.api.home.connection import CommandContext
 from capsa.api.members.revoke import revoke
 from capsa.api.targets.listing import list_targets
 from capsa.api.targets.tasks import AddedTarget
+from capsa.core.backup.settings import DAY
 from capsa.core.bucket.objects import OBJECTS, parse_name
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.ids import format_id
-from capsa.core.schedule import DAY
 from capsa.core.targets.layout import DESCRIPTOR, STATES
 from capsa.core.targets.sidecars import PARITIES, SHARD_SIZE
 from capsa.stores.bucket.lag import ABSENCE_SECONDS

@@ -11,6 +11,11 @@ from contextlib import AbstractAsyncContextManager, nullcontext, suppress
 
 from msgspec.structs import replace
 
+from capsa.api.backup.arguments import BackupArguments
+from capsa.api.backup.command import backup
+from capsa.api.backup.jobs.listing import list_backups, store_settings
+from capsa.api.backup.jobs.resume import dismiss_backup, restore_backup, resume_backup
+from capsa.api.backup.jobs.status import KeptRecords, read_records, write_records
 from capsa.api.backup.request import BackupRequest, BackupSummary
 from capsa.api.backup.run import run_with_hooks
 from capsa.api.files.get import get_folder
@@ -20,18 +25,16 @@ from capsa.api.home.connection import CommandContext
 from capsa.api.home.settings import SETTINGS_FILE, read_settings
 from capsa.api.restore.run import dismiss_restore
 from capsa.api.results import FailedFile, RemovedFile, StoredFile
-from capsa.api.schedule.backups import list_backups, store_settings
-from capsa.api.schedule.folders import BackupArguments, backup
-from capsa.api.schedule.resume import dismiss_backup, restore_backup, resume_backup
 from capsa.api.schedule.run import keep_folder
-from capsa.api.schedule.status import KeptRecords, read_records, write_records
 from capsa.api.snapshots.forget import SnapshotChoice, forget_snapshots
 from capsa.api.snapshots.listing import Snapshot, list_snapshots
 from capsa.api.snapshots.restores import check_restores
 from capsa.client.scan.jobs import ignore_progress
+from capsa.core.backup.history import Run, history_of
+from capsa.core.backup.settings import BackupSettings
 from capsa.core.files.names import spellings
 from capsa.core.ids import NodeId
-from capsa.core.schedule import BackupSettings, Run, RunOrder, history_of
+from capsa.core.schedule import RunOrder
 from capsa.core.snapshots.rules import KeepRules
 from capsa.errors import CapsaError
 from capsa.testing.swarm.ledger import Put

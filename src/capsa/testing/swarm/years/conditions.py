@@ -12,7 +12,7 @@ from typing import Final
 from msgspec import Struct
 
 from capsa.api.home.adjustments import adjust_node
-from capsa.core.schedule import DAY
+from capsa.core.backup.settings import DAY
 from capsa.node.store.collector import GATHER_SECONDS
 from capsa.testing.swarm.years.book import Book
 from capsa.testing.swarm.years.cast import HEARD_SECONDS, QUICK, Cast, Command

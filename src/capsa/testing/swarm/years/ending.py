@@ -9,6 +9,7 @@ from functools import partial
 from typing import Final
 
 from capsa.advice import Advice
+from capsa.api.backup.jobs.listing import store_settings
 from capsa.api.backup.request import BackupSummary
 from capsa.api.copies.departure import undo_leaving
 from capsa.api.copies.reconciliation import repair_copies
@@ -16,7 +17,6 @@ from capsa.api.copies.verification import CopyReport
 from capsa.api.files.remove import remove
 from capsa.api.health.assessment import Assessment, Health, assess
 from capsa.api.home.connection import CommandContext
-from capsa.api.schedule.backups import store_settings
 from capsa.api.snapshots.forget import SnapshotChoice, forget_snapshots
 from capsa.api.snapshots.listing import list_snapshots
 from capsa.client.catalog.versions import version_id

@@ -11,10 +11,10 @@ from collections.abc import Sequence
 from functools import partial
 
 from capsa.advice import Remedy
+from capsa.api.backup.jobs.targets import stop_using_target
 from capsa.api.health.acknowledgement import acknowledge
 from capsa.api.health.warnings import Topic
 from capsa.api.home.connection import CommandContext
-from capsa.api.schedule.targets import stop_using_target
 from capsa.api.snapshots.listing import list_snapshots
 from capsa.core.ids import format_id
 from capsa.testing.swarm.violations import Invariant

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from capsa.api.backup.changes import FolderChanges, worst_copies
 from capsa.api.backup.request import BackupRequest, BackupSummary
+from capsa.api.backup.stages.changes import FolderChanges, worst_copies
 from capsa.api.copies.local_copy import drop_local_copy, wants_local_copy
 from capsa.api.files.put import make_put_options, put_sources
 from capsa.api.files.put_run import BeforeRemoval, PlannedFile, PutResult, StoredDetails

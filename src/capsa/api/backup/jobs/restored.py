@@ -15,7 +15,7 @@ import msgspec
 from msgspec import Struct
 
 from capsa.api.snapshots.notes import StateFiles
-from capsa.core.backups import SettingsRecord, mark_of
+from capsa.core.backup.records import SettingsRecord, mark_of
 
 _PREFIX: Final = "restored-"
 

@@ -19,8 +19,8 @@ from capsa.api.snapshots.late import find_late_backups
 from capsa.api.snapshots.listing import Snapshot, find_recorded_snapshots
 from capsa.client.copies.replication import cached_summary
 from capsa.client.listings.snapshots import StoredSnapshot
+from capsa.core.backup.settings import BackupSettings
 from capsa.core.health.files import SETTINGS_ENTRIES_MAX
-from capsa.core.schedule import BackupSettings
 from capsa.core.snapshots.rules import KeepRules
 from capsa.core.text.quantities import count_of
 from capsa.errors import CapsaError

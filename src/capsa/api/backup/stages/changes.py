@@ -8,8 +8,8 @@ from typing import Final
 
 from msgspec import Struct
 
-from capsa.api.backup.rereads import Rereads
-from capsa.api.backup.scan_cache import CachedScan, ScanCache
+from capsa.api.backup.stages.rereads import Rereads
+from capsa.api.backup.stages.scan_cache import CachedScan, ScanCache
 from capsa.api.files.sources import PutSources, is_folder
 from capsa.api.home.connection import CommandContext
 from capsa.api.home.node_status import ask_status
@@ -21,10 +21,10 @@ from capsa.client.encode.local_copy_dropper import can_drop_local_copy
 from capsa.client.files.blocks import unless_unreadable
 from capsa.client.scan.jobs import Job, Stored
 from capsa.client.scan.scanner import CHANGES_MAX, Scan
+from capsa.core.backup.settings import BackupSettings
 from capsa.core.control.commands import Greet, Greeted
 from capsa.core.copies.redundancy import Redundancy
 from capsa.core.files.names import SEPARATOR
-from capsa.core.schedule import BackupSettings
 from capsa.runtime import Lane
 
 _QUIET_WAITS_MAX: Final = 3

@@ -20,8 +20,8 @@ from capsa.api.snapshots.notes import StateFiles
 from capsa.client.changes.additions import FolderState
 from capsa.client.scan.mounts import Mounts
 from capsa.client.scan.scanner import Rows
+from capsa.core.backup.settings import BackupSettings
 from capsa.core.keys import Label, derive
-from capsa.core.schedule import BackupSettings
 from capsa.runtime import Lane
 
 VALID_SECONDS: Final = 7 * 86400

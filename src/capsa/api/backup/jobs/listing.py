@@ -13,14 +13,8 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from capsa.advice import Advice, at_terminal
-from capsa.api.home.connection import CommandContext
-from capsa.api.home.folder import DataDirectory
-from capsa.api.home.node_status import ask_peers
-from capsa.api.home.places import doubt_about, local
-from capsa.api.home.settings import read_settings, settings_or_defaults
-from capsa.api.results import Backup, Backups, moment_if
-from capsa.api.schedule.restored import find_restored, has_content
-from capsa.api.schedule.status import (
+from capsa.api.backup.jobs.restored import find_restored, has_content
+from capsa.api.backup.jobs.status import (
     KnownBackups,
     known_backups,
     note_backups,
@@ -28,6 +22,12 @@ from capsa.api.schedule.status import (
     read_records,
     settings_record,
 )
+from capsa.api.home.connection import CommandContext
+from capsa.api.home.folder import DataDirectory
+from capsa.api.home.node_status import ask_peers
+from capsa.api.home.places import doubt_about, local
+from capsa.api.home.settings import read_settings, settings_or_defaults
+from capsa.api.results import Backup, Backups, moment_if
 from capsa.api.snapshots.file_warnings import note_warnings_elsewhere
 from capsa.api.snapshots.late import find_late_backups
 from capsa.api.snapshots.listing import backed_up_by, find_snapshots
@@ -41,7 +41,7 @@ from capsa.client.snapshots.settings import (
     read_settings_records,
     write_settings_record,
 )
-from capsa.core.backups import (
+from capsa.core.backup.records import (
     SETTLED_MAX,
     VERSION,
     FolderRecord,

@@ -12,11 +12,11 @@ from typing import Any, Final, TypeVar
 from msgspec.structs import asdict
 
 from capsa.client.files.disk_paths import part_of
-from capsa.core.backups import FolderRecord
+from capsa.core.backup.records import FolderRecord
+from capsa.core.backup.settings import DAY, EVERY_SECONDS, FOLDERS_MAX, LOCAL_COPY, BackupSettings, is_tag
 from capsa.core.claims import COPIES_MAX
 from capsa.core.files.mirror import parse_mirror_limit
 from capsa.core.files.names import typed_new_path
-from capsa.core.schedule import DAY, EVERY_SECONDS, FOLDERS_MAX, LOCAL_COPY, BackupSettings, is_tag
 from capsa.core.snapshots.moments import parse_time_of_day
 from capsa.core.snapshots.rules import KEEP_ALL, KeepRules, parse_keep_count, parse_keep_within
 from capsa.core.text.quantities import parse_duration, parse_size, show_seconds

@@ -18,7 +18,7 @@ from capsa.api.snapshots.notes import StateFiles
 from capsa.client.files.disk_paths import name_of, status_of
 from capsa.client.scan.mounts import Mounts
 from capsa.client.scan.scanner import Scan
-from capsa.core.schedule import DAY, BackupSettings
+from capsa.core.backup.settings import DAY, BackupSettings
 from capsa.platform.machine.mounts import lacks_change_time
 
 _INTERVAL_SECONDS: Final = 7 * DAY - 3600

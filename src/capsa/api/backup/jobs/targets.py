@@ -8,12 +8,12 @@ from contextlib import aclosing, suppress
 from pathlib import Path
 
 from capsa.advice import advise
+from capsa.api.backup.jobs.listing import list_backups
+from capsa.api.backup.jobs.status import known_backups
 from capsa.api.backup.targets import store_targets
 from capsa.api.home.connection import CommandContext
 from capsa.api.home.target_places import SystemPlaces
 from capsa.api.results import OtherTarget
-from capsa.api.schedule.backups import list_backups
-from capsa.api.schedule.status import known_backups
 from capsa.api.targets.addresses import BucketArguments, is_on_same_disk, parse_address
 from capsa.api.targets.listing import Target, ask_targets, find_target, named_target
 from capsa.api.targets.tasks import AddedTarget, add_target, advise_on_empty_server, remove_target

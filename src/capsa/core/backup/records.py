@@ -14,12 +14,13 @@ from msgspec import Meta
 from msgspec.structs import astuple, replace
 
 from capsa.advice import Advice, advise, at_terminal
+from capsa.core.backup.history import FolderHistory
+from capsa.core.backup.settings import DAY, EVERY_SECONDS, FOLDERS_MAX, BackupSettings
 from capsa.core.catalog.entries import Count, Device
 from capsa.core.encoding import decode, encode, without_added
 from capsa.core.files.names import is_sound
 from capsa.core.files.pages import INLINE_SIZE_MAX
 from capsa.core.ids import Buffer
-from capsa.core.schedule import DAY, EVERY_SECONDS, FOLDERS_MAX, BackupSettings, FolderHistory
 from capsa.core.text.quantities import count_of
 from capsa.errors import FormatError
 

@@ -6,13 +6,13 @@ from pathlib import Path
 
 from msgspec import Struct
 
+from capsa.api.backup.jobs.listing import FoundBackup, advise_naming_place, find_backups
+from capsa.api.backup.jobs.resume import refuse_place
 from capsa.api.home.connection import CommandContext
 from capsa.api.home.node_status import ask_peers
 from capsa.api.home.places import without_links
-from capsa.api.schedule.backups import FoundBackup, advise_naming_place, find_backups
-from capsa.api.schedule.resume import refuse_place
 from capsa.api.snapshots.listing import backed_up_by, find_backed_up, find_snapshots
-from capsa.core.backups import Candidate, choose_for_restore
+from capsa.core.backup.records import Candidate, choose_for_restore
 from capsa.core.files.names import folders_of
 from capsa.errors import RefusedError
 

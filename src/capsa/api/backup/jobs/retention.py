@@ -9,7 +9,7 @@ from msgspec import Struct
 from capsa.api.home.connection import CommandContext
 from capsa.api.snapshots.forget import predict_forgotten
 from capsa.api.snapshots.listing import find_snapshots
-from capsa.core.schedule import BackupSettings
+from capsa.core.backup.settings import BackupSettings
 from capsa.core.snapshots.rules import describe_rules
 from capsa.core.snapshots.runs import RunRecord
 from capsa.core.snapshots.selector import ID_SHOWN

@@ -25,10 +25,12 @@ from msgspec.structs import astuple
 
 from capsa.api.home.places import portable
 from capsa.api.results import Backup, KeptFolder, OtherTarget, WatchedFolder, moment_if
-from capsa.core.backups import VERSION, AlertUrls, FolderRecord, SettingsRecord
+from capsa.core.backup.history import FolderHistory, history_of
+from capsa.core.backup.records import VERSION, AlertUrls, FolderRecord, SettingsRecord
+from capsa.core.backup.settings import BackupSettings
 from capsa.core.health.alarms import Problem, Trouble
 from capsa.core.ids import NodeId
-from capsa.core.schedule import BackupSettings, FolderHistory, history_of, next_time
+from capsa.core.schedule import next_time
 from capsa.core.snapshots.rules import KeepRules
 from capsa.errors import CapsaError, from_os_error
 from capsa.platform.durable_files import write_at

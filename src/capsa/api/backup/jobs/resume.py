@@ -16,12 +16,22 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from capsa.advice import Advice, Hint, advise, at_terminal
+from capsa.api.backup.jobs.listing import (
+    RESUME_LOCK,
+    FoundBackup,
+    advise_naming_place,
+    find_backups,
+    list_backups,
+    store_settings,
+)
+from capsa.api.backup.jobs.restored import note_restored
+from capsa.api.backup.jobs.status import kept_histories, read_records, write_records
 from capsa.api.backup.overlaps import find_overlaps
 from capsa.api.backup.targets import store_targets
 from capsa.api.files.get import get_folder
+from capsa.api.home.backup_settings import forget_table
 from capsa.api.home.connection import CommandContext
 from capsa.api.home.places import doubt_about, local, without_links
-from capsa.api.home.schedule_settings import forget_table
 from capsa.api.home.settings import add_folder
 from capsa.api.keystore.unattended import can_open_unattended
 from capsa.api.restore.choice import (
@@ -44,16 +54,6 @@ from capsa.api.restore.choice import (
 from capsa.api.restore.tally import UNREADABLE
 from capsa.api.restore.visits import Choice, HolderVisits, OnPrefetch, OnWait, ignore_prefetch, ignore_waiting
 from capsa.api.results import Backup, FailedFile, Restoration, Resumption, moment_if
-from capsa.api.schedule.backups import (
-    RESUME_LOCK,
-    FoundBackup,
-    advise_naming_place,
-    find_backups,
-    list_backups,
-    store_settings,
-)
-from capsa.api.schedule.restored import note_restored
-from capsa.api.schedule.status import kept_histories, read_records, write_records
 from capsa.api.snapshots.count import count_needed
 from capsa.api.snapshots.create import make_snapshot
 from capsa.api.snapshots.late import note_continued_from
@@ -75,7 +75,7 @@ from capsa.client.gets.order import Order, selected
 from capsa.client.gets.target_tree import is_missing_itself
 from capsa.client.listings.snapshots import StoredSnapshot, open_snapshot
 from capsa.client.scan.exclude_files import MISSING_HINT
-from capsa.core.backups import describe_pinned, describe_schedule, mark_of, restored_mark_of
+from capsa.core.backup.records import describe_pinned, describe_schedule, mark_of, restored_mark_of
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.catalog.gaps import Gap, incomplete
 from capsa.core.catalog.notes import read_attributes

@@ -1,0 +1,208 @@
+"""The arguments of `Client.backup` and `capsa backup`: check them, and turn them into `BackupSettings`."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Mapping, Sequence
+from datetime import datetime
+from itertools import filterfalse
+from pathlib import Path
+from typing import Any, Final, Literal, TypedDict
+
+from msgspec.structs import replace
+
+from capsa.advice import at_terminal
+from capsa.api.backup.sources import check_not_excluded
+from capsa.api.files.put import make_put_options
+from capsa.api.home.places import abbreviated, local, without_links
+from capsa.client.scan.exclude_files import ExcludeFiles, is_transient
+from capsa.client.scan.exclusions import Exclusions, matches_source
+from capsa.core.backup.settings import DAY, LOCAL_COPY, BackupSettings, is_tag, parse_every
+from capsa.core.files.mirror import ALL_MAY_GO
+from capsa.core.snapshots.moments import parse_instant, parse_time_of_day
+from capsa.core.snapshots.rules import USUAL_RULES, KeepRules, default_rules
+from capsa.core.text.quantities import parse_duration, parse_size
+from capsa.errors import UsageError
+from capsa.platform.pipes import STDIN_PATH
+from capsa.platform.processes import check_command
+
+_AS_GIVEN: Final = (
+    *("copies", "retain", "one_file_system", "caches", "download_cloud_files"),
+    *("local_copy", "before", "after", "stdin_from"),
+)
+EXCLUSIONS: Final = ("exclude", "exclude_file", "exclude_if_present")
+_CONFLICTS: Final = {
+    "stdin_from": (*EXCLUSIONS, "exclude_larger_than", "watch", "dry_run"),
+    "time": ("daily", "every", "watch", "retain", "local_copy", "before", "after", "adopt", "dry_run"),
+}
+"""The options that cannot be given beside another one."""
+
+
+class BackupArguments(TypedDict, total=False):
+    """How a folder is backed up. What is left out is as in its schedule, if it has one."""
+
+    exclude: Sequence[str]
+    """Patterns as `.gitignore` has them. These and the next two add to a schedule's, unless a schedule is given."""
+    exclude_file: Sequence[str | os.PathLike[str]]
+    """Files with patterns as restic has them."""
+    exclude_if_present: Sequence[str]
+    """Of a folder that has a file of this name, store only that file; with `NAME:TEXT`, it must begin with the text."""
+    exclude_larger_than: int | str
+    """Leave out larger files: bytes, or a size such as `2GB`."""
+    reread: bool
+    """Read all files, also those whose size and times are unchanged."""
+    verbose: bool
+    """Name the new, changed and gone files in the summary's `changes`."""
+    stdin_from: str
+    """Back up the output of this shell command, as a file with the name that is given in place of a folder."""
+    time: str | datetime
+    """Import the folder as it is as a snapshot of this earlier time. No current file changes."""
+    copies: int
+    retain: str
+    """For how long nothing of it can be removed, such as `30d`."""
+    one_file_system: bool
+    caches: bool
+    """Also store folders that have a `CACHEDIR.TAG`."""
+    download_cloud_files: bool
+    """Download and store the files that are only in the cloud, such as those of OneDrive or iCloud."""
+    local_copy: Literal["auto", "yes", "no"]
+    """Whether this computer's store keeps a copy; by default unless that takes over half of the free space."""
+    before: str
+    after: str
+    """Commands for the shell; the second also runs if the first, or the backup, failed."""
+    keep: KeepRules
+    """Which snapshots of the folder to keep."""
+    daily: str
+    """Have the node back it up each day at this time, such as `03:00`."""
+    every: str
+    """Have the node back it up this often, such as `12h`."""
+    watch: bool
+    """Have the node back it up after every change."""
+    acknowledge: bool
+    """Allow an empty folder, a mass change, or a disk that is no longer mounted inside the folder."""
+    meant: bool
+    """The name of `acknowledge` in earlier releases."""
+    adopt: bool
+    """It takes the place of the folder that has its key."""
+    dry_run: bool
+    to: str | os.PathLike[str]
+    """A target that must get the backup: its name, or a place as for `add_target`. A new one is remembered."""
+    endpoint: str
+    region: str
+    credentials: str | os.PathLike[str]
+    """These three are for a target in a bucket, as in `BucketArguments`."""
+
+
+def check_conflicts(options: BackupArguments) -> None:
+    if (command := options.get("stdin_from")) is not None and not command.strip():
+        raise UsageError(
+            "The command of --stdin-from is empty.", "If it comes from a variable, check that this is set."
+        )
+    if "time" in options and options.get("keep"):
+        raise UsageError(
+            "--time cannot be combined with keep rules, because an import forgets no snapshots.",
+            at_terminal("Import without the rules, and give them to `capsa forget --prefix FOLDER` afterwards."),
+        )
+    for name, others in _CONFLICTS.items():
+        for other in filter(options.get, others if name in options else ()):
+            raise UsageError(f"--{name} cannot be combined with --{other}.".replace("_", "-"), "Leave out one of them.")
+
+
+def parse_past_time(time: str | datetime, now: float) -> int:
+    """Return the Unix time at which a given day, minute or second begins; `UsageError` unless it has passed."""
+    try:
+        seconds = time.timestamp() if isinstance(time, datetime) else parse_instant(time, now)
+    except (ValueError, OverflowError, OSError):  # the system cannot convert a local time that is so far away
+        seconds = -1
+    if not 0 <= seconds <= now:
+        raise UsageError(f"--time {time} is not between 1970 and now.", "Give the time of the state that you import.")
+    return int(seconds)
+
+
+def default_settings(path: Path, key: str) -> BackupSettings:
+    """Return the settings of a folder that is backed up for the first time."""
+    return BackupSettings(str(path), key, named=True, mirror=ALL_MAY_GO, caches=False, local_copy="auto")
+
+
+def apply_arguments(
+    kept: BackupSettings | None, path: Path, key: str, options: BackupArguments, now: float, *, is_scheduled: bool
+) -> BackupSettings:
+    """Return the settings of a folder with those that were given; `UsageError` if one cannot be used."""
+    given: dict[str, Any] = {name: value for name, value in options.items() if name in _AS_GIVEN}
+    rule = kept or default_settings(path, key)
+    given = {"stdin_from": rule.stdin_from if rule.folder == str(path) else ""} | given
+    for name, values in _exclusions(path, options).items():
+        given[name] = (*(one for one in getattr(rule, name) if not is_scheduled and one not in values), *values)
+    if "exclude_larger_than" in options:
+        given["exclude_larger_than"] = parse_size(size) if (size := str(options["exclude_larger_than"])) else None
+    rule = replace(rule, folder=str(path), forget=options.get("keep") or rule.forget, **given)
+    make_put_options(now, {"retain": rule.retain or None, "copies": rule.copies or 0})
+    for command in (rule.before, rule.after, rule.stdin_from):
+        check_command(command)
+    if rule.local_copy not in LOCAL_COPY:
+        raise UsageError(f"{rule.local_copy!r} does not say whether to keep a local copy.", "Give auto, yes or no.")
+    if not is_scheduled:
+        return rule
+    if "daily" in options and "every" in options:
+        raise UsageError("--daily and --every cannot be combined.", "Leave out one of them.")
+    if options.get("watch") and (rule.stdin_from or path.is_file()):
+        raise UsageError("--watch is for folders.", at_terminal("Give --every for a single file."))
+    _check_exclusions(rule)
+    if rule.retain:
+        parse_duration(rule.retain)  # a day would pass
+    at = parse_time_of_day(options["daily"]) if "daily" in options else None
+    every = parse_every(options["every"]) if "every" in options else DAY
+    has_default_rules = not options.get("keep") and (kept is None or kept.forget == USUAL_RULES)
+    forget = default_rules(every) if has_default_rules else rule.forget
+    return replace(rule, at=at, every=every, watch=options.get("watch", False), forget=forget, stopped=False)
+
+
+def _exclusions(path: Path, options: Mapping[str, Any]) -> dict[str, list[str]]:
+    """Return the given exclusions so that they mean the same to the node, which runs in another folder."""
+    found = {name: _as_list(value) for name, value in options.items() if name in EXCLUSIONS}
+    if "exclude" in found:
+        found["exclude"] = _anchored(found["exclude"], path.parent if os.path.isfile(path) else path)  # noqa: PTH113
+    if "exclude_file" in found:
+        found["exclude_file"] = [*map(_exclude_file_path, found["exclude_file"])]
+    for tag in filterfalse(is_tag, found.get("exclude_if_present", ())):
+        raise UsageError(f"--exclude-if-present {tag!r} is not a file within a folder.", "Write it like .nobackup.")
+    return found
+
+
+def _exclude_file_path(typed: str) -> str:
+    """Return the path of an exclude file, independent of the working directory. `-` means stdin, unless it exists."""
+    if typed != "-" or os.path.lexists(typed):
+        return abbreviated(str(local(typed)))
+    if STDIN_PATH is None:
+        raise UsageError("An exclude file cannot be read from stdin on Windows.", "Save the patterns in a file.")
+    return STDIN_PATH
+
+
+def _as_list(value: str | os.PathLike[str] | Sequence[str | os.PathLike[str]]) -> list[str]:
+    """Return the values of an option that can be repeated, without empty ones."""
+    return [os.fsdecode(one) for one in ([value] if isinstance(value, str | os.PathLike) else value) if one]
+
+
+def _anchored(patterns: Sequence[str], folder: Path) -> list[str]:
+    """Return patterns in which paths begin at a folder, instead of at the working directory."""
+    spellings = (folder, without_links(folder.parent) / folder.name)  # the working directory is known without links
+    typed = next((os.path.relpath(one) for one in spellings if one.is_relative_to(Path.cwd())), str(folder))
+    return Exclusions(patterns, [typed]).resolved_patterns(typed)
+
+
+def warn_if_source_is_excluded(path: Path, options: BackupArguments) -> list[str]:
+    """Return a warning if `exclude` matches the source folder itself, as when the shell has expanded `*` to it."""
+    patterns = [one for one in _as_list(options.get("exclude", ())) if one.strip("/*")]
+    if patterns and matches_source(_anchored(patterns, path.parent), path):
+        return [f"--exclude matches {path} itself, which is backed up all the same because it was named."]
+    return []
+
+
+def _check_exclusions(rule: BackupSettings) -> None:
+    """Raise `CapsaError` if the exclusions of a new schedule would keep it from running."""
+    paths = [str(local(one)) for one in rule.exclude_file]
+    for path in filter(is_transient, paths):
+        raise UsageError(f"The exclude file {path} is not a regular file.", "A schedule reads it again for each run.")
+    if not rule.before:  # that command may create the files
+        check_not_excluded(rule)
+        ExcludeFiles().patterns_for(paths, rule.folder, lambda warning: None, for_node=True)

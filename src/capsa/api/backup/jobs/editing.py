@@ -1,0 +1,112 @@
+"""Find, add, change, stop and continue this computer's backup jobs in `capsa.toml`."""
+
+from __future__ import annotations
+
+import os
+from contextlib import suppress
+from pathlib import Path
+from typing import Literal
+
+from capsa.advice import at_terminal
+from capsa.api.backup.jobs.listing import RESUME_LOCK, store_settings
+from capsa.api.backup.jobs.resume import dismiss_backup, resume_backup
+from capsa.api.copies.local_copy import note_choice
+from capsa.api.files.sources import is_folder
+from capsa.api.home.backup_settings import TABLE_NAMES, folder_table
+from capsa.api.home.connection import CommandContext
+from capsa.api.home.places import abbreviated, entered, find_place, without_links
+from capsa.api.home.settings import add_folder, change_folder, read_settings
+from capsa.api.keystore.unattended import check_unattended
+from capsa.api.results import Resumption
+from capsa.api.snapshots.notes import named_lock
+from capsa.client.files.disk_paths import own_part
+from capsa.core.backup.records import FolderRecord, describe_schedule
+from capsa.core.backup.settings import BackupSettings
+from capsa.core.files.names import typed_new_path
+from capsa.core.snapshots.rules import KeepRules
+from capsa.errors import CapsaError, NotFoundError, RefusedError, UsageError
+
+
+def read_schedules(root: Path) -> tuple[BackupSettings, ...]:
+    """Return the folders that have a schedule on this computer, also those that are stopped."""
+    return read_settings(root).keep or ()
+
+
+async def stop_backup(connection: CommandContext, folder: str | os.PathLike[str]) -> str:
+    """Stop the schedule of a folder, given by its path or key; return its key. Its snapshots stay."""
+    _, key, kept = find_job(connection.home.root, os.fspath(folder), None)
+    if kept is None:
+        raise NotFoundError(
+            f"{folder} has no schedule on this computer.", at_terminal("`capsa backup --list` shows them.")
+        )
+    await change_job(connection, key, {"stopped": True})
+    return key
+
+
+async def continue_backup(connection: CommandContext, folder: str | os.PathLike[str]) -> Resumption:
+    """Have the node back up a folder again that was stopped here, or that is paused as for `resume_backup`."""
+    path, key, kept = find_job(connection.home.root, os.fspath(folder), None)
+    if kept is None:
+        return await resume_backup(connection, key, path if is_folder(os.fspath(folder)) else None)
+    await check_unattended(connection)
+    await change_job(connection, key, {"stopped": None})
+    return Resumption(key, kept.folder, describe_schedule(FolderRecord.of(kept)), ())
+
+
+async def schedule_local_copy(connection: CommandContext, key: str, choice: Literal["auto", "yes", "no"]) -> None:
+    """Set `local_copy` in the schedule of a key, and leave its other settings as they are."""
+    await change_job(connection, key, {"local_copy": choice})
+
+
+async def choose_local_copy(connection: CommandContext, key: str, choice: Literal["auto", "yes", "no"]) -> None:
+    """Have all later backups of a key follow the owner's choice of a local copy, whether scheduled or not."""
+    note_choice(connection.home.root, key, choice)
+    # A schedule with `auto` follows the note.
+    if any(
+        rule.key == key and rule.local_copy not in (choice, "auto") for rule in read_schedules(connection.home.root)
+    ):
+        await schedule_local_copy(connection, key, choice)
+
+
+def find_job(root: Path, text: str, key: str | None) -> tuple[Path, str, BackupSettings | None]:
+    """Return the folder that a path, or the key of a kept one, means; its key; and the schedule of that key."""
+    if not text:  # to the file system it would be the folder that we are in
+        raise UsageError("A path is empty.", "Write . for the current folder.")
+    rules, path = read_schedules(root), entered(text)
+    named = next((rule for rule in rules if rule.key == text.rstrip("/")), None)
+    path = Path(named.folder) if named and not os.path.lexists(path) else path
+    key = None if key is None else typed_new_path(key, folder=True)
+    for rule in rules:
+        if key in (None, rule.key) and without_links(Path(rule.folder)) == without_links(path):
+            return Path(rule.folder), rule.key, rule
+    noted = find_place(root, path)
+    key = key or (noted[1] if noted and noted[0] == path else own_part(path))
+    if not key:
+        raise UsageError(f"{path} has no name to be stored under.", at_terminal("Give it one with --as."))
+    return path, key, next((rule for rule in rules if rule.key == key), None)
+
+
+async def save_schedule(connection: CommandContext, rule: BackupSettings, *, is_new: bool) -> None:
+    """Have the node back up a folder by these settings; `NoWayError` if it would find the keys locked."""
+    await check_unattended(connection)
+    record = FolderRecord.of(rule, abbreviated(rule.folder))
+    more = {"before": rule.before, "after": rule.after, "stdin_from": rule.stdin_from, "movable": True}
+    if not is_new:
+        await change_job(connection, rule.key, dict.fromkeys(TABLE_NAMES) | folder_table(record, more))
+        return
+    async with named_lock(connection.home.root, RESUME_LOCK):
+        add_folder(connection.home.root, record, KeepRules(), more)
+        with suppress(NotFoundError, RefusedError):  # it takes the place of one that is paused
+            await dismiss_backup(connection, rule.key)
+    await _try_to_store_settings(connection)
+
+
+async def change_job(connection: CommandContext, key: str, changes: dict[str, object]) -> None:
+    async with named_lock(connection.home.root, RESUME_LOCK):
+        change_folder(connection.home.root, key, changes)
+    await _try_to_store_settings(connection)
+
+
+async def _try_to_store_settings(connection: CommandContext) -> None:
+    with suppress(CapsaError):  # the node tries again
+        await store_settings(connection)

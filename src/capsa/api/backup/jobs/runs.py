@@ -1,0 +1,66 @@
+"""What the manual and the scheduled runs of a job share: the check before the first run, and the record of a run."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from capsa.advice import advise
+from capsa.api.backup.jobs.listing import RESUME_LOCK, list_backups
+from capsa.api.backup.jobs.status import as_note
+from capsa.api.backup.request import BackupSummary
+from capsa.api.home.connection import CommandContext
+from capsa.api.snapshots.notes import named_lock
+from capsa.core.backup.history import Run
+from capsa.core.backup.settings import BackupSettings
+from capsa.core.catalog.branches import writer_of
+from capsa.core.files.names import SEPARATOR
+from capsa.errors import (
+    RefusedError,
+    UsageError,
+)
+
+_PATHS_LOOKED_AT: Final = 100
+
+
+def run_of(done: BackupSummary) -> Run:
+    """Return what the node remembers of a backup."""
+    return Run(
+        done.files,
+        done.failed,
+        failure=as_note(done.failure),
+        snapshot=done.snapshot is not None,
+        changed=done.snapshot is None and done.stored > 0,
+        kept_back=as_note(done.left_undone),
+        size=done.size,
+        new_bytes=done.sent,
+        lacks_targets=done.has_enough_targets is False,
+    )
+
+
+async def check_first_run(connection: CommandContext, rule: BackupSettings) -> None:
+    """Raise if a folder would replace a paused backup, or mix with another computer's."""
+    async with named_lock(connection.home.root, RESUME_LOCK):
+        backups = await list_backups(connection)
+    if any((one.key, one.state) == (rule.key, "paused") for one in backups.folders):  # its table was written by hand
+        raise RefusedError(
+            f"The backup of {rule.key} is paused.",
+            advise("Run `capsa resume {key}`.", web="Choose Restore my folders.", key=rule.key),
+        )
+    if not rule.named:
+        await _check_own(connection, rule.key)
+
+
+async def _check_own(connection: CommandContext, key: str) -> None:
+    """Raise if another device of the owner has files there: the two would add versions in turn, without end."""
+    contents, looked_at, home = await connection.contents(), 0, connection.home
+    own = (await connection.roster()).predecessors(home.node) | {home.node}
+    async for view in contents.scan(key + SEPARATOR):
+        if writer_of(view.versions[0], view.removals) not in own:
+            raise UsageError(
+                f"{key}/ has files of another device of yours.",
+                "Give this folder its own name ('key' in capsa.toml), or continue the other device's backup with key "
+                f'= "{key}".',
+            )
+        looked_at += 1
+        if looked_at == _PATHS_LOOKED_AT:
+            return

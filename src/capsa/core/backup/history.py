@@ -1,0 +1,147 @@
+"""The results of the runs of a scheduled backup, and the sentences that report a failed or missed run."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from datetime import UTC, datetime, tzinfo
+from typing import Final, Literal
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from capsa.advice import Advice
+from capsa.core.backup.settings import BackupSettings
+from capsa.core.text.quantities import count_of
+from capsa.core.text.times import show_moment, tell_since
+
+PAST_RUNS_MAX: Final = 48
+"""How many runs of a folder are remembered: two days of an hourly backup, or seven weeks of a daily one."""
+_REASON_LENGTH_MAX: Final = 200
+
+
+class PastRun(Struct, frozen=True, omit_defaults=True):
+    """One run in the history of a scheduled backup."""
+
+    began: float
+    """When the run began, in Unix seconds."""
+    outcome: Literal["stored", "uncopied", "incomplete", "failed"]
+    """An `uncopied` run stored all files, but reached too few targets. An `incomplete` one left out files or steps."""
+    new_bytes: int = 0
+    """The data that the run added, after deduplication."""
+    reason: str = ""
+    """Why the run failed or was incomplete; a long text is cut off."""
+
+
+class FolderHistory(Struct, frozen=True):
+    """What became of a folder: `kept` is when the last run began that stored it, 0 if none did (Unix seconds).
+
+    It had so many `files` then, and so many more `failed`, the first of them by this `failure`. `problem` says why the
+    last run stored nothing; `locked`: because the owner's keys were. `since` is when its node first heard of it.
+
+    The last `snapshot` was made by the run that began then, and something may have `changed` since. `kept_back` says
+    why there was none, or why what is gone at home is still in the current view.
+    """
+
+    since: float = 0.0
+    kept: float = 0.0
+    files: int = 0
+    failed: int = 0
+    problem: str = ""
+    locked: bool = False
+    failure: str = ""
+    folder: str = ""
+    snapshot: float = 0.0
+    changed: bool = False
+    kept_back: str = ""
+    inherited: float = 0.0
+    """Until the first run: when a replaced computer made the backup that the folder was restored from; otherwise 0."""
+    size: int | None = None
+    """The bytes of the `files`; None until a run has counted them."""
+    runs: tuple[PastRun, ...] = ()
+    """The last `PAST_RUNS_MAX` runs, in the order in which they were made."""
+    advice: Advice = Advice()
+    """What to do about the `problem`."""
+
+    @property
+    def last_backup(self) -> float:
+        """When the folder was last backed up, by this computer or by the one that it replaces; 0 if never."""
+        return self.kept or self.inherited
+
+
+def history_of(rule: BackupSettings, histories: Mapping[str, FolderHistory], now: float) -> FolderHistory:
+    """Return what became of a folder; nothing yet if its key was that of another folder before."""
+    known = histories.get(rule.key)
+    return known if known and known.folder == rule.folder else FolderHistory(now, folder=rule.folder)
+
+
+def describe_gap(rule: BackupSettings, history: FolderHistory, now: float, zone: tzinfo | None = None) -> str:
+    """Say since when an overdue folder has not been stored, and why: `Photos not backed up since Tuesday: …`."""
+    if not history.last_backup:
+        unread = "the backup is still running, or the node has not run since the folder was added"
+        return f"{rule.key} was never backed up: {history.problem or unread}"
+    why = history.problem or "the node was not running, or the backup is still running"
+    day, today = (datetime.fromtimestamp(time, UTC).astimezone(zone) for time in (history.last_backup, now))
+    since = tell_since(today, day) if history.last_backup <= now else show_moment(history.last_backup, zone)
+    return f"{rule.key} not backed up since {since}: {why}"
+
+
+def describe_failures(rule: BackupSettings, history: FolderHistory) -> str:
+    """Say how many files of a folder the last run could not store, and why the first; or what else it left undone."""
+    if not history.failed:
+        return f"{rule.key}: {history.kept_back}" if history.kept_back else ""
+    return f"{count_of(history.failed, 'file')} of {rule.key} not backed up: {history.failure}"
+
+
+class Run(Struct, frozen=True):
+    """One look at a folder: as in `FolderHistory`.
+
+    `snapshot` is whether one was made; `changed` is what is so since.
+    """
+
+    files: int = 0
+    failed: int = 0
+    problem: str = ""
+    locked: bool = False
+    failure: str = ""
+    snapshot: bool = False
+    changed: bool = False
+    kept_back: str = ""
+    waited_s: float = 0.0
+    """How long it waited for copies. That is no work, so it does not lengthen the pause before the next run."""
+    size: int | None = None
+    """The bytes of the folder's files; None if the run did not count them."""
+    new_bytes: int = 0
+    """The bytes that the run added, after deduplication."""
+    lacks_targets: bool = False
+    """Whether targets take the place of members, and too few of them got this backup."""
+    advice: Advice = Advice()
+    """What to do about the `problem`."""
+
+    def after(self, history: FolderHistory, began: float) -> FolderHistory:
+        """Return the history with this run, which `began` at that time."""
+        runs = (*history.runs, self._as_past_run(began))[-PAST_RUNS_MAX:]
+        if self.problem:
+            return replace(history, problem=self.problem, locked=self.locked, advice=self.advice, runs=runs)
+        return FolderHistory(
+            history.since,
+            began,
+            self.files,
+            self.failed,
+            failure=self.failure,
+            folder=history.folder,
+            snapshot=began if self.snapshot else history.snapshot,
+            changed=self.changed,
+            kept_back=self.kept_back,
+            size=self.size,
+            runs=runs,
+        )
+
+    def _as_past_run(self, began: float) -> PastRun:
+        reason = "Your keys were locked" if self.locked else self.problem or self.failure or self.kept_back
+        if len(reason) > _REASON_LENGTH_MAX:
+            reason = f"{reason[: _REASON_LENGTH_MAX - 1]}…"
+        if self.problem:
+            return PastRun(began, "failed", reason=reason)
+        if self.failed or self.kept_back:
+            return PastRun(began, "incomplete", self.new_bytes, reason)
+        return PastRun(began, "uncopied" if self.lacks_targets else "stored", self.new_bytes)
