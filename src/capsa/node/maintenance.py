@@ -45,9 +45,7 @@ class _Maintained(Struct, frozen=True, array_like=True):
 
 
 class Maintenance(Component):
-    """Creates and runs the components that maintain the block store: quotas, garbage collection, scrubbing and
-    repair.
-    """
+    """Creates and runs the block store's maintenance: quotas, garbage collection, scrubbing and repair."""
 
     def __init__(self, context: NodeContext, peers: PeerStack, replication: ReplicationStack) -> None:
         super().__init__(context)

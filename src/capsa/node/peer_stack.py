@@ -111,7 +111,9 @@ class PeerStack:
         await self.publications.open()
 
     async def serve(self, answer: Handler, on_open: Callable[[Session], None]) -> None:
-        """Own all sessions until cancelled; `on_open` is called for each, and `answer` for each request."""
+        """Run all peer sessions until cancelled, calling `on_open` when a peer returns and `answer` for each
+        request.
+        """
         self._answer, self._on_open = answer, on_open
         try:
             async with asyncio.TaskGroup() as group:

@@ -39,9 +39,7 @@ class Timing(Struct, frozen=True):
     """The initial delay before an unanswered address is dialled again. It doubles up to `dial_retry_max`."""
     dial_retry_max: float = 30.0
     replicate: float = 10.0
-    """The interval between attempts to make missing copies and deliver releases, unless an event triggers one
-    sooner.
-    """
+    """The interval between attempts to make missing copies and deliver releases, if no event triggers one."""
     cheaper: float = 60.0
     """The initial delay before a cheaper route to a connected node is tried. It doubles up to `cheaper_max`."""
     cheaper_max: float = 3600.0

@@ -63,7 +63,7 @@ class Storage:
         self.released = asyncio.Event()
         """Set when a claim has been released, to wake the garbage collector."""
         self.offloading = asyncio.Lock()
-        """Held while offloaded blocks are deleted, and while a claim begins to count the copy in this store."""
+        """The lock that keeps the deletion of offloaded blocks from racing with the recording of a local copy."""
 
     @classmethod
     @asynccontextmanager

@@ -73,9 +73,7 @@ class UptimeHistory(Component):
         await self._save_value(_KEY, _Kept(shown, tuple(self._of.items())))
 
     def back_late(self) -> set[NodeId]:
-        """Return the offline nodes whose copies still count, but that will probably return only after this node
-        stops.
-        """
+        """Return the offline holders that still count, but will probably return only after this node stops."""
         liveness = self._peers.liveness
         absences, me = self._peers.members.table.absences(), self._uptime(self._config.node)
         repair_after = self._timing.repair_after

@@ -167,7 +167,7 @@ class BlockSender(Component):
             self._without_room.add(node)
 
     async def send(self, session: Session, claim: ClaimId, batch: BlockBatch) -> None:
-        """Have a node store blocks, pending under `claim`."""
+        """Upload a batch of blocks to a peer, which keeps them as pending blocks until the claim arrives."""
         ids, sizes, payload = pack(batch)
         with self._transfers.copying(session.peer.node, batch):
             await session.call(Put(claim, ids, sizes), payload, timeout=self._timing.transfer, while_moving=True)
@@ -279,7 +279,8 @@ class BlockSender(Component):
 
     async def _hand_over(self, node: NodeId, claim: ClaimId, batch: BlockBatch, rest: Sequence[NodeId]) -> list[NodeId]:
         """Ask `node` to store this node's blocks and forward them to `rest`; return the nodes that stored them."""
-        willing = self.willing() - self.refusing()  # which may be fewer than when we began to wait for room
+        # Check again, because nodes may have failed while this batch waited for a slot.
+        willing = self.willing() - self.refusing()
         if node not in willing:
             return []
         rest = [other for other in rest if other in willing][:ROUTE_MAX]

@@ -87,11 +87,11 @@ class TransferTotals:
         self._of(node).fetched_size += size
 
     def served(self, node: NodeId, size: int) -> None:
-        """Count blocks that were read for a node."""
+        """Add the bytes that a peer has downloaded from this node to its statistics."""
         self._of(node).served_size += size
 
     def taken(self, node: NodeId, size: int) -> None:
-        """Count blocks that were stored for a node."""
+        """Add the bytes that a peer has uploaded to this node to its statistics."""
         self._of(node).taken_size += size
 
     def _of(self, node: NodeId) -> PeerTotals:

@@ -182,9 +182,7 @@ class BinHandlers(Component):
         ), ()
 
     async def _have_recent(self, block: BlockId) -> _Outcome:
-        """Read or download a block through a short-lived cache, because every file in a pack requests the same
-        block.
-        """
+        """Read or download a block through a short-lived cache, as every file in a pack requests the same block."""
         async with self._turns.setdefault(block, asyncio.Lock()):
             if (data := self._recent.get(block)) is not None:
                 return _Had(data, fetched=False)

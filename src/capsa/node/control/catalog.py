@@ -72,7 +72,7 @@ class HeadLock:
 
 
 class CatalogHandlers(Component):
-    """Answers the commands that read or publish heads."""
+    """Handles the control requests that read or publish catalog heads."""
 
     def __init__(
         self, context: NodeContext, peers: PeerStack, replication: ReplicationStack, targets: TargetKeeper | None

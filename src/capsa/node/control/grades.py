@@ -75,9 +75,7 @@ class GradeHandlers(Component):
         """
         self._rest_until = 0.0
         self._uncopied: tuple[object, bool] = None, False
-        """A cache of whether any claim asks for no remote copies, with the catalog heads for which that was
-        computed.
-        """
+        """The catalog heads at the last scan for claims that want no remote copies, and whether it found any."""
         self.handlers: Handlers = {
             g.SummarizeGrades: self._tell,
             g.GradeClaims: self._grade,
@@ -189,7 +187,7 @@ class GradeHandlers(Component):
         )
 
     async def _find_coverage(self, wants_copies: bool) -> tuple[g.TargetCoverage, bool]:
-        """Return what the targets have, and whether each claim is on an independent one."""
+        """Return how well the targets cover the data, and whether every claim is on a target on a separate disk."""
         if self._targets is None or not self._targets.registry.records:
             return g.TargetCoverage(), False
         locations = self._targets.locations

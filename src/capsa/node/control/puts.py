@@ -183,7 +183,8 @@ class PutHandlers(Component):
         known, offline = await self._damage.count(claims, statuses)
         found = [one or CopyStatus(0, 0) for one in known]
         emptied = await self._on_disk(self._state.value, REFILLING) == EMPTIED
-        lost = emptied or self._pins.failure is not None or self._config.node in without  # the home's own copies
+        # In these cases, the local copies do not count.
+        lost = emptied or self._pins.failure is not None or self._config.node in without
         offloaded = await self._on_disk(self._state.offloaded.whole, claims)
         own = [lost and claim not in offloaded for claim in claims]
         inherits = self._members.revoked_devices()

@@ -104,7 +104,7 @@ class Auditor(Component):
         self._ticks = peers.members.ticks
 
     def met(self, node: NodeId) -> None:
-        """Note that a session with a node opened: it may have come back without its copies."""
+        """Schedule an early audit of a node that has reconnected, because it may have lost its copies meanwhile."""
         self._comparer.forget(node, self._config.owner)
         self._met.add(node)
 
@@ -286,9 +286,7 @@ class Auditor(Component):
             self._replicator.check([part], at_once=False)
 
     async def _find_others(self, giver: NodeId, digest: bytes, indexes: Sequence[int]) -> dict[NodeId, HeldBlocks]:
-        """Ask the likely holders other than `giver` to prove blocks of a claim part, and return what each has
-        proven.
-        """
+        """Ask the likely holders other than `giver` to prove blocks of a claim part, and return their answers."""
         part = await self._storage.load_part(digest)
         present = set(self._liveness.present()) - {giver}
         preferring = self._placement.preferring(part.home, avoid={giver})
@@ -348,9 +346,7 @@ class Auditor(Component):
         return ()
 
     async def _still_claimed(self, node: NodeId, parts: Sequence[PartHeld]) -> dict[bytes, int]:
-        """Return the blocks that a node should have kept of the claim parts it dropped, as a bitmask per part
-        digest.
-        """
+        """Return bitmasks, by digest, of the blocks that a node should have kept of the claim parts it dropped."""
         claimed = {}
         for known in parts:
             part = await self._storage.readable_part(known.digest)

@@ -131,7 +131,7 @@ class Census(Component):
         """For each of the owner's other computers, the hash of the catalog heads that it last reported as empty."""
 
     def met(self, node: NodeId) -> None:
-        """Note that a session with a node opened: it may have come back without its copies."""
+        """Mark a reconnected node to be polled again, because it may have lost its copies meanwhile."""
         self._met.add(node)
 
     async def run(self) -> None:
@@ -330,7 +330,7 @@ class Census(Component):
         return [ClaimSpan(one.claim, digest, one.first, one.blocks) for digest, _, one in await self._ranges_of(claims)]
 
     async def _ranges_of(self, claims: Sequence[bytes]) -> list[tuple[bytes, WatchedPart, ClaimRange]]:
-        """Return the blocks that claims have in watched parts, each range with the part and its digest."""
+        """Return the block ranges of claims in the monitored claim parts, each with its part and that part's digest."""
         rows = await self._on_disk(self._ranges.among, _ASKED, sorted(set(claims))) if self._ranges else []
         return [
             (digest, part, part.range_of(ClaimId(claim), *(int(str(number)) for number in numbers)))

@@ -108,7 +108,7 @@ class CopySender(Component):
     def choose(
         self, part: ClaimPart, needs: Mapping[int, Need], refusals: Refusals, without: Set[NodeId] = frozenset()
     ) -> Plan:
-        """Return which blocks of a part go to which node."""
+        """Plan which nodes receive which blocks of a claim part, skipping refusing nodes and those in `without`."""
         return plan(needs, self.takers(refusals, part.owner) - without)
 
     async def send(self, delivery: Delivery, planned: Plan, refusals: Refusals) -> None:

@@ -55,9 +55,7 @@ class KnownDamage(Component):
     async def count(
         self, claims: Sequence[bytes], statuses: Mapping[NodeId, HolderStatus]
     ) -> tuple[list[CopyStatus | None], set[NodeId]]:
-        """Return the copy counts of claims, excluding damaged local copies, and the offline holders that were
-        counted.
-        """
+        """Return the copy counts of claims, excluding damaged local copies, and their offline holders."""
         damaged: dict[bytes, int] = {}
         if blocks := set(await self._damaged_here()):
             damaged = {part.digest: _bits_in(part, blocks) async for part in self._parts_of(claims)}

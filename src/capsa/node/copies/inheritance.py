@@ -57,9 +57,7 @@ class Inheritance(Component):
         """The nodes that failed to answer during `recount`. `InheritanceSearch` clears this set before each round."""
 
     async def take(self, part: ClaimPart) -> bool:
-        """Store a revoked computer's claim part and start tracking its copies; return False if it is tracked
-        already.
-        """
+        """Store a revoked computer's claim part and track its copies; return False if it is tracked already."""
         if is_new := bool(await self._on_disk(self._copies.unknown, [part.digest])):
             await self._store.claim(part)  # from now on nothing of it is deleted here
             await self.count(part)
@@ -127,9 +125,7 @@ class Inheritance(Component):
                 await self._survey.record(digest, {node: HeldBlocks(held[node], 0)})
 
     async def may_gain(self, part: ClaimPart, takers: Set[NodeId]) -> bool:
-        """Whether this disk or a node in `takers` could store a missing copy, so that a costly `recount` is
-        worthwhile.
-        """
+        """Whether this disk or a node in `takers` could store a missing copy, which justifies a costly `recount`."""
         short = set(await self._on_disk(self._copies.under_replicated_claims, part.digest))
         lacking = bits_of(index for index, (_, _, item) in enumerate(part.blocks) if item.claim in short)
         held = await self._on_disk(self._copies.held, part.digest)

@@ -140,9 +140,7 @@ class Offloader(Component):
                 await self._free(part)
 
     async def _use_visits(self) -> None:
-        """Resume unfinished offloading as soon as a holder comes online or receives blocks, as it may leave again
-        soon.
-        """
+        """Resume offloading as soon as a holder comes online or receives blocks, as it may leave again soon."""
         if not self._offloaded.drops_local_copies:
             return
         present = self._liveness.present()
@@ -375,9 +373,7 @@ class Offloader(Component):
         return sum(sizes[block] for block in free), short
 
     async def _find_shared(self, part: ClaimPart, kept_by: Mapping[BlockId, Set[ClaimId]]) -> dict[BlockId, Redundancy]:
-        """Return the offloaded blocks that stay local only for other computers' claims that have enough copies
-        anyway.
-        """
+        """Return the offloaded blocks that stay local only for other computers' claims that have enough copies."""
         if not kept_by or all(head.device == self._config.node for head in self._members.own_heads()):
             return {}
         surplus, their_claims = await self._rebalancer.find_surplus(part, kept_by.keys())

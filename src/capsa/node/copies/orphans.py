@@ -94,9 +94,7 @@ class OrphanRepair(Component):
         self._waiting = False
         """Whether copies can be made only once another node takes blocks: until then, looking again is in vain."""
         self._sent: dict[bytes, dict[NodeId, int]] = {}
-        """Bitmasks of the blocks sent, by claim part and node, kept until a later check shows that the node has
-        them.
-        """
+        """Bitmasks of the blocks sent, by claim part and node, until a later check shows that the node kept them."""
         self.progress = CopyProgress()
         self.sent_for: Counter[OwnerId] = Counter()
         """Bytes of copies made since the node started, by owner."""
@@ -195,7 +193,7 @@ class OrphanRepair(Component):
     # --- which of their blocks lack copies
 
     async def _find(self, digest: bytes, *, as_first: bool) -> Shortage | None:
-        """Return which copies of a part's blocks this node has to make; None if it is not concerned.
+        """Return the missing copies of a claim part that this node must make, or None if it is not responsible.
 
         With `as_first`, blocks are left to holders that come earlier in placement order.
         """
@@ -235,9 +233,7 @@ class OrphanRepair(Component):
         )
 
     def _before_me(self, order: Sequence[NodeId]) -> list[NodeId]:
-        """Return the nodes that precede this node in a block's placement order, and so have priority in repairing
-        it.
-        """
+        """Return the nodes that precede this node in a block's placement order, and so should repair it first."""
         before = takewhile(lambda node: node != self._config.node, order)
         return [node for node in before if self._peers.features.can(node, REPAIR)]
 

@@ -136,9 +136,7 @@ class PendingReleases(Component):
         return ended
 
     async def learn_all(self, part: ClaimPart) -> set[ClaimId]:
-        """Fetch and store any releases of a claim part's claims from all reachable nodes; return the released
-        claims.
-        """
+        """Fetch and store the releases of a claim part from all reachable nodes; return the released claims."""
         everything = frozenset(range(len(part.blocks)))
         return await self.learn(part, dict.fromkeys(self._peers.links.within_reach(), everything))
 
@@ -182,7 +180,8 @@ class PendingReleases(Component):
         async def request(node: NodeId) -> None:
             with suppress(CapsaError):  # it is of an earlier release, or went away: next week is another chance
                 session = await self._peers.links.session(node)
-                with suppress(CapsaError):  # the review may be what makes room for the parts
+                # A failure must not prevent the review, which may be what frees space for these claim parts.
+                with suppress(CapsaError):
                     await self._fetch_own_parts(session)
                 await session.call(ReviewClaims(), timeout=_REVIEW_SECONDS)
 

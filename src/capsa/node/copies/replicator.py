@@ -157,7 +157,7 @@ class Replicator(Component):
         return bool(self._hurried)
 
     def tried_in_vain(self, part: bytes) -> bool:
-        """Whether copies of a part were missing after the last attempt, and no node is there that may take them."""
+        """Whether a claim part's last repair left copies missing, and no new node is available to take them."""
         return part in self._asked and part not in self._replicating and not self._can_gain(part)
 
     async def claims_without_local_copy(self, digest: bytes) -> set[ClaimId]:
@@ -191,9 +191,7 @@ class Replicator(Component):
             self._replicating.discard(part.digest)
 
     async def replicate_later(self, part: ClaimPart, elsewhere: Collection[ClaimId] = ()) -> list[int]:
-        """Queue a locally stored claim part, durably, for background replication; return each claim's current
-        copies.
-        """
+        """Queue a stored claim part durably for background replication; return each claim's current copies."""
         await self._on_disk(self._offloaded.expect, part, elsewhere, self._liveness.holders())
         self.wake()
         return [int(item.claim not in elsewhere) for item in part.items]
@@ -406,7 +404,7 @@ class Replicator(Component):
         return self._blocks.is_background_paused and not self._blocks.is_paused and digest not in self._hurried
 
     def _can_gain(self, digest: bytes) -> bool:
-        """Whether another attempt may make more copies of a part: a node is there that was not at the last one."""
+        """Whether retrying a claim part's repair may help, because a new node is available or a retry was requested."""
         takers = self._blocks.takers(pages=digest in self._of_pages) - self._gave_up.nodes(digest)
         is_due = digest in self._revisited or bool(takers - self._asked.get(digest, set()))
         return is_due and digest not in self._replicating

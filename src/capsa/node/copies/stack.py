@@ -85,9 +85,7 @@ class ReplicationStack:
         self.rebalancer.wake()
 
     def _accept_again(self) -> None:
-        """Resume after an automatic pause, and reconnect to all peers so that they retry their refused uploads at
-        once.
-        """
+        """Resume after an automatic pause, and reconnect to all peers so that they retry their refused uploads."""
         self._peers.links.renew(self._peers.members.roster.members)
         self._resume()
 

@@ -128,9 +128,7 @@ class Survey(Component):
         return Layout(part, statuses, me, preferring, remaining_computers)
 
     async def record(self, digest: bytes, answers: Mapping[NodeId, HeldBlocks]) -> dict[ClaimId, CopyStatus]:
-        """Save which blocks of this node's claim part the holders confirmed; return the new copy counts of its
-        claims.
-        """
+        """Save which blocks of this node's claim part the holders confirmed; return its claims' new copy counts."""
         statuses = self._peers.liveness.holders()
         return await self._on_disk(self._state.copies.note, digest, answers, statuses, self._clock.now())
 

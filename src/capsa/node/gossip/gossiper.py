@@ -1,4 +1,4 @@
-"""Exchange lists of members with connected peers, and pass on news.
+"""Exchange membership statements, node records and catalog heads with connected peers, and forward updates.
 
 A node that is given one address learns all members from the node there, and they learn of it
 (docs/specifications/protocol.md).
@@ -61,16 +61,12 @@ class Gossiper(Component):
         self._news: asyncio.Queue[tuple[Sync, NodeId | None]] = asyncio.Queue()
         self._telling: set[NodeId] = set()
         self._late: set[NodeId] = set()
-        """The nodes that need another gossip exchange, because more updates arrived while one was being sent to
-        them.
-        """
+        """The nodes that need another gossip exchange, because more updates arrived while one was being sent."""
         self._opened: asyncio.Queue[Session] = asyncio.Queue()
         self._retry_at: dict[str, tuple[float, float]] = {}
         self._untried = set(self._config.bootstrap)
         self._leads = set(self._config.bootstrap) - set(self._config.named)
-        """Bootstrap addresses from the invite or contact card that are still worth dialling; empty once a member
-        answers.
-        """
+        """The bootstrap addresses from the invite or contact card, until a member has answered at one of them."""
         self._answered: dict[str, NodeId] = {}
         """The node that last answered at each bootstrap address."""
         self._heard_out: set[NodeId] = set()
@@ -129,9 +125,7 @@ class Gossiper(Component):
         self._caught_up.set()
 
     def await_new_members(self) -> None:
-        """Make `catch_up` wait again, after this node has learnt, other than by gossip, of members it has not
-        dialled.
-        """
+        """Make `catch_up` wait again, because members were added without gossip and have not been dialled yet."""
         self._caught_up.clear()
         self._members.ticks.note_change()
 
@@ -234,9 +228,7 @@ class Gossiper(Component):
     # --- tasks
 
     async def run(self) -> None:
-        """Run the gossip tasks until cancelled: ping peers, synchronise, forward updates and dial bootstrap
-        addresses.
-        """
+        """Ping peers, exchange gossip, forward updates and dial the bootstrap addresses, until cancelled."""
         async with asyncio.TaskGroup() as group:
             group.create_task(self.prober.run(group, self._look_around))
             group.create_task(self._exchange_with_new(group))
@@ -293,9 +285,7 @@ class Gossiper(Component):
         return news
 
     async def _compare_names(self, say: Sync, session: Session) -> bool:
-        """Reconcile one shard of gossip with a peer by exchanging ids and missing values; return whether any were
-        new.
-        """
+        """Reconcile a shard of gossip with a peer by exchanging ids and missing values; return if any were new."""
         news = False
         sent: set[bytes] = set()
         for _ in range(_EXCHANGE_ROUNDS):
@@ -342,9 +332,7 @@ class Gossiper(Component):
                     group.create_task(self._tell_in_turn(news, node))
 
     def _some_connected(self) -> list[NodeId]:
-        """Return the nodes to forward gossip to: all connected nodes, or a random `FANOUT` of them in a large
-        network.
-        """
+        """Return the nodes to forward gossip to: all connected nodes, or a random subset in a large network."""
         connected = self._links.connected()
         if not self._members.table.probing or len(connected) <= FANOUT:
             return connected

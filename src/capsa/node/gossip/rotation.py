@@ -114,9 +114,7 @@ class SecretExchange(Component):
         return Pong(), ()
 
     async def change(self, session: Session, message: ChangeSecret, payload: memoryview) -> Answer:
-        """Apply and distribute a command's signed change of the network secret, if any, and report the current
-        state.
-        """
+        """Apply and distribute a command's signed change of the network secret, if any, and report the state."""
         taken = 0
         if message.statement:
             change = read_change(decode_signed(message.statement))

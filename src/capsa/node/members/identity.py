@@ -154,7 +154,7 @@ class Identity(Component):
             return None
 
     def _certifier(self, node: NodeId, statements: list[Signed]) -> OwnerId | None:
-        """Return the member who claims an unknown device with one certificate and nothing else.
+        """Return the member who owns a new device that presents only that member's certificate; otherwise None.
 
         An owner who lost all devices has only the recovery phrase, and cannot show their admission; we know it
         already. A device that was revoked is known, and stays out.

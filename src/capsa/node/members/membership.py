@@ -138,7 +138,8 @@ class Members(Component):
         outdone = {head.digest for head in heads} - {head.digest for head in keep(heads)}
         said = (digest_of(value.blob) for value in values if isinstance(value, Statement | Unread))
         outdone |= {digest for digest in said if not self.gossip.keeps(digest)}
-        newest_records = {record.signed for record in self.gossip.records()}  # others may lie with the statements
+        # Older node records may be stored in the table of statements.
+        newest_records = {record.signed for record in self.gossip.records()}
         outdone |= {digest_of(v.signed) for v in values if isinstance(v, Record) and v.signed not in newest_records}
         try:
             await self._on_disk(self._noting(heads, self._state.forget), outdone)
@@ -245,7 +246,7 @@ class Members(Component):
         return self._folds.of(self.own_heads())
 
     def revoked(self) -> list[NodeId]:
-        """Return the devices that signed heads for our owner, and are not theirs any more."""
+        """Return the owner's revoked devices whose catalogs are not yet fully merged into this node's."""
         return [head.device for head in self.own_heads() if self.is_revoked(self._config.owner, head.device)]
 
     def is_revoked(self, owner: OwnerId, device: NodeId) -> bool:
@@ -293,9 +294,7 @@ class Members(Component):
         return part.home == self._config.node or self.is_inherited(part)
 
     def own_newest(self) -> list[tuple[Head, Head | None]]:
-        """Return the newest catalog head of each of the owner's devices, with its last fully replicated head if
-        known.
-        """
+        """Return each of the owner's devices' newest catalog head, and its last fully replicated head if known."""
         known = [head for head in self.gossip.heads() if head.owner == self._config.owner]
         by_chain = {(head.chain, head.ref): head for head in known}
         best = [head for _, head in sorted(newest(known).items())]
@@ -346,7 +345,7 @@ class Members(Component):
         return self._orders[1]
 
     def joiner_credentials(self) -> list[bytes]:
-        """Return what a node shows before it is admitted: all its credentials but the founding."""
+        """Return the credentials with which this node requests admission: all except the founding statement."""
         return [blob for blob in self._config.credentials if blob != self.founding]
 
     # --- learning

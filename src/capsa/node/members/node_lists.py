@@ -47,9 +47,7 @@ def name_slowed(members: Members) -> tuple[SlowedOwner, ...]:
 
 
 def contacts(members: Members, here: NodeId) -> list[ContactLine]:
-    """Return the nodes and addresses for a contact card: the local node `here` first, then online nodes, then
-    others.
-    """
+    """Return the nodes and addresses for a contact card: the local node `here` first, then online nodes."""
     views = _views(members)
     listed = [record for record in members.gossip.records() if record.values.addresses]
 

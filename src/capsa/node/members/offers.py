@@ -75,11 +75,11 @@ class OfferedHeads(Component):
         self.pages = offer.request.written
 
     def clear(self) -> None:
-        """Forget all offers, because a head was published."""
+        """Forget all uncommitted catalog heads, because a newer head has been committed."""
         self.confirmed, self.undecided, self.pages = {}, None, ()
 
     def intercept(self, sync: Sync) -> Sync:
-        """Note the offered heads in a member's message as confirmed, and return the message without them."""
+        """Mark the uncommitted catalog heads that a peer echoes as confirmed, and strip them from its message."""
         if not self.confirmed or not (returned := self.confirmed.keys() & sync.heads):
             return sync
         self.confirmed |= dict.fromkeys(returned, True)

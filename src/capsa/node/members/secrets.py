@@ -82,9 +82,7 @@ class NetworkSecrets(Component):
         return tuple(commitment for commitment in newest if commitment not in self._held)[:ASKED_MAX]
 
     def standing(self, secret: bytes, features: Collection[str]) -> Standing:
-        """Return whether the secret that opened a session is current, outdated or expired, given the peer's
-        features.
-        """
+        """Return whether a session's network secret is current, outdated or expired, given the peer's features."""
         rank = self.order.rank(commit(self._network, secret))
         if secret in self._heard.values() or rank >= self.order.rank(commit(self._network, self.held[0])):
             return Standing.CURRENT

@@ -68,7 +68,7 @@ class Listeners(Component):
         self._tell_features = tell_features
         self._listeners: list[Listener] = []
         self.outer: tuple[str, ...] = ()
-        """Where the internet reaches this node through its router."""
+        """The public addresses at which this node can be reached through its router."""
         self._owes_features = True
         self.announced = asyncio.Event()
         """Set once others were told where this node listens, or that failed."""
@@ -83,7 +83,7 @@ class Listeners(Component):
         return tuple(listener.address for listener in self._listeners)
 
     async def listen(self) -> None:
-        """Listen at all addresses; where any port will do, at the one used last time, if it is free.
+        """Listen on all configured addresses. For port 0, reuse the port of the previous run if it is free.
 
         The others look for us there: if all nodes of a network restart, none could learn of a new port.
 

@@ -81,7 +81,7 @@ class Liveness(Component):
         return [node for node, status in self.holders().items() if status is HolderStatus.PRESENT]
 
     def seen_within(self, seconds: float) -> set[NodeId]:
-        """Return the other members' nodes that are trusted as holders, and were not missed for longer than this."""
+        """Return the trusted nodes that are online, or have been offline for at most the given time."""
         absences, distrusted = self._members.table.absences(), self._reputations.distrusted
         return {node for node in self._members.others() if node not in distrusted and absences.get(node, 0) <= seconds}
 

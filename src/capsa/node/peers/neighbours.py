@@ -17,7 +17,7 @@ from capsa.node.peers.listeners import Listeners
 from capsa.runtime import wait_at_most
 
 _FOUND_MAX: Final = 64
-"""Addresses to remember; the oldest is forgotten first."""
+"""The maximum number of remembered addresses from LAN discovery. The oldest is forgotten first."""
 _FAILURES_MAX: Final = 10
 _log = logging.getLogger(__name__)
 
@@ -69,7 +69,7 @@ class Neighbours(Component):
         self._nodes.pop(address, None)
 
     def _is_connected(self, address: str) -> bool:
-        """Whether there is a session with the node that answered here, or that says it listens here."""
+        """Whether this node has a session with the node that answered at an address, or that announces that address."""
         node = self._nodes.get(address)
         if node is not None:
             return node in self._pool.sessions

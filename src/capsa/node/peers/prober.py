@@ -165,9 +165,7 @@ class Prober(Component):
     # --- answering
 
     async def answer(self, session: Session, message: ProbePing, payload: memoryview) -> Answer:
-        """Answer a ping with rumours about other nodes' liveness and, if a nonce was sent, a signed proof of
-        presence.
-        """
+        """Answer a ping with rumours about other nodes' liveness, and with a signature if it contains a nonce."""
         self._take(message.rumours)
         proof = b""
         if len(message.nonce) == NONCE_SIZE:
@@ -205,7 +203,7 @@ class Prober(Component):
         return not self._config.dialable or (inbound and len(self._pool.sessions) <= CAME_IN_MAX)
 
     def _close_idle(self) -> None:
-        """Close the sessions idle longest, beyond `IDLE_MAX`: only such as either side can open again.
+        """Close the longest idle sessions beyond `IDLE_MAX`, provided that either side could reopen them.
 
         The side that dialled closes, if others can dial it, too. A node behind a router keeps its sessions, since
         others need them.

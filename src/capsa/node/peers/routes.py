@@ -23,7 +23,7 @@ from capsa.runtime import concurrently, loop_time
 PROBE_SECONDS: Final = 3.0
 """How long the node at an address may take to prove its identity."""
 FIND_SECONDS: Final = 6.0
-"""How long all addresses of all nodes are tried."""
+"""The total time limit for probing the addresses of other nodes."""
 _LOOK_TICKS: Final = 4
 """The number of node ticks between checks for dead or needlessly costly routes."""
 _AT_ONCE_MAX: Final = 64
@@ -64,9 +64,7 @@ class Routes(Component):
             self._on_moved()
 
     def _due(self) -> list[tuple[NodeId, list[str]]]:
-        """Return the connected nodes that are due for an attempt at a cheaper route, each with its cheaper
-        addresses.
-        """
+        """Return the connected nodes that are due for an attempt at a cheaper route, with the addresses to try."""
         now, due = loop_time(), []
         tries, timing = {}, self._timing
         for node, session in self._pool.sessions.items():

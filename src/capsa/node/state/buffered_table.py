@@ -20,7 +20,7 @@ LOGGED_MAX: Final = 32_768
 _BATCH_MIN: Final = 64
 """The smallest batch of rows that starts a write log. Smaller batches go directly into the table."""
 _MERGED_TOGETHER: Final = 2048
-"""The rows of one transaction of a merge, so that it needs little space on a disk that is nearly full."""
+"""The number of log rows merged per transaction. It is small, so that a merge works on a nearly full disk."""
 
 
 class BufferedTable:

@@ -216,7 +216,7 @@ class ClaimRecords:
 
     @durably
     def hand_out(self, claims: Sequence[bytes]) -> list[ClaimId]:
-        """Give up those of these puts that are open, and return their claims: the caller releases them."""
+        """Abandon the unfinished puts among the given claims, and return their claims for the caller to release."""
         found = [ClaimId(claim) for (claim,) in self.database.among(_STILL_OPEN, claims) if isinstance(claim, bytes)]
         self._give_up(found, _DUE)
         return found
@@ -260,7 +260,8 @@ class ClaimRecords:
 
     def _change_pages(self, head: bytes, change: PageChange) -> None:
         if self.database.value(NEWEST) != change.previous:
-            # This home was restored from an old copy, and got that head from other nodes: its pages are not known.
+            # The data directory was restored from an old copy and got that head from other nodes, so its pages are
+            # unknown.
             self.database.rows("DELETE FROM pages")
         self.database.set_value(NEWEST, head)
         if change.complete:

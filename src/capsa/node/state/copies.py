@@ -46,11 +46,9 @@ CREATE INDEX IF NOT EXISTS offloaded_by_part ON offloaded(part);
 _COUNTED: Final = "copies counted"
 _RULE: Final = "rule of copies"
 WITHOUT_LOCAL_COPY: Final = -2
+"""The sentinel size in the table `offloaded` for a claim with no local copy, and no extra remote copy in its place."""
 WAITING: Final = -3
-"""The sentinel size in the table `offloaded` for a claim that drops its local copy once remote copies are proven.
-
-The constant before this one marks a claim that has already dropped its local copy.
-"""
+"""The sentinel size in the table `offloaded` for a claim that drops its local copy once remote copies are proven."""
 _RANGE: Final = """
 claims.claim, first, claims.blocks, copies,
     (SELECT size FROM offloaded WHERE offloaded.claim = claims.claim AND offloaded.part = claims.part)
@@ -459,7 +457,7 @@ class CopyRecords:
         return False
 
     def under_replicated_summary(self, rule: CopyRule = _AS_CLAIMED) -> list[tuple[int, int, int]]:
-        """Return (durable, wanted, claims) of at most 64 kinds of under-replicated claims, the worst first."""
+        """Return up to 64 rows of (copies, wanted copies, number of claims) for under-replication, worst first."""
         rows = self.database.rows(
             "SELECT durable, wanted, count(*) FROM"
             f" (SELECT claim, min(durable) AS durable, wanted FROM {_short(rule)} GROUP BY claim)"
@@ -470,7 +468,7 @@ class CopyRecords:
     # --- rows
 
     def _number(self, digest: bytes) -> int:
-        """Return the number of a part; 0, which none has, if it is not known."""
+        """Return a claim part's row number in the database, or 0 if it is not tracked."""
         rows = self.database.rows("SELECT number FROM parts WHERE digest=?", digest)
         return int(str(rows[0][0])) if rows else 0
 

@@ -50,7 +50,7 @@ class Database:
         return [bytes(row[0]) for row in self.rows(sql, *values) if isinstance(row[0], bytes)]
 
     def among(self, sql: str, values: Sequence[bytes], *others: apsw.SQLiteValue) -> list[tuple[apsw.SQLiteValue, ...]]:
-        """Return the rows of one statement over many values, which are its table `carray(?1)`; none without values.
+        """Run one statement with `values` bound as the table `carray(?1)`, and return its rows; none without values.
 
         For a thousand values that is ten times as fast as a thousand statements.
         """
@@ -88,7 +88,7 @@ class Database:
             return work()
         if self._reserve is None:
             return self._once(work)
-        # SQLite cannot always tell the lack of room from a failing disk, so make room beforehand.
+        # SQLite cannot always distinguish a full disk from a failing one, so free some space beforehand.
         self._reserve.ease()
         return self._reserve.retrying(self._once, work)
 

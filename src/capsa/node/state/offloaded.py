@@ -124,9 +124,7 @@ class OffloadedClaims:
         return self._find(digest, f"size<>{WAITING}")
 
     def adopted(self, digest: bytes) -> set[ClaimId]:
-        """Return the claims of a claim part that were offloaded from the start, as another device stored their
-        blocks.
-        """
+        """Return a claim part's claims that were offloaded from the start, as another device stored their blocks."""
         return self._find(digest, f"size={_ADOPTED}")
 
     def without_local_copy(self, digest: bytes) -> set[ClaimId]:

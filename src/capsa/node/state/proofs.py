@@ -31,7 +31,7 @@ class RecentProofs:
     def update(
         self, blocks: Sequence[BlockId], passed: Collection[Proof], failed: Collection[Proof], now: float
     ) -> set[Proof]:
-        """Record the results of Unix time `now`, and return all proofs of these blocks that still count.
+        """Record passed and failed proofs of storage, and return all unexpired proofs of the given blocks.
 
         Proofs that are dated in the future are deleted like expired ones, since their true age is unknown.
         """

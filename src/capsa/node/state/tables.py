@@ -79,7 +79,8 @@ class State:
         [(version,)] = self.database.rows("PRAGMA user_version")
         if int(str(version)) > VERSION:
             raise HomeError("This data directory was written by a newer capsa.", "Update capsa on this computer.")
-        if int(str(version)) < VERSION:  # else nothing is written: there may be no room
+        # An up-to-date database is not written to, because the disk may be full.
+        if int(str(version)) < VERSION:
             self.database.script(f"{_SCHEMA}{CLAIMS}{COPIES}{TARGET_PARTS}PRAGMA user_version={VERSION};")
 
     @classmethod
@@ -113,7 +114,7 @@ class State:
                 "This data directory is damaged: state.db cannot be read.", "Restore it from a backup."
             ) from None
         except (apsw.FullError, apsw.IOError) as error:
-            # Opening takes room for SQLite's own files, and the lack of it can look as if the disk had failed.
+            # Opening needs space for SQLite's own files, and a full disk can then look like a failed one.
             if isinstance(error, apsw.FullError) or _is_full(disk):
                 raise NoSpaceError("The data directory's disk is full.", "Free some space on it.") from error
             raise DiskError(f"The data directory's state.db cannot be opened ({error}).", "Check the disk.") from error
@@ -191,9 +192,7 @@ class State:
 
     @durably
     def forget(self, digests: Collection[bytes]) -> None:
-        """Delete superseded or surplus gossip values: statements and catalog heads by digest, node records by node
-        id.
-        """
+        """Delete superseded or surplus gossip: statements and catalog heads by digest, node records by node id."""
         for table, name in (("statements", "digest"), ("heads", "digest"), ("records", "node")):
             self.database.each(f"DELETE FROM {table} WHERE {name}=?", [(digest,) for digest in digests])
 
@@ -244,9 +243,7 @@ class State:
     # --- what files looked like
 
     def recall(self, names: Sequence[bytes], fingerprints: Sequence[bytes]) -> list[int]:
-        """Return the indexes of the files whose saved fingerprint equals the given one, and which are thus
-        unchanged.
-        """
+        """Return the indexes of the unchanged files: those whose saved fingerprint equals the given one."""
         known = self._stamps.find(names)
         lines = enumerate(zip(names, fingerprints, strict=True))
         return [index for index, (name, fingerprint) in lines if known.get(name) == fingerprint]

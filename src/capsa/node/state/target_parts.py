@@ -1,4 +1,4 @@
-"""Record in `state.db` which claim parts each target lists, and which of their blocks do not count there.
+"""Record in `state.db` which claim parts each target has, and which of their blocks are missing or unusable there.
 
 This is for targets what the receipts of `capsa.node.state.copies` are for members. `capsa.core.copies.locations`
 decides what the rows mean for a claim.
@@ -45,9 +45,7 @@ class TargetParts:
     # --- what the targets list
 
     def of_target(self, target: str) -> dict[bytes, int]:
-        """Return the digests of all claim parts on a target, each with a bitmask of its blocks that are missing
-        there.
-        """
+        """Return the digests of all claim parts on a target, each with a bitmask of its missing blocks."""
         rows = self.database.rows("SELECT part, gaps FROM target_parts WHERE target = ?", target)
         return {cast(bytes, part): unpack_bits(gaps) for part, gaps in rows}
 

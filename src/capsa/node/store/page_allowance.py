@@ -34,9 +34,7 @@ class _Kept(Struct, frozen=True, array_like=True):
 
 
 class PageAllowance(Component):
-    """Stores catalog pages that a quota refused, and tracks in `state.db` how much of each owner's allowance they
-    use.
-    """
+    """Stores catalog pages that a quota refused, and tracks how much of each owner's extra allowance they use."""
 
     def __init__(self, context: NodeContext) -> None:
         super().__init__(context)
@@ -44,9 +42,7 @@ class PageAllowance(Component):
         self._turn = asyncio.Lock()
 
     async def put(self, owner: OwnerId, claim: ClaimId, batch: BlockBatch, refusal: NoSpaceError) -> None:
-        """Store blocks that a quota refused if they are catalog pages within the allowance; otherwise raise
-        `refusal`.
-        """
+        """Store blocks that a quota refused if they are catalog pages within the allowance, or raise `refusal`."""
         if not is_page_claim(claim) or any(len(data) > _BLOCK_SIZE_MAX for _, data in batch):
             raise refusal
         async with self._turn:
@@ -54,12 +50,12 @@ class PageAllowance(Component):
             await self._store.put_pages(claim, batch)
 
     async def claim(self, part: ClaimPart, refusal: NoSpaceError) -> None:
-        """Store a claim part that a quota refused, if it covers catalog pages within the allowance, or blocks in the
-        bin.
+        """Store a claim part that a quota refused, if it covers binned blocks, or catalog pages within the allowance.
 
         Otherwise, raise `refusal`.
         """
-        if await self._store.binned_since(part.ids):  # they take their room already, and may be their owner's last copy
+        # Blocks in the bin already use their disk space, and may be their owner's last copy.
+        if await self._store.binned_since(part.ids):
             await self._store.claim(part)
             return
         if not part.is_of_pages or any(size > _BLOCK_SIZE_MAX for _, size, _ in part.blocks):

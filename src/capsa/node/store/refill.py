@@ -319,9 +319,7 @@ class Refiller(Component):
         return True
 
     async def _claim_unclaimed(self, part: ClaimPart, store: BlockStore) -> None:
-        """Store a claim part whose blocks do not all fit, if it protects local blocks that would otherwise be
-        deleted.
-        """
+        """Store a claim part whose blocks do not all fit, if it protects local blocks from being deleted."""
         if await self._has_unclaimed(part.ids):
             await store.claim(part)
             if self._members.is_own(part):  # whose own copies count: the rest is fetched as damaged blocks are
@@ -329,7 +327,7 @@ class Refiller(Component):
                 await self._store.quarantine(await self._store.missing(wanted))
 
     async def _has_unclaimed(self, blocks: Sequence[BlockId]) -> bool:
-        """Whether any of these is here without a claim on it."""
+        """Whether any of the given blocks is stored locally without a claim."""
         missing = set(await self._store.missing(blocks))
         here = [block for block in blocks if block not in missing]
         return len(await self._store.claimed(here)) < len(here)

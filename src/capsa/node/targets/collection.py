@@ -222,9 +222,7 @@ class TargetCollector(Component):
     # --- a full target
 
     async def held_back(self, site: TargetConnection, after: bytes) -> HeldBack:
-        """Return a page of released claims that a target still keeps, and the catalogs there that may still need
-        them.
-        """
+        """Return a page of released claims that a target still keeps, and its catalogs that may need them."""
         owner = self._config.owner
         async with self._updater.writing(site, compare=False) as (store, _, states):
             claims = await store.open_claims(owner, after, LIST_MAX)

@@ -42,7 +42,7 @@ _REFILL: Final = advise("Run `capsa target sync` to fill it again.", web="Update
 
 
 class EmptiedError(BucketRefusedError):
-    """The bucket of a target answers, and has no descriptor. Unlike a disk, a bucket cannot just be unplugged."""
+    """Raised when a target's bucket is reachable but wiped. Unlike a disk, a bucket cannot just be unplugged."""
 
     def __init__(self, message: str = "The target was emptied.", hint: Hint = _REFILL) -> None:
         super().__init__(message, hint)
@@ -423,7 +423,7 @@ class TargetConnection(Component):
         return await self._on_disk(self._storage.disk.names, self._folder)
 
     async def find_missing(self, blocks: Sequence[BlockId]) -> list[BlockId]:
-        """Return those blocks that no store on the target has, by their indexes."""
+        """Return the given blocks that are not in the index of any store on the target."""
         return await self._find_missing(blocks, short_id(self._config.node))
 
     async def _find_missing(self, blocks: Sequence[BlockId], own_prefix: str | None) -> list[BlockId]:
@@ -438,7 +438,10 @@ class TargetConnection(Component):
         return missing
 
     async def find_intact(self, blocks: Sequence[BlockId]) -> set[BlockId]:
-        """Read those blocks that an index lists, and return the intact ones. The others leave that index."""
+        """Read the given blocks from the target, and return the intact ones.
+
+        Damaged ones are removed from its index.
+        """
         listed, own_prefix = set(blocks).difference(await self.find_missing(blocks)), short_id(self._config.node)
         return {block for block in sorted(listed) if await self._search(block, own_prefix) is not None}
 

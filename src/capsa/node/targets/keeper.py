@@ -61,9 +61,7 @@ _log = logging.getLogger(__name__)
 
 
 class TargetKeeper(Component, TaskOwner):
-    """Manages all of this computer's backup targets: updates them, reads from them, and runs commands' tasks on
-    them.
-    """
+    """Manages this computer's backup targets: updates them, reads from them, and runs commands' tasks on them."""
 
     def __init__(
         self,
@@ -110,7 +108,7 @@ class TargetKeeper(Component, TaskOwner):
         await self._recovered.open()
 
     async def run(self) -> None:
-        """Own all work on targets until cancelled."""
+        """Run the automatic updates and all other tasks on targets, until cancelled."""
         await concurrently([super().run(), self._worker.run()])
 
     def spawn(self, work: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
@@ -144,7 +142,7 @@ class TargetKeeper(Component, TaskOwner):
         return descriptor
 
     async def _note_attempt(self, site: TargetConnection, error: CapsaError | None) -> None:
-        """Record how an attempt to reach a target has ended. A server that answers without it needs a warning."""
+        """Record the outcome of an attempt to reach a target. A server that answers but lacks it causes a warning."""
         is_unreadable = isinstance(error, RemoteAbsentError) or not isinstance(error, AbsentError | EmptiedError | None)
         if not isinstance(error, OutOfReachError):  # an earlier warning stands until the server answers again
             await self._note(site.id, is_unreadable=is_unreadable)
@@ -224,9 +222,7 @@ class TargetKeeper(Component, TaskOwner):
         return not has_answered and set(marks) <= set(record.heads) and all(map(record.listing.has, marks))
 
     async def _misses_discovery(self, record: TargetRecord) -> bool:
-        """Whether files of revoked computers were found after a target's last update, which no catalog head would
-        show.
-        """
+        """Whether files of revoked computers were found after a target's last update. No catalog head shows this."""
         kept = await self._last_count.recall()
         return record.discoveries != kept.discoveries or await self._last_count.lacks_claims()
 
@@ -366,15 +362,13 @@ class TargetKeeper(Component, TaskOwner):
         await self.registry.change(target, lacks=snapshots, counted=marks_of(self._updater.heads()), excused=())
 
     async def note_removals_copied(self, marks: Collection[DeviceMark]) -> None:
-        """Allow other computers' releases to reach the targets, as the deletions up to `marks` are in the local
+        """Let other computers' releases reach the targets, as their deletions up to `marks` are in the local
         catalog.
         """
         await self._updater.note_removals_copied(marks)
 
     async def held_back(self, target: str, after: bytes) -> HeldBack:
-        """Return a page of released claims that a target still keeps, and the catalogs there that may still need
-        them.
-        """
+        """Return a page of released claims that a target still keeps, and its catalogs that may need them."""
         site = self.site(target)
         async with site.turn:
             return await self.collector.held_back(site, after)
@@ -428,7 +422,7 @@ class TargetKeeper(Component, TaskOwner):
         return await self._eviction.without_copy_at_members(await self.borrowed.find_claims())
 
     async def _check_before_removal(self, site: TargetConnection) -> None:
-        """Bring a target's record up to date. Raises if there is none, and it may have the last copy of data."""
+        """Refresh the record of a target's contents. Raise if they stay unknown, and may include a last copy."""
         try:
             await self._locate(site)
             await self.locations.follow_states(site, await site.states())
@@ -528,7 +522,7 @@ class TargetKeeper(Component, TaskOwner):
 
     @property
     def replace_holders(self) -> bool:
-        """Whether a backup without a local copy relies on targets: there are some, and no other node."""
+        """Whether targets stand in for remote copies, because this computer has targets and no other node."""
         return self.locations.rule().replace_members
 
     async def evict(self, part: ClaimPart, claims: Set[ClaimId]) -> set[ClaimId]:

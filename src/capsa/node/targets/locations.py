@@ -69,9 +69,7 @@ class TargetLocations(Component):
     # --- reading the record
 
     def rule(self) -> TargetRule:
-        """Return which targets count as copies, which are on independent disks, and whether they stand in for
-        members.
-        """
+        """Return which targets count as copies, which are on separate disks, and whether they replace members."""
         sole_target, records = self._storage.tier.sole_target, self._registry.records.values()
         usable = [one for one in records if not one.is_catalog_damaged and sole_target in ("", one.id)]
         return TargetRule(
@@ -81,9 +79,7 @@ class TargetLocations(Component):
         )
 
     def version(self) -> object:
-        """Return a value that changes whenever the targets' recorded contents or usability do; falsy without
-        targets.
-        """
+        """Return a value that changes with the targets' recorded contents or usability; falsy without targets."""
         rule = self.rule()
         return [
             (one.id, one.listing, one.revision, one.id in rule.usable, one.shares_disk)
@@ -91,9 +87,7 @@ class TargetLocations(Component):
         ]
 
     async def find_safe(self, claims: Sequence[bytes], copies: Sequence[CopyStatus]) -> tuple[int, ...]:
-        """Return the indexes of the under-replicated claims that targets make safe, in a network without other
-        nodes.
-        """
+        """Return the indexes of the under-replicated claims that targets make safe, if there is no other node."""
         if not (rule := self.rule()).replace_members:
             return ()
         having = await self.find_targets(claims)
@@ -187,9 +181,7 @@ class TargetLocations(Component):
         site.are_states_followed = True
 
     async def _note_earlier_recovery(self, site: TargetConnection, found: StateListing) -> None:
-        """Reconstruct which computers capsa 0.4.0 recovered from a target, from the store indexes that it left
-        behind.
-        """
+        """Infer which computers capsa 0.4.0 recovered from a target, from the store indexes that it left behind."""
         used = await site.used_prefixes()
         signed = (head for name, state in found.newest if name.prefix in used for head in state.heads)
         await self._recovered.note(Head.parse(head, self._config.network) for head in signed)
@@ -400,7 +392,7 @@ def _listed_parts(states: Sequence[AuthenticState]) -> tuple[set[bytes], set[byt
 
 
 def _find_gone_prefixes(expected: Iterable[str], found: StateListing) -> set[str]:
-    """Return the prefixes that have neither the state with one of the `expected` names nor a later one."""
+    """Return the prefixes of a target's stores that have lost their expected state file, and have no newer one."""
     newest = {one.name.prefix: one.name.number for one in found.newest}
     names = (name for name in map(parse_state_name, expected) if name)
     return {name.prefix for name in names if newest.get(name.prefix, 0) < name.number}

@@ -35,7 +35,7 @@ from capsa.stores.targets.states import States
 from capsa.stores.targets.store import TargetStore
 
 _CATCH_UP_SIZE: Final = 64 * 1024 * 1024
-"""An update adds the missing sidecars if it must read no more than this for them, as after an interruption."""
+"""The most bytes that an update reads to add missing parity files, for example after an interruption."""
 _UPLOAD_RATE_MIN: Final = 50_000
 
 _log = logging.getLogger(__name__)
@@ -115,7 +115,7 @@ class ParityUpkeep:
                 await self.count_missing()
 
     async def count_missing(self) -> Mapping[str, ObjectName]:
-        """Record and return the objects that have no sidecar, but could get one. This alone raises `BucketError`."""
+        """Record and return the objects that still need a parity file. Unlike other methods, raises `BucketError`."""
         sizes, beyond_repair = dict[str, int](), self._records.beyond_repair(self._target)
         with _skipping_refused():
             sizes = await list_sizes(self._plain, f"{self._prefix}/{SIDECARS}")

@@ -28,7 +28,7 @@ class Progress(Struct):
     is_finished: bool = False
     """Whether an update has left nothing out."""
     was_ahead: bool = False
-    """Whether the target had a state that this computer did not know."""
+    """Whether the target had a backup that this computer did not know."""
     skipped: set[str] = set()
     """The paths of all skipped files; `TargetWork` has only the first ones."""
     may_lack_newer: bool = False

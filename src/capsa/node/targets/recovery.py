@@ -45,14 +45,14 @@ class StoreWithReleases(BlockStore, Protocol):
 
 
 async def live_blocks(store: StoreWithReleases, part: ClaimPart, now: float) -> dict[BlockId, ClaimId]:
-    """Return the blocks of a part that are still needed, by the releases in a store, each with one of its claims."""
+    """Return a claim part's blocks whose claims are unreleased or retained in a store, each with such a claim."""
     released = set(await store.released_in(part.digest))
     items = (item for item in part.items if item.claim not in released or item.retain_until > now)
     return {block: item.claim for item in items for block in item.ids}
 
 
 def blocks_only_of(part: ClaimPart, claims: Container[bytes], released: Container[ClaimId]) -> set[BlockId]:
-    """Return the blocks of some claims that no other claim of their part keeps."""
+    """Return the blocks of a claim part that only the given claims need."""
     blocks = {block for item in part.items if item.claim in claims for block in item.ids}
     others = (item for item in part.items if item.claim not in claims)
     return blocks.difference(*(item.ids for item in others if item.claim not in released or item.retain_until))

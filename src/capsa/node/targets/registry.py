@@ -95,7 +95,7 @@ class TargetRecord(Struct, frozen=True, array_like=True):
     is_unreadable: bool = False
     """Whether the last attempt to find the target failed for a reason other than its absence."""
     lacks_recovered: bool = False
-    """Whether its last update left out recovered data of another computer, because no place had that data."""
+    """Whether the target's last update omitted data of a recovered computer, because it was found nowhere."""
     clock: ClockHistory = ClockHistory()
     """The clock's readings at the target's recent garbage collections, including failed ones, to detect jumps."""
     spent: tuple[bytes, ...] = ()

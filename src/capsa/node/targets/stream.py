@@ -119,7 +119,7 @@ class TargetStream(Component):
             self.unsettled.difference_update(part.sizes)
 
     def note_updated(self, target: str) -> None:
-        """Use a target again after its update. The copies in memory are dropped, and left to the other updates."""
+        """Resume streaming to a target after its update. Buffered copies are dropped, and left to later updates."""
         self._failed.discard(target)
         if not self.unsettled:
             self._take_object()
@@ -214,7 +214,7 @@ class TargetStream(Component):
 
     @asynccontextmanager
     async def _guarding(self, site: TargetConnection) -> AsyncIterator[None]:
-        """Give up a target if the context fails or hangs. The update at the end of the backup reports why."""
+        """Stop streaming to a target if the context fails or hangs. The update after the backup reports why."""
         try:
             async with asyncio.timeout(_WRITE_SECONDS):
                 yield

@@ -53,10 +53,12 @@ UPKEEP_SECONDS: Final = 20 * 3600
 It is less than a day, so that a nightly backup runs one even if it starts a little early.
 """
 _INHERITANCE_SECONDS: Final = 60.0
-"""How long an update waits while the claims of revoked computers are collected. Until they and their releases
-are known, it cannot tell what the target needs."""
+"""How long an update waits for the claims of revoked computers to be collected.
+
+Until those claims and their releases are known, the update cannot tell what the target needs.
+"""
 _HELD_PARTS_MAX: Final = 64
-"""The claim parts that are in memory at once, for the last round of an update."""
+"""The maximum number of claim parts that are loaded together in the last round of an update."""
 _ROUNDS_MAX: Final = 50
 _BATCHES_AT_ONCE: Final = 2
 _UPLOAD_RATE_MIN: Final = 50_000
@@ -69,7 +71,7 @@ class _Due(Struct, frozen=True):
     part: ClaimPart
     blocks: Mapping[BlockId, ClaimId]
     releases: Sequence[bytes]
-    """The signed releases that make its other blocks unneeded."""
+    """The signed releases that explain why the claim part's other blocks are not copied."""
 
 
 class _Copy(Struct):
@@ -80,9 +82,7 @@ class _Copy(Struct):
     omitted: dict[bytes, OmittedClaims] = {}
     releases: set[bytes] = set()
     still_listed: Set[ClaimId] = frozenset()
-    """Claims that another computer released, but that count as unreleased because the local catalog still lists
-    them.
-    """
+    """Claims that another computer released, but that are kept because the local catalog still lists them."""
     in_other_stores: Set[bytes] = frozenset()
     """The parts that the stores of other computers on the same target have in full."""
     lacks_carried: bool = False
@@ -308,8 +308,8 @@ class TargetUpdater(Component):
         return [head for head in heads if self._members.is_revoked(self._config.owner, head.device)]
 
     def _unproven_heads(self) -> list[Head]:
-        """Return the revoked computers' catalog heads whose claims no target has had in full, so only members know
-        them.
+        """Return the revoked computers' catalog heads whose claims no target has had in full, so members must be
+        asked.
         """
         proven = set[DeviceMark]()
         for record in self._registry.records.values():
@@ -437,7 +437,7 @@ class TargetUpdater(Component):
             )
 
     async def _check_catalog(self, store: TargetStore, heads: Sequence[Head]) -> None:
-        """Raise if a state would name a catalog that cannot be read: it would hide the last one that can."""
+        """Raise if the target lacks the newest catalog's root, since a new state would hide the last readable one."""
         own = [head for head in heads if head.device == self._members.chain.own.device]
         if own and (root := own[-1].root_id) and await store.missing([root]):
             raise IntegrityError(

@@ -99,7 +99,7 @@ class TargetWrites(Component):
         """The current series of state files written to each target, by the target's id."""
 
     async def stage(self, claim: ClaimId, blocks: Sequence[BlockId]) -> None:
-        """Find a target that is there, and copy these blocks to it, pending under a claim."""
+        """Copy blocks to one available target, as pending blocks of a claim."""
         await self._on_any(partial(self._stage, claim, blocks))
 
     async def hold_head(self, head: Head, claims: Sequence[bytes]) -> None:
@@ -107,7 +107,7 @@ class TargetWrites(Component):
         await self._on_any(partial(self._hold_head, head, claims))
 
     async def hold_all(self) -> None:
-        """Update a target, so that it has the present catalog and all that this names."""
+        """Update one target, so that it has the current catalog and all the data that the catalog refers to."""
         await self._on_any(self._hold_all)
 
     # --- choosing a target
