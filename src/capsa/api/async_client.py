@@ -365,7 +365,10 @@ class AsyncClient(OpenHome):
 
     @may_be_incomplete
     async def share(self, key: str, *, at: When | None = None) -> str:
-        """Return the cap of a file: a secret by which anybody in the network can read it, as it is now, or was `at`."""
+        """Return the cap of a file: a secret by which anybody in the network can read it, as it is now, or was `at`.
+
+        Unlike the `cap` attribute of a `movable` file, this cap stays valid after compaction.
+        """
         return (await share(await self._looking_back(at, key), spellings(key))).cap
 
     @may_be_incomplete
@@ -430,6 +433,8 @@ class AsyncClient(OpenHome):
         """Remove a file, one version of it, or all under a prefix; `restore` can bring it back from the bin.
 
         Only the prefix `.` means everything. `expected` is called as by `write`; a folder has no version.
+
+        An empty path and `/` are refused.
         """
         connection = await self._unlocked()
         return await remove.remove(connection, key, version=_text(version), recursive=recursive, expected=expected)
@@ -442,7 +447,10 @@ class AsyncClient(OpenHome):
 
     @may_be_incomplete
     async def restore(self, key: str, *, version: str | int | None = None, to: str | None = None) -> StoredFile:
-        """Bring a removed file back, by default the newest version, under its key or another."""
+        """Restore one file from the bin to the catalog, by default its newest version.
+
+        `to` gives the file another stored path. Nothing is written to your folders on the disk.
+        """
         [result] = [
             one async for one in restore(await self._unlocked(), [spellings(key)], version=_text(version), to=to)
         ]
@@ -702,7 +710,11 @@ class AsyncClient(OpenHome):
     # --- copies
 
     async def wait(self, *keys: str, timeout: float | str | None = None) -> int:
-        """Wait until these files, or all that this home counts, have their copies; return how many lack some."""
+        """Wait for missing copies, and return the number of files that still lack copies.
+
+        Without paths, it waits for the files of all your computers. `timeout` is a number of seconds, or a string such
+        as `"1h"`.
+        """
         seconds = parse_duration(timeout) if isinstance(timeout, str) else timeout
         return await wait_for_copies(await self._unlocked(), [spellings(key) for key in keys], seconds)
 

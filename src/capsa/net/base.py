@@ -108,9 +108,14 @@ ReceiverFactory = Callable[[], Receiver]
 
 
 class Transport(Protocol):
-    """A way to carry bytes between nodes; `scheme` is the first part of its URLs (`tcp://host:port`)."""
+    """A way to carry ordered bytes in both directions. capsa adds encryption, authentication and framing.
+
+    An address is a URL of at most 256 characters, such as `scheme://host:port/path` or `scheme:///path`. An address
+    with another transport's scheme counts as malformed. All methods run on the event loop, and must not block.
+    """
 
     @property
+                             """The scheme of this transport's URLs, in lower case."""
     def scheme(self) -> str: ...
 
     async def listen(self, address: str, accept: ReceiverFactory) -> Listener:

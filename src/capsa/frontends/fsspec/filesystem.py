@@ -62,10 +62,33 @@ _HINTS: Final = frozenset(
 
 
 class CapsaFileSystem(AbstractFileSystem):  # type: ignore[misc] # fsspec has no types
-    """The files of a home. Folders exist as long as something is stored in them.
+    """The fsspec file system for `capsa://` URLs.
 
-    Raises `FileNotFoundError`, `FileExistsError` and `PermissionError` as Python's own files do, and otherwise what
-    `Client` raises.
+    It raises `FileNotFoundError`, `FileExistsError` and `PermissionError` as Python's own files do, and otherwise the
+    errors of `Client`.
+
+    All threads of a program share one client. The data directory stays open until the program exits, or until you call
+    `fsspec.filesystem("capsa").close()`.
+
+    - Writing: A file is stored when it is closed. It is not stored if its `with` block raises an exception. Until it is
+      closed, a file over 8 MB is buffered, unencrypted, in a temporary file. Writing to an existing file adds a
+      version, except that mode `x` and `mode="create"` refuse.
+    - Appending: Mode `a` reads the whole file, and adds a version with the same privacy and number of copies. If two
+      programs append at the same time, one of them fails.
+    - Reading: An open file keeps reading the same version, even after it has been pickled. `blockcache::` and fsspec's
+      other caches store the content unencrypted.
+    - Patterns: An existing name takes precedence over a pattern: `scan[1].csv` means that file, and `run[2]/*` means
+      the contents of that folder. `rm` and `mv` also do not treat the name of a removed file as a pattern.
+    - `copy`, `mv`: They work like `Client.copy` and `Client.move`, and upload no data. Moving a file onto itself does
+      nothing. Moving a folder into itself is refused, and so is moving two files to the same destination.
+    - Folders and links: A folder exists for as long as it contains a file. `get` restores symbolic links, but skips,
+      with a warning, those that may point outside the destination.
+    - Transactions: Writes, `copy`, `mv` and `rm` are carried out in order at the end of the transaction. None is
+      carried out if the block raises an exception.
+    - An unreadable catalog: While another computer's catalog cannot be read, storing works, and listings and patterns
+      return the known files with an `IncompleteWarning`. `exists` and `open` raise an error for an unknown name.
+    - Refusals: A call that changes something refuses unknown options. `rm` and `mv` refuse an empty path and the root
+      folder; write `*` to mean all files.
     """
 
     protocol = "capsa"

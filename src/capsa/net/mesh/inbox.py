@@ -42,7 +42,7 @@ class _Delivery(Struct, eq=False):
 
 
 class IncomingMessage:
-    """A message that another peer has sent to this peer."""
+    """A message from another peer. The id of its sender is authenticated."""
 
     def __init__(self, delivery: _Delivery) -> None:
         self.sender: RemotePeer = delivery.sender
@@ -58,7 +58,7 @@ class IncomingMessage:
         return f"IncomingMessage(sender={self.sender.name!r}, is_request={self.is_request})"
 
     def reply(self, data: object = None) -> None:
-        """Answer a request. The answer is dropped if the sender does not wait for one."""
+        """Answer a request, now or later from another task. This has no effect if the sender does not wait."""
         self._answer(encode_value(data))
 
     def refuse(self, reason: str) -> None:

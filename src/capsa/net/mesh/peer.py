@@ -47,13 +47,13 @@ class PeerEvent(Struct, frozen=True):
 
 
 class Peer:
-    """One participant of a peer-to-peer network. It runs within its `async with` block.
+    """One participant of a peer-to-peer network.
 
-    async with Peer(secret, bootstrap=["tcp://192.168.1.5:7000"]) as peer:
-        await peer.wait_for_peers(1)
-        await peer.broadcast("hello")
-        async for message in peer.messages():
-            print(message.sender.name, message.data)
+    A peer runs within its `async with` block, on one event loop, and can be started once. Entering the block starts the
+    listeners, and does not wait for other peers. Leaving it says goodbye to them, gives your last replies a few seconds
+    to leave, discards the unread messages, and ends the loops over `events` and `messages`.
+
+    Each `timeout` is in seconds, and may be `None`.
     """
 
     def __init__(
@@ -69,17 +69,23 @@ class Peer:
         tls: TlsFiles | None = None,
         entropy: Entropy | None = None,
     ) -> None:
-        """Check the arguments, or raise `UsageError`.
+        """Raise `UsageError` if an argument is invalid.
 
-        - `secret`: at least 16 random bytes or characters. Every program that has it can join.
-        - `listen`: the addresses at which this peer accepts connections. Port 0 means any free port.
-        - `bootstrap`: the addresses of some other peers. The rest are found by gossip.
-        - `advertise`: the addresses at which others reach this peer, if they differ from those in `listen`.
-        - `name`: what others see as this peer's name; by default, the beginning of its id.
-        - `key`: 32 secret random bytes, which give this peer the same id at each start.
-        - `transports`: further transports, beside the built-in and the installed ones.
-        - `tls`: the certificate files for the transports that use TLS.
-        - `entropy`: the source of all randomness, for deterministic tests.
+        - `secret`: At least 16 characters or bytes. Create it with `secrets.token_urlsafe()`: an attacker who records a
+          connection can test guesses offline, so a password is not enough.
+        - `listen`: One URL or a list of them, with scheme and port. The default, `tcp://0.0.0.0:0`, is a free port on
+          all IPv4 interfaces. With `[]`, the peer only dials.
+        - `bootstrap`: The URLs of some other peers. Each is dialled whenever its peer is not connected, so peers may
+          start in any order. The list may contain the peer's own address.
+        - `advertise`: The URLs at which others reach this peer, if they differ from `listen`, as behind a forwarded
+          port.
+        - `name`: A label for people, which need not be unique. The default is the beginning of the id.
+        - `key`: 32 secret random bytes that give the peer the same id at each start. Only one running peer may use a
+          key. By default, the id is new each time.
+        - `transports`: A list of your own transports.
+        - `tls`: `TlsFiles(certificate, key, authorities)`: the paths of PEM files for `wss://`, `https://` and
+          `grpcs://`.
+        - `entropy`: An object whose `take(size)` replaces the system's random source, for deterministic tests only.
         """
         self._entropy = entropy or SystemEntropy()
         self._key = _device_key(self._entropy.take(ENTROPY_SIZE) if key is None else key)
@@ -201,6 +207,11 @@ class Peer:
         """Send a message, and wait until it is in the receiver's inbox. `to` is a peer or its id.
 
         Raises `UnreachableError` if that is not confirmed. The message may have arrived nevertheless.
+
+        `data` is sent as MessagePack. It may be `None`, a boolean, a number, text, bytes, a `datetime` with a time
+        zone, or a list or dictionary of these, with text or numbers as keys. Tuples and sets arrive as lists, and
+        dataclasses and msgspec structs as dictionaries; `msgspec.convert(message.data, YourType)` validates them and
+        converts them back.
         """
         await self._outbox.deliver(self._find(to), Purpose.SEND, encode_value(data), timeout)
 
@@ -208,11 +219,20 @@ class Peer:
         """Send a message, and return the receiver's reply.
 
         Raises `RefusedError` if the receiver refuses the request, and `UnreachableError` if no reply arrives.
+
+        A connection is renewed once a day, which fails the requests that are still unanswered 30 seconds later. Use a
+        stream for long work.
+
+        A loop that awaits a request reads no messages meanwhile. If two peers do that to each other, both wait until
+        the timeout. Handle such messages in tasks of their own.
         """
         return decode_value(await self._outbox.deliver(self._find(to), Purpose.REQUEST, encode_value(data), timeout))
 
     async def broadcast(self, data: object, *, timeout: float | None = TIMEOUT_SECONDS) -> list[RemotePeer]:
-        """Send a message to all `peers` at once, and return those that have confirmed it."""
+        """Send a message to all `peers` at once, and return those that have confirmed it.
+
+        A peer whose full inbox has not been read for five seconds is skipped until it reads again.
+        """
         self._check_running()
         payload = encode_value(data)
 

@@ -29,7 +29,14 @@ STREAMS_MAX: Final = 256
 
 
 class Stream:
-    """One end of a stream. Leaving its `async with` block closes it, or aborts it after an exception."""
+    """One end of a stream, which carries any number of bytes in both directions.
+
+    Use a stream in `async with`, which closes it, or aborts it after an exception. `async for` yields the incoming
+    bytes, in chunks that need not match the writes. The reader can be up to 4.5 MiB behind the writer.
+
+    A stream continues if the connection is lost and restored within three seconds. It waits for as long as the other
+    peer is connected; use `asyncio.timeout` to set a limit.
+    """
 
     def __init__(self, state: StreamState) -> None:
         self._state = state
@@ -68,6 +75,9 @@ class Stream:
         """Stop reading and writing, and wait until the other application has read all that was written.
 
         Raises `LostConnectionError` if it never will, or if the stream has been aborted other than by `abort` here.
+
+        That the bytes were read does not mean that they were saved. To know that, call `write_eof`, and read an answer
+        from the stream.
         """
         if self._is_abandoned:
             return

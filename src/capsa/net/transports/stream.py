@@ -17,7 +17,10 @@ Describe = Callable[[object], str]
 
 
 class StreamConnection(asyncio.BufferedProtocol):
-    """An asyncio protocol that presents any asyncio stream transport as a `Connection` to a `Receiver`."""
+    """A ready-made `Connection` for asyncio's sockets: use it as their protocol.
+
+    The optional function `describe` turns a socket's name into a URL.
+    """
 
     def __init__(
         self,

@@ -41,7 +41,10 @@ class SavedAlbum(Struct, frozen=True):
 
 @routes.add("GET", "/api/v1/albums")
 async def list_albums(call: Call) -> Albums:
-    """List the folders that members publish."""
+    """List the folders that members publish.
+
+    To read a published file, use a path such as `@Ann/Holiday/x.jpg` in the requests for files.
+    """
     return Albums(tuple(await call.client.albums()))
 
 

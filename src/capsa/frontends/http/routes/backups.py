@@ -91,7 +91,11 @@ async def get_local_folder(call: Call, query: LocalPath) -> LocalFolder:
 
 @routes.add("GET", _BACKUPS, local=True)
 async def get_local_backups(call: Call) -> LocalBackups:
-    """List this computer's backups."""
+    """List this computer's backups.
+
+    Each backup has its `size`, its last 48 `runs`, and `local_copy`. The field `running` has the progress of running
+    backups.
+    """
     return await list_local_backups(await call.connection(keys=False))
 
 
@@ -111,19 +115,22 @@ async def begin_backup(call: Call, body: NewBackup) -> BegunBackup:
 
 @routes.add("POST", f"{_BACKUPS}/run", status=202, local=True)
 async def run_backup(call: Call, body: Folder) -> None:
-    """Back it up within seconds."""
+    """Run a scheduled backup now."""
     back_up_soon(call.root, body.key)
 
 
 @routes.add("POST", f"{_BACKUPS}/stop", local=True)
 async def stop_backup(call: Call, body: LocalPath) -> None:
-    """Stop backing it up; what is stored stays."""
+    """Stop the schedule of a backup, and keep its stored files."""
     await call.client.stop_backup(typed_folder(body.path))
 
 
 @routes.add("GET", f"{_BACKUPS}/origins", local=True)
 async def get_origins(call: Call) -> BackupOrigins:
-    """List the stored folders that are backups, also those without a schedule."""
+    """List the stored folders that are backups, also those without a schedule.
+
+    Each entry has the backup's `key`, and `here`, which says whether this computer made it last.
+    """
     return BackupOrigins(await list_origins(await call.connection()))
 
 
@@ -135,7 +142,10 @@ async def get_local_copy(call: Call) -> LocalCopy:
 
 @routes.add("POST", f"{_BACKUPS}/local-copy", local=True)
 async def choose_local_copy(call: Call, body: LocalCopyChoice) -> None:
-    """Switch the local copy of a scheduled backup off or on."""
+    """Switch the local copy of a scheduled backup off or on.
+
+    Switching it off is refused until a member or an independent target has backups.
+    """
     await switch_local_copy(await call.connection(), body.key, keep=body.keep)
 
 

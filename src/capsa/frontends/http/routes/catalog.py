@@ -96,13 +96,13 @@ class Which(Struct, frozen=True):
 
 @routes.add("GET", "/api/v1/info/{key:path}")
 async def describe(call: Call, query: At) -> File:
-    """Tell of a file and its copies."""
+    """Describe a file, and count its copies."""
     return await call.client.info(call.key, at=query.at)
 
 
 @routes.add("GET", "/api/v1/holders/{key:path}")
 async def find_holders(call: Call, query: Which) -> Holders:
-    """Tell who has a file."""
+    """List the nodes and targets that hold a file."""
     return await call.client.holders(call.key, version=query.version)
 
 
@@ -114,7 +114,7 @@ async def list_versions(call: Call) -> Versions:
 
 @routes.add("GET", "/api/v1/trash")
 async def list_trash(call: Call, query: Below) -> Trash:
-    """List removed files."""
+    """List the versions in the bin."""
     found: list[TrashEntry] = []
     async for entry in call.client.trash(query.prefix, after=query.after):
         if len(found) >= query.limit and entry.key != found[-1].key:  # all versions of a key come together
@@ -125,7 +125,7 @@ async def list_trash(call: Call, query: Below) -> Trash:
 
 @routes.add("POST", "/api/v1/trash/restore")
 async def restore(call: Call, body: Restore) -> StoredFile:
-    """Restore a file."""
+    """Restore one file from the bin."""
     return await call.client.restore(body.key, version=body.version, to=body.to)
 
 
@@ -140,7 +140,10 @@ async def share(call: Call, body: Share) -> Shared:
 
 @routes.add("POST", "/api/v1/wait")
 async def wait(call: Call, body: Wait) -> Waited:
-    """Wait for missing copies."""
+    """Wait until files have their copies.
+
+    The timeout is at most 300 seconds. `short` in the response is the number of files that still lack copies.
+    """
     if not 0 <= body.timeout <= _WAIT_SECONDS_MAX:
         raise UsageError(f"A request cannot wait for {body.timeout:g} s.", f"Give 0 to {_WAIT_SECONDS_MAX:g}.")
     return Waited(await call.client.wait(*body.keys, timeout=body.timeout))

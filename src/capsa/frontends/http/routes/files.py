@@ -113,7 +113,11 @@ class Removed(Struct, frozen=True):
 
 @routes.add("GET", "/api/v1/files", for_programs=True)
 async def list_files(call: Call, query: Browse) -> Listing:
-    """List files and folders, in order."""
+    """List files and folders in the order of their paths.
+
+    A listing has up to 1,000 entries. If the response has `next`, pass its value as `after` to get the following
+    entries.
+    """
     return await call.files.browse(
         query.prefix, delimiter=query.delimiter, after=query.after, limit=query.limit, at=query.at
     )
@@ -137,9 +141,10 @@ async def list_files(call: Call, query: Browse) -> Listing:
     for_programs=True,
 )
 async def get_file(call: Call, query: Which) -> Response:
-    """Fetch a file, or a part of it.
+    """Fetch a file, or a byte range of it.
 
-    For `HEAD`, send only what is known of it.
+    The `ETag` is the id of the version. Use it to detect changes: a file keeps the modification time that it was stored
+    with, so a newer version may have an older time.
     """
     file = await call.files.look_up(call.key, version=query.version, at=query.at)
     headers = _headers(file, call.request.app.state.clock.now(), download=query.download)
@@ -170,7 +175,16 @@ async def get_file(call: Call, query: Which) -> Response:
     for_programs=True,
 )
 async def put_file(call: Call, query: Keep) -> Response:
-    """Store a file, as a new version if there is one."""
+    """Store a file, as a new version if the path has different content.
+
+    The node responds once the reachable computers have their copies. **If no other computer accepts the file and its
+    catalog entry, the status is 503, and nothing is stored.** This rule does not apply if the network has no other
+    computer, if the file is to have no remote copies, or with `?wait=false`, which responds as soon as the file is
+    safely stored on this computer.
+
+    A body that is shorter than its announced length is not stored. With `Expect: 100-continue`, the node can refuse a
+    file before you send it.
+    """
     if "content-range" in call.request.headers:  # RFC 9110, 14.5: else the part would be taken for the whole
         raise UsageError("A file cannot be stored in parts like this.", "Send all of it, or see /api/v1/uploads.")
     await call.files.check_write(call.key, query.options)
@@ -194,9 +208,9 @@ async def put_file(call: Call, query: Keep) -> Response:
 
 @routes.add("DELETE", _FILE, headers=CONDITIONS, for_programs=True)
 async def remove_file(call: Call, query: Remove) -> Removed:
-    """Remove a file or a folder.
+    """Move a file or a folder to the bin.
 
-    What was removed can be restored from the bin, usually for 30 days.
+    If a folder contains a retained file, none of its files are removed. An empty path gets status 400.
     """
     if not as_stored_path(call.key):  # a script's variable may have been empty
         raise UsageError("This address names no file or folder, so nothing was removed.", "Give its path.")

@@ -93,19 +93,22 @@ class Downloads:
 
 @routes.add("POST", "/api/v1/archives", status=201)
 async def choose_archive(call: Call, body: Chosen) -> Download:
-    """Choose files and folders to download."""
+    """Select files and folders for a ZIP download."""
     return _downloads(call).add(body, (await _find(call, body)).name)
 
 
 @routes.add("GET", "/api/v1/archives/{id}")
 async def get_download(call: Call) -> Download:
-    """Tell how a download went."""
+    """Return the reason why a ZIP download was aborted."""
     return _downloads(call).find(call.request.path_params["id"])[0]
 
 
 @routes.add("GET", "/api/v1/archives/{id}/zip", gives="application/zip")
 async def get_archive(call: Call) -> Response:
-    """Fetch them as a ZIP archive."""
+    """Download the selected files as a ZIP archive.
+
+    Up to eight downloads can run at the same time.
+    """
     download, chosen = _downloads(call).find(call.request.path_params["id"])
     headers = content_headers(download.name, "application/zip", download=True)
     headers |= {"accept-ranges": "none", "cache-control": "no-store", "x-accel-buffering": "no"}
@@ -143,13 +146,13 @@ class RemovedKeys(Struct, frozen=True):
 
 @routes.add("GET", "/api/v1/bin")
 async def get_bin(call: Call, query: InBin) -> BinRows:
-    """List removed files, a removed folder as one."""
+    """List the bin, with a single entry for a removed folder."""
     return await list_rows(await call.connection(), query.folder, after=query.after, limit=query.limit)
 
 
 @routes.add("POST", "/api/v1/bin/restore")
 async def restore_row(call: Call, body: Row) -> TakenBack:
-    """Restore a file or a folder, with all versions.
+    """Restore an entry of the bin with all its versions.
 
     For a browser at this computer, what belongs to one of its backups is also written to the disk.
     """
@@ -158,5 +161,5 @@ async def restore_row(call: Call, body: Row) -> TakenBack:
 
 @routes.add("POST", "/api/v1/bin/undo")
 async def undo(call: Call, body: RemovedKeys) -> TakenBack:
-    """Undo a removal."""
+    """Restore exactly the files that the response to a `DELETE` named."""
     return await undo_removal(await call.connection(), body.keys)

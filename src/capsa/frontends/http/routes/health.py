@@ -37,7 +37,10 @@ class WhatIf(Struct, frozen=True):
 
 @routes.add("GET", "/api/v1/status")
 async def get_status(call: Call) -> Status:
-    """Tell how this node is."""
+    """Return the health status with the node's figures.
+
+    The `location` of a target is empty, except for a browser on the node's own computer.
+    """
     status = await call.client.status()
     if call.is_local:
         return status
@@ -46,7 +49,7 @@ async def get_status(call: Call) -> Status:
 
 @routes.add("GET", "/api/v1/health")
 async def judge_files(call: Call) -> Health:
-    """Tell whether the files are safe."""
+    """Return the health status, with numbers of files."""
     health = await call.client.health()
     if not is_from_page(call.request):
         return health
@@ -61,15 +64,16 @@ async def get_peers(call: Call) -> Peers:
 
 @routes.add("GET", "/api/v1/balance")
 async def get_balance(call: Call) -> Balance:
-    """Compare what is kept for whom."""
+    """Return how much the members store for each other."""
     return await call.client.balance()
 
 
 @routes.add("GET", "/api/v1/events", gives="text/event-stream")
 async def get_events(call: Call) -> Response:
-    """Follow what changes.
+    """Stream changes as server-sent events.
 
-    Sends the health first, as server-sent events.
+    The first event is `status`. After that, `files`, `node`, `copies` or `health` is sent whenever that subject
+    changes.
     """
 
     async def lines() -> AsyncGenerator[bytes, None]:
@@ -81,7 +85,7 @@ async def get_events(call: Call) -> Response:
 
 @routes.add("GET", "/api/v1/traffic", gives="text/event-stream")
 async def get_traffic(call: Call) -> Response:
-    """Follow what flows."""
+    """Stream the current transfers as server-sent events."""
 
     async def lines() -> AsyncGenerator[bytes, None]:
         async for flows in call.client.traffic():
@@ -92,7 +96,7 @@ async def get_traffic(call: Call) -> Response:
 
 @routes.add("POST", "/api/v1/what-if")
 async def predict(call: Call, body: WhatIf) -> Loss:
-    """Tell what losing nodes would do."""
+    """Return what would be lost if some nodes, owners or zones failed."""
     return await call.client.what_if(*body.names)
 
 

@@ -89,7 +89,7 @@ class DrawnCode(Struct, frozen=True):
 
 @routes.add("GET", "/api/v1/to-do")
 async def get_to_do(call: Call) -> ToDo:
-    """Tell what is left to do in a new home."""
+    """List the remaining setup steps."""
     root = call.root
     installed, possible = await asyncio.to_thread(lambda: (installed_service(root) is not None, can_be_installed(root)))
     return ToDo(tried_at(root), installed, possible, call.is_local, bool(were_words_shown(root)))
@@ -133,9 +133,9 @@ async def draw_code(call: Call, body: CodeText) -> DrawnCode:
 
 @routes.add("POST", "/api/v1/service", status=202)
 async def start_alone(call: Call, body: ThisNode) -> ToDo:
-    """Let the system start this node.
+    """Install the node as a service.
 
-    The service ends this node and starts its own, with the settings that the home remembers.
+    The service stops this node and starts its own, with the settings in `capsa.toml`.
     """
     root = call.root
     _check_node(call, body.node)
@@ -174,7 +174,7 @@ class Opening(Struct, frozen=True):
 
 @routes.add("POST", "/api/v1/phones")
 async def let_in(call: Call, body: Opening) -> PhoneLink:
-    """Let phones in the house in."""
+    """Give phones in the local network access to the web UI, over TLS."""
     _check_node(call, body.node)
     gateway, until = await call.request.app.state.phones.open(check_time(body.time))
     return PhoneLink(link_of(gateway.url, call.request.app.state.logins.make_code()), until, gateway.fingerprint)
@@ -182,7 +182,7 @@ async def let_in(call: Call, body: Opening) -> PhoneLink:
 
 @routes.add("DELETE", "/api/v1/phones")
 async def shut_out(call: Call) -> None:
-    """Let phones in no longer."""
+    """End the phones' access to the web UI."""
     call.request.app.state.phones.close()
 
 

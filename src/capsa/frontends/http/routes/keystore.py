@@ -22,7 +22,7 @@ class Unlock(Struct, frozen=True):
 
 @routes.add("GET", "/api/v1/keys")
 async def look(call: Call) -> KeysState:
-    """Tell whether the keys are open."""
+    """Return whether your keys are unlocked."""
     return await call.client.keys()
 
 

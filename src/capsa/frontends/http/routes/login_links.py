@@ -34,14 +34,14 @@ class Code(Confidential, frozen=True):
 
 @routes.add("POST", "/api/v1/logins", status=201)
 async def make_login(call: Call) -> LoginLink:
-    """Make a link that lets a browser in."""
+    """Create a sign-in link that works once."""
     code = _logins(call).make_code(call.request.headers.get(LOCAL_HEADER, ""))
     return LoginLink(f"/login?code={code}")
 
 
 @routes.add("GET", "/login", gives="text/html", open=True)
 async def log_in(call: Call, query: Code) -> Response:
-    """Let a browser in."""
+    """Sign a browser in with the code of a sign-in link."""
     if call.request.method == "HEAD":  # programs that look at a link before a person follows it must not use it up
         return HTMLResponse(_ENTER, 200 if _logins(call).is_code(query.code) else 403, headers=_HEADERS)
     value = _logins(call).use_code(query.code)

@@ -77,7 +77,10 @@ class Invite(Struct, frozen=True):
 
 @routes.add("POST", "/api/v1/invites", status=201)
 async def invite(call: Call, body: Invite) -> Invitation:
-    """Invite a person."""
+    """Create an invite for one person.
+
+    The response has a `warning` if the invite has no public address.
+    """
     return await call.client.invite(expires=body.expires)
 
 
@@ -95,16 +98,13 @@ async def get_members(call: Call, query: Past) -> Members:
 
 @routes.add("POST", _PREVIEW)
 async def preview_revocation(call: Call, body: Subject) -> Revocation:
-    """Tell what a revocation does."""
+    """Return the consequences of revoking a member or a computer."""
     return await call.client.revoke(body.id, with_invitees=body.with_invitees, preview=True, now=body.now)
 
 
 @routes.add("POST", "/api/v1/revocations")
 async def revoke(call: Call, body: Revoking) -> Revocation:
-    """Revoke an owner or a device.
-
-    Carries out what a preview showed.
-    """
+    """Revoke a member or a computer, as the preview described."""
     return await call.client.revoke(
         body.id,
         with_invitees=body.with_invitees,
@@ -117,17 +117,17 @@ async def revoke(call: Call, body: Revoking) -> Revocation:
 
 @routes.add("GET", _ABSENCE)
 async def get_absence(call: Call) -> Absence:
-    """Tell until when this computer is away."""
+    """Return the announced absence of this computer."""
     return await call.client.away()
 
 
 @routes.add("PUT", _ABSENCE)
 async def announce_absence(call: Call, body: Until) -> Absence:
-    """Say that it will be away."""
+    """Announce that this computer will be offline."""
     return await call.client.away(body.until)
 
 
 @routes.add("DELETE", _ABSENCE)
 async def end_absence(call: Call) -> Absence:
-    """Say that it is back."""
+    """Cancel the announced absence of this computer."""
     return await call.client.away(back=True)

@@ -27,7 +27,10 @@ routes = Routes()
 
 @routes.add("GET", "/healthz", gives="text/plain", open=True)
 async def get_health(call: Call) -> Response:
-    """Say whether this node serves."""
+    """Check whether the node can serve requests.
+
+    If it cannot, the response has status 503 and a reason, such as a failed disk.
+    """
     try:
         async with asyncio.timeout(_HEALTH_SECONDS):
             failure = await call.client.find_failure()
@@ -42,7 +45,10 @@ async def get_health(call: Call) -> Response:
 
 @routes.add("GET", "/metrics", gives="text/plain")
 async def get_metrics(call: Call) -> Response:
-    """Tell this node's figures to Prometheus."""
+    """Return the node's metrics for Prometheus.
+
+    The request needs the token, because the metrics contain the members' names.
+    """
     return PlainTextResponse(write_metrics(await call.client.figures()), media_type=MEDIA_TYPE)
 
 

@@ -60,7 +60,7 @@ class RestoreJobs(Struct, frozen=True):
 
 @routes.add("GET", "/api/v1/replaceable")
 async def get_replaceable(call: Call) -> Computers:
-    """List computers to replace."""
+    """List your other computers, which this computer could replace."""
     return Computers(tuple(await call.client.replaceable()))
 
 
@@ -72,7 +72,10 @@ async def replace_computer(call: Call, body: LostComputer) -> Replacement:
 
 @routes.add("GET", "/api/v1/backups")
 async def get_backups(call: Call) -> Backups:
-    """List the owner's backed-up folders."""
+    """List the backed-up folders of all your computers.
+
+    For a paused backup, `target` is the local folder to which it would be restored.
+    """
     found = await call.client.backups()
     if not is_from_page(call.request):
         return found
@@ -88,26 +91,29 @@ async def restore_backup(call: Call, body: PausedFolder) -> RestoreJob:
 
 @routes.add("POST", f"{_RESTORATIONS}/stop")
 async def stop_restore(call: Call, body: Folder) -> RestoreJob:
-    """Stop a restore that waits for holders."""
+    """Stop a restore that waits for offline computers, and keep its progress."""
     return restorations_of(call).stop_waiting(body.key)
 
 
 @routes.add("GET", _RESTORATIONS)
 async def get_restorations(call: Call) -> RestoreJobs:
-    """Tell how far folders are restored."""
+    """Return the progress of restores.
+
+    `waiting_for` names the computers that a restore is waiting for.
+    """
     return RestoreJobs(tuple(restorations_of(call).jobs.values()))
 
 
 @routes.add("POST", "/api/v1/backups/resume")
 async def resume_backup(call: Call, body: Resuming) -> Resumption:
-    """Resume a paused backup."""
+    """Resume a paused backup without restoring it."""
     done = await call.client.resume_backup(body.key, restorations_of(call).places.get(body.key), anyway=body.anyway)
     return replace(done, notes=web_notes(done.advice)) if is_from_page(call.request) else done
 
 
 @routes.add("POST", "/api/v1/backups/dismiss")
 async def dismiss_backup(call: Call, body: Folder) -> None:
-    """Give up a paused backup."""
+    """Stop listing a paused backup."""
     await call.client.dismiss_backup(body.key)
 
 

@@ -81,7 +81,11 @@ async def get_banner(call: Call) -> Banner:
 
 @routes.add("POST", "/api/v1/local/remedies", local=True)
 async def follow_remedy(call: Call, body: ChosenRemedy) -> RemedyOutcome:
-    """Carry out the remedy of a button."""
+    """Carry out the remedy of one of the banner's buttons.
+
+    An acknowledgement first returns the warnings as `to_confirm`, and takes effect when they are sent back as
+    `confirmed`.
+    """
     match body.remedy.words:
         case ["acknowledge", folder] if folder in body.remedy.placeholders:
             return await _acknowledge_late_backups(call, body.confirmed)

@@ -35,13 +35,16 @@ class Reached(Struct, frozen=True):
 
 @routes.add("GET", _ROUTER)
 async def show_router(call: Call) -> Router:
-    """Tell whether the router lets other households connect to this computer, and why not."""
+    """Return whether the router forwards the node's port."""
     return await call.client.router()
 
 
 @routes.add("PUT", _ROUTER, local=True)
 async def set_router(call: Call, body: RouterChange) -> Router:
-    """Have the present router forward the port for nodes, or end that; answer after the first attempt."""
+    """Turn port mapping on or off for the current router, or set a dynamic DNS name.
+
+    The node responds after its first attempt to map the port.
+    """
     return await call.client.set_router(map_port=body.map_port, host=body.host)
 
 

@@ -74,5 +74,5 @@ async def find(call: Call, query: Find) -> FoundFiles:
 
 @routes.add("GET", "/api/v1/usage")
 async def measure(call: Call, query: Measured) -> DiskUsage:
-    """Add up what is stored."""
+    """Return the size of each folder, and the space that it uses."""
     return await call.client.usage(query.prefix, depth=query.depth)

@@ -100,13 +100,16 @@ class MadeKey(KeyFacts, frozen=True):
 
 @routes.add("GET", _SETTINGS, local=True)
 async def get_settings(call: Call) -> Preferences:
-    """Tell this computer's settings."""
+    """Return this computer's settings.
+
+    `ntfy_url` and `healthcheck_url` are secrets, so responses show only their servers.
+    """
     return await read_preferences(await call.connection(keys=False))
 
 
 @routes.add("PATCH", _SETTINGS, local=True)
 async def change_settings(call: Call, body: NewPreferences) -> Preferences:
-    """Change some of them."""
+    """Change some of this computer's settings."""
     await change_preferences(await call.connection(keys=body.name is not None), body)
     return await get_settings(call)
 
@@ -120,19 +123,22 @@ async def send_test_alert(call: Call, body: AlertTest) -> None:
 
 @routes.add("GET", f"{_SETTINGS}/copies")
 async def get_copies(call: Call) -> CopyPolicy:
-    """Tell the number of the owner's copies."""
+    """Return the number of remote copies of your files."""
     return await call.client.copies()
 
 
 @routes.add("PUT", f"{_SETTINGS}/copies")
 async def choose_copies(call: Call, body: CopyNumber) -> CopyPolicy:
-    """Change it, for stored files too."""
+    """Change the number of remote copies, for stored files too."""
     return await call.client.copies(body.copies)
 
 
 @routes.add("PUT", f"{_SETTINGS}/passphrase", local=True)
 async def set_passphrase(call: Call, body: NewPassphrase) -> PassphraseSet:
-    """Set, change or remove the passphrase."""
+    """Set, change or remove the passphrase.
+
+    The response has a `warning` if the node was started with the old passphrase.
+    """
     return PassphraseSet(await replace_passphrase(await call.connection(keys=False), body.old, body.new))
 
 
@@ -144,25 +150,28 @@ async def reset_forgotten_passphrase(call: Call, body: PassphraseReset) -> Passp
 
 @routes.add("PUT", f"{_SETTINGS}/unattended", local=True)
 async def let_node_unlock(call: Call, body: Unattended) -> None:
-    """Let the node open the keys by itself."""
+    """Allow the node to unlock your keys by itself."""
     await allow_unattended(await call.connection(keys=False), body.passphrase, body.place)
 
 
 @routes.add("DELETE", f"{_SETTINGS}/unattended", local=True)
 async def forbid_node_to_unlock(call: Call) -> None:
-    """Take that back."""
+    """Withdraw the node's permission to unlock your keys by itself."""
     await forbid_unattended((await call.connection(keys=False)).home)
 
 
 @routes.add("GET", f"{_SETTINGS}/keys", local=True)
 async def list_program_keys(call: Call) -> ProgramKeys:
-    """List the keys for programs."""
+    """List the access keys."""
     return ProgramKeys(tuple(map(KeyFacts.of, AccessKeys(call.root).all())))
 
 
 @routes.add("POST", f"{_SETTINGS}/keys", status=201, local=True)
 async def make_program_key(call: Call, body: WantedKey) -> MadeKey:
-    """Make a key for a program."""
+    """Create an access key.
+
+    If its folder overlaps a backup, the request is refused, or the response has `warnings`.
+    """
     if not body.can or Right.LOCK in body.can:
         raise UsageError("An access key needs at least one permission: to read, to add or to remove files.")
     connection = await call.connection()  # a key may open what the passphrase protects
@@ -174,5 +183,5 @@ async def make_program_key(call: Call, body: WantedKey) -> MadeKey:
 
 @routes.add("DELETE", f"{_SETTINGS}/keys/{{name}}", local=True)
 async def remove_program_key(call: Call) -> KeyFacts:
-    """Remove a key, by its name or id."""
+    """Remove an access key, given by its name or id."""
     return KeyFacts.of(await asyncio.to_thread(AccessKeys(call.root).remove, call.request.path_params["name"]))

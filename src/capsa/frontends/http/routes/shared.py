@@ -122,9 +122,9 @@ async def get_shared(call: Call, query: Show) -> Response:
 
 @routes.add("POST", "/api/v1/copies")
 async def copy(call: Call, body: CopyFile) -> StoredFile:
-    """Store a file under another key.
+    """Store one file under a new path.
 
-    That may be an old version as the newest, or the file of another member.
+    The source is a stored path, or a cap that another member has shared with you.
     """
 
     async def pieces() -> AsyncIterator[bytes]:

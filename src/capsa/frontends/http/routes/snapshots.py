@@ -82,7 +82,10 @@ async def forget_snapshot(call: Call) -> Snapshot:
 
 @routes.add("GET", "/api/v1/snapshots/diff")
 async def compare_snapshots(call: Call, query: Between) -> Changes:
-    """List what changed between two times."""
+    """List what changed between two times.
+
+    To continue, pass the value of `next` as `start_after`.
+    """
     found: list[Change] = []
     async for change in call.client.diff(query.before, query.after, query.prefix, start_after=query.start_after):
         if len(found) == query.limit:
@@ -93,5 +96,5 @@ async def compare_snapshots(call: Call, query: Between) -> Changes:
 
 @routes.add("POST", "/api/v1/snapshots/restore")
 async def bring_back(call: Call, body: BringBack) -> BroughtBack:
-    """Store a file or a folder again as it was."""
+    """Make the versions of an earlier time current again, for a stored file or folder."""
     return BroughtBack(tuple(await call.client.bring_back(body.key, body.at)))

@@ -99,7 +99,11 @@ class MountedDisks(Struct, frozen=True):
 
 @routes.add("GET", "/api/v1/local/disks", local=True)
 async def get_disks(call: Call) -> MountedDisks:
-    """List the external disks that are mounted."""
+    """List the external disks that are mounted.
+
+    `disks` has their mount points. `offered` leaves out the disks below 16 MB, and gives `path`, `size`, `free` and
+    `read_only`. Unknown sizes are null.
+    """
     paths = await asyncio.to_thread(mounted_disks)
     return MountedDisks(paths, await offered_disks(call.request.app.state.disk_meter, paths))
 
@@ -160,13 +164,17 @@ async def import_target(call: Call, body: TargetPlace) -> TargetJob:
 
 @routes.add("GET", f"{_TARGETS}/jobs", local=True)
 async def get_target_jobs(call: Call) -> TargetJobList:
-    """Tell how far the work on targets is."""
+    """Return the last job of each target, and the last import.
+
+    Each job has a `state`, the number of bytes `copied`, and a description of the `outcome`. Jobs continue when the
+    browser is closed.
+    """
     return TargetJobList(tuple(_jobs_of(call).jobs.values()))
 
 
 @routes.add("GET", f"{_TARGETS}/space", local=True)
 async def get_target_space(call: Call) -> TargetSpaces:
-    """Tell how much space is free on each target."""
+    """Return the free space and the size of the disk of each target that is plugged in."""
     targets = await ask_targets(await call.connection(keys=False))
     return TargetSpaces(await measure_targets(call.request.app.state.disk_meter, targets))
 

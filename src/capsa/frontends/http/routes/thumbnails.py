@@ -25,7 +25,7 @@ class WhichPicture(Struct, frozen=True):
 
 @routes.add("GET", "/api/v1/thumbnails/{key:path}", gives=MEDIA_TYPE)
 async def get_thumbnail(call: Call, query: WhichPicture) -> Response:
-    """Fetch a small picture of a photo."""
+    """Fetch a photo's thumbnail as WebP, or status 404 if it has none."""
     picture = await call.client.thumbnail(
         call.key, version=query.version, at=query.at, large=query.large, abandoned=call.request.is_disconnected
     )

@@ -115,7 +115,17 @@ async def list_uploads(call: Call) -> UploadList:
 
 @routes.add("POST", "/api/v1/uploads", returns=UploadState, status=201, headers=CONDITIONS)
 async def begin_upload(call: Call, body: NewUpload) -> Response:
-    """Begin an upload, or find it again."""
+    """Start a resumable upload, or find it again if you repeat the request within an hour.
+
+    If you leave out `modified`, the node cannot know whether an earlier upload with the same path and size was the same
+    file, so the response has a new `id`. If the earlier upload is idle, the response also has its `offset`, and you
+    have three options:
+
+    - Continue the earlier `id` at that offset.
+    - Continue the new `id` at that offset, with the hash of the bytes so far in the header `Upload-SHA256`. The earlier
+      `id` then becomes invalid. If the header is missing or the hash differs, the status is 409.
+    - Start the new `id` at offset 0. The two uploads continue independently.
+    """
     wanted = Wanted(check_new_path(body.key), body.size, body.modified, conditions_of(call.request))
     await call.files.check_write(wanted.key, body.options)
     expected = await check_conditions(call, wanted.key, wanted.conditions)
@@ -125,10 +135,7 @@ async def begin_upload(call: Call, body: NewUpload) -> Response:
 
 @routes.add("GET", "/api/v1/uploads/{id}", returns=UploadState)
 async def get_upload(call: Call) -> Response:
-    """Tell how far an upload is.
-
-    Answers with its error if it failed.
-    """
+    """Return the progress of an upload, or its error if it has failed."""
     return _answer(_find(call), 200)
 
 
@@ -140,9 +147,10 @@ async def get_upload(call: Call) -> Response:
     headers=("Upload-Offset", "Upload-Complete", "Upload-SHA256"),
 )
 async def append_to_upload(call: Call) -> Response:
-    """Add bytes to an upload.
+    """Append bytes to an upload.
 
-    With the last ones, the file is stored.
+    If the status is 409, continue at the `Upload-Offset` of that response. The response to the last bytes has the field
+    `stored`.
     """
     upload = _find(call)
     offset = call.request.headers.get("upload-offset", "")
@@ -176,7 +184,7 @@ async def append_to_upload(call: Call) -> Response:
 
 @routes.add("DELETE", "/api/v1/uploads/{id}", status=204)
 async def end_upload(call: Call) -> Response:
-    """End an upload, and store nothing."""
+    """Cancel an upload."""
     uploads_of(call).forget(_find(call).id)
     return Response(status_code=204)
 
@@ -245,7 +253,10 @@ class Together(Struct, frozen=True):
 
 @routes.add("POST", "/api/v1/files", sends_file=True, for_programs=True)
 async def put_several(call: Call, query: KeepSeveral) -> Together:
-    """Store small files."""
+    """Store up to 1,000 files with a total of up to 8 MiB.
+
+    The body is one line `[{"key": …, "size": …}, …]`, followed by the files' contents.
+    """
     async with uploads_of(call).batches:
         files = _split(await _read(call.request))
         outcomes = await call.files.write_several(files, **query.options)
