@@ -115,8 +115,8 @@ class Transport(Protocol):
     """
 
     @property
-                             """The scheme of this transport's URLs, in lower case."""
-    def scheme(self) -> str: ...
+    def scheme(self) -> str:
+        """The scheme of this transport's URLs, in lower case."""
 
     async def listen(self, address: str, accept: ReceiverFactory) -> Listener:
         """Accept connections on `address`, each with a receiver of its own.
