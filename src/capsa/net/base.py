@@ -23,7 +23,7 @@ class NoTransportError(UsageError):
 
 
 class Receiver(Protocol):
-    """The callbacks through which a connection delivers its bytes and events. It is created before the connection."""
+    """The consumer of a connection's bytes and events. capsa implements it, and the transport calls it."""
 
     def connected(self, connection: Connection) -> None:
         """Receive the newly established connection. This is called once, before all other methods."""
@@ -38,19 +38,22 @@ class Receiver(Protocol):
         ...
 
     def writable(self) -> None:
-        """Resume writing. This is called once the data of a `Connection.write` that returned False has been sent."""
+        """Report that the bytes of a `write` that returned `False` have left. This is not needed after `close`."""
         ...
 
     def disconnected(self, error: Exception | None) -> None:
-        """Handle the end of the connection. This is called once, after all other methods.
+        """Report the end of the connection, whichever side has ended it. This is called once, and last.
 
-        `error` is None if the other side has closed the connection normally, or if this side has ended it.
+        `error` is `None` after an orderly end or this side's own `close` or `abort`, and otherwise any exception.
         """
         ...
 
 
 class Connection(Protocol):
-    """One end of a byte stream."""
+    """One end of a byte stream, which a transport implements.
+
+    Do not call the `Receiver` from within a method of the connection; use `loop.call_soon`.
+    """
 
     @property
     def remote(self) -> str:
@@ -72,7 +75,10 @@ class Connection(Protocol):
         ...
 
     def pause_reading(self) -> None:
-        """Stop delivering incoming bytes until `resume_reading` is called. Calling it again does nothing."""
+        """Stop calling `get_buffer` until `resume_reading`. Repeating the call does nothing.
+
+        During a pause, the other end's `write` must return `False` sooner or later.
+        """
         ...
 
     def resume_reading(self) -> None:
@@ -100,7 +106,7 @@ class Listener(Protocol):
         ...
 
     async def close(self) -> None:
-        """Stop accepting connections. Those that were already accepted stay open."""
+        """Stop accepting connections, and leave the accepted connections open. Repeating the call does nothing."""
         ...
 
 
@@ -135,7 +141,7 @@ class Transport(Protocol):
 
 
 class CallbackListener:
-    """A simple `Listener` for transports, whose `close` calls `on_close` once."""
+    """A ready-made `Listener` that calls a function at its first `close`."""
 
     def __init__(self, address: str, on_close: Callable[[], object]) -> None:
         self.address = address
