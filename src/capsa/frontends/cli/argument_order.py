@@ -1,4 +1,7 @@
-"""The order of what was typed: options may stand anywhere, and argparse wants them behind their command, in one go."""
+"""Reordering of command-line arguments, so that users can write options in any position.
+
+argparse requires options to follow their subcommand, and positional arguments to be contiguous.
+"""
 
 from __future__ import annotations
 
@@ -7,18 +10,22 @@ from collections.abc import Mapping, Sequence
 from typing import Final, TypeAlias
 
 _END: Final = "--"
-"""What follows it is no option."""
+"""The marker that ends the options: all later arguments are positional."""
 SHIELD: Final = "\0"
-"""Stands before the words of a command that an option takes, which no argument can have: none of them is an option."""
+"""A prefix that stops argparse from parsing the arguments of an embedded command (`--stdin-from CMD …`) as options.
+
+No real argument can contain a NUL character.
+"""
 
 _Known: TypeAlias = Mapping[str, argparse.Action]
-"""Options by their names."""
+"""A mapping from option strings, such as `--json`, to their argparse actions."""
 
 
 def arranged(parser: argparse.ArgumentParser, words: Sequence[str]) -> list[str] | None:
-    """Return the words with the options behind the command that knows them, and its operands together.
+    """Reorder command-line arguments into the order that argparse accepts.
 
-    None if the parser has commands, and it is not clear which is meant.
+    Each option is moved after the subcommand that defines it, and the positional arguments are made contiguous. Returns
+    None if the parser has subcommands and the arguments do not clearly select one.
     """
     commands, known = _commands(parser), parser._option_string_actions
     if not commands:
@@ -45,7 +52,7 @@ def _commands(parser: argparse.ArgumentParser) -> Mapping[str, argparse.Argument
 
 
 def known_options(parser: argparse.ArgumentParser) -> _Known:
-    """Return the options of a command and of its actions."""
+    """Return the options of a parser and of its direct subcommands, by option string."""
     known: dict[str, argparse.Action] = {}
     for child in _commands(parser).values():
         known |= child._option_string_actions
@@ -55,7 +62,10 @@ def known_options(parser: argparse.ArgumentParser) -> _Known:
 def _parted(
     parser: argparse.ArgumentParser, known: _Known, words: Sequence[str]
 ) -> tuple[list[Sequence[str]], list[str], bool]:
-    """Return the options, each with its value; the operands; and whether the last option lacks its value."""
+    """Split command-line arguments into options and positional arguments.
+
+    Returns the options, each with its values; the positional arguments; and whether the last option lacks its value.
+    """
     options: list[Sequence[str]] = []
     operands: list[str] = []
     place = 0
@@ -78,9 +88,10 @@ def _parted(
 
 
 def _values(known: _Known, word: str, rest: Sequence[str]) -> int:
-    """Return how many of the following words belong to an option."""
+    """Return how many of the arguments that follow the option `word` are its values."""
     action = known.get(word)
-    if action is None and not word.startswith("--"):  # letters: the first that takes a value has the others for it
+    # In combined short options such as -ro, only the last letter can take the next argument as its value.
+    if action is None and not word.startswith("--"):
         letters = [known.get(f"-{letter}") for letter in word[1:]]
         taking = next((place for place, each in enumerate(letters) if each is None or each.nargs != 0), None)
         action = letters[-1] if taking == len(letters) - 1 else None
@@ -94,7 +105,7 @@ def _values(known: _Known, word: str, rest: Sequence[str]) -> int:
 
 
 def _takes(known: _Known, option: Sequence[str]) -> bool:
-    """Whether there is such an option, and it takes this value, or none."""
+    """Whether an option is known, and is given with the number of values that it expects."""
     word, *value = option
     if word.startswith("--"):
         return word.partition("=")[0] in known and _values(known, word, value) == len(value)

@@ -92,7 +92,7 @@ PURPOSES: Final = {
         "completion": "print a script for shell completion",
     },
 }
-"""Commands by what people want, as the help lists them."""
+"""The name and one-line summary of each command, grouped by the section of the help that lists it."""
 SUMMARIES: Final = {name: summary for commands in PURPOSES.values() for name, summary in commands.items()}
 FIRST_STEPS: Final = (
     ("init", "create your keys, and write down the recovery words"),
@@ -124,7 +124,7 @@ POINTERS: Final = {
     "unmount": "you unmount with Ctrl-C or 'fusermount3 -u DIR'",
     "webdav": "'capsa up --dav 127.0.0.1:4751' serves WebDAV",
 }
-"""What users of restic and Borg type, and where that is here."""
+"""Hints for unknown commands that users of restic or Borg may type. Each hint names capsa's equivalent."""
 OPTION_POINTERS: Final = {
     ("backup", "--stdin-from-command"): "the option is --as NAME --stdin-from COMMAND",
     ("backup", "--exclude-caches"): "folders with a CACHEDIR.TAG are excluded unless you give --caches",
@@ -136,4 +136,4 @@ OPTION_POINTERS: Final = {
     ("forget", "--path"): "the option is --prefix",
     ("restore", "--target"): "you write 'capsa restore FOLDER -o DIR'",
 }
-"""The same for options, by command."""
+"""Hints that name capsa's equivalent of an option of restic or Borg, by command and option."""

@@ -1,4 +1,4 @@
-"""`access`: make, list or remove the keys by which programs reach files through S3, WebDAV and HTTP.
+"""`capsa access`: create, list or revoke the access keys with which programs use S3, WebDAV and HTTP.
 
 The node does not have to be running. `access add` exits with status 7 if the name is taken, or if the access key could
 write to a folder that overlaps a backup. The permission `lock` needs `--longest-lock`. `access remove` also aborts the
@@ -96,7 +96,7 @@ def _add_remove(parser: ArgumentParser) -> None:
 
 
 async def main(options: Namespace, screen: Screen) -> None:
-    """Make, list or remove keys."""
+    """Create, list or revoke access keys."""
     home = DataDirectory.open(home_root(options))
     keys, now = AccessKeys(home.root), SystemClock().now()
     if options.action == "add":

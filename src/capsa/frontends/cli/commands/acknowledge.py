@@ -1,4 +1,4 @@
-"""`acknowledge`: end a warning, by confirming that a change was intended or by accepting a loss.
+"""`capsa acknowledge`: clear a warning, by confirming that a change was intended or by accepting a loss.
 
 To notice a mass change outside its own backups, the node needs unlocked keys. The command does not ask with `--json`,
 or without a terminal. `meant` is an alias of this command, and `--meant` of the backup option `--acknowledge`.
@@ -76,7 +76,7 @@ def add_options(parser: ArgumentParser) -> None:
 
 
 async def main(options: Namespace, screen: Screen) -> None:
-    """Accept the lost catalogs, the unreadable records, the bad sectors, or the removals and changes so far."""
+    """Clear the warnings that the options select; by default, the warnings about removed and changed files."""
     if options.lost_catalogs:
         await _accept_lost_catalogs(options, screen)
     elif options.unreadable_records:
@@ -88,7 +88,10 @@ async def main(options: Namespace, screen: Screen) -> None:
 
 
 async def _acknowledge(connection: CommandContext, options: Namespace, screen: Screen, *topics: Topic) -> Acknowledged:
-    """Acknowledge the topics, after asking a person at a terminal. Scripts are not asked, and need no `--yes`."""
+    """Clear the warnings of the given topics, after asking for confirmation at a terminal.
+
+    Scripts are not asked, and need no `--yes`.
+    """
 
     async def ask(warnings: Sequence[str]) -> None:
         listed = "".join(f"  {one_line(warning)}\n" for warning in warnings)

@@ -1,4 +1,4 @@
-"""`away`: announce that this computer will be off for a while.
+"""`capsa away`: announce that this computer will be offline, so that other nodes do not replace its copies.
 
 `--until` takes a day, or a duration such as `3w`. The exit status is 7 if the node is not running.
 
@@ -36,7 +36,7 @@ def add_options(parser: ArgumentParser) -> None:
 
 
 async def main(options: Namespace, screen: Screen) -> None:
-    """Announce an absence, end it, or show it."""
+    """Announce, cancel or show the period in which this computer will be offline."""
     if options.until is not None and (options.back or not options.until.strip()):
         raise UsageError("Give either a day or --back.", "Write it like --until 2027-08-15.")
     async with at_home(options, members=True) as context:

@@ -1,4 +1,4 @@
-"""`backup`: store folders as they are, now and on a schedule.
+"""`capsa backup`: back up folders, now or on a schedule.
 
 If a folder has a schedule, the options of that schedule apply unless you give others. See also [Backup and
 restore](backups.md).
@@ -244,7 +244,11 @@ async def _back_up_all(
     how: BackupArguments,
     screen: Screen,
 ) -> Exit:
-    """Back up paths under their keys. A file that this command's own exclusions leave out is no failure."""
+    """Back up several sources one after another, and return the worst exit status.
+
+    Each source is a local path and an optional stored path. One of several sources that this command's own options
+    exclude is skipped, and does not count as a failure.
+    """
     codes, exclude_files = [], ExcludeFiles()
     for path, key in sources:
         try:
@@ -293,7 +297,7 @@ def _arguments(options: Namespace) -> BackupArguments:
 
 
 def _command_of(words: list[str]) -> str:
-    """Return the shell command that the words behind `--stdin-from` stand for."""
+    """Join the arguments that follow `--stdin-from` into one shell command."""
     for word in words[1:]:
         if word.partition("=")[0] in ("--as", "--daily", "--every", "--dry-run") or word.startswith("--keep-"):
             hint = "Write --stdin-from last. If the option is the command's own, quote the whole command as one word."
@@ -436,7 +440,10 @@ def _summary(
 
 
 def _show_places(copies: Copies, holders: Sequence[str], *, here: bool) -> str:
-    """Say where a file is, given its remote `copies`; the `holders` are those of all the owner's files."""
+    """Return the summary line that says how many remote copies a backup has, and on which computers.
+
+    `holders` names all computers that hold any of the owner's files. `here` says whether there is a local copy.
+    """
     shown = show_copies(replace(copies, offline=0), local=False)
     if copies.durable and holders:
         shown += f" {'on' if copies.durable >= len(holders) else 'among'} {join(holders)}"

@@ -1,4 +1,4 @@
-"""`balance`: what this computer keeps for others, and they for it.
+"""`capsa balance`: compare how much this computer stores for other members with how much they store for you.
 
 Other commands count differently: `status` counts the blocks of all owners, including yours, and the used capacity in
 `peers` and `/metrics` also includes claims and interrupted uploads.
@@ -42,7 +42,7 @@ _ESTIMATED: Final = (
 
 
 async def main(options: Namespace, screen: Screen) -> None:
-    """Tell how much this computer keeps for each other owner, and they for it."""
+    """Print how much this computer stores for each other member, and how much that member stores in return."""
     async with at_home(options, members=True) as context:
         balance = await ask_balance(context)
     screen.document(balance)
@@ -50,7 +50,7 @@ async def main(options: Namespace, screen: Screen) -> None:
 
 
 def balance_lines(balance: Balance) -> list[str]:
-    """Return the totals in a sentence, and a line for each owner."""
+    """Format the bytes stored for and by other members: a line with the totals, then a line for each member."""
     names = [show_name(one.name, one.owner) for one in balance.owners]
     width = max(map(cells, names), default=0)
     about = "about " if any(one.estimated for one in balance.owners) else ""

@@ -1,4 +1,4 @@
-"""`bin`: list removed files, restore them, or delete them for good.
+"""`capsa bin`: list, restore or permanently delete the removed files in the bin (trash).
 
 **`bin list`** also shows the files that programs have deleted through S3 or WebDAV.
 
@@ -85,7 +85,7 @@ from capsa.frontends.cli.versions import ID_SHOWN
 
 _UNKNOWN: Final = "-"
 _NAMED_MAX: Final = 10
-"""How many added files are named before their removal is confirmed."""
+"""The maximum number of files that the confirmation prompt of `--remove-added` lists."""
 _QUESTION: Final = (
     "This deletes everything in this computer's bin, also files of other members.",
     "It cannot be undone. Empty the bin? [y/N]",
@@ -175,7 +175,7 @@ def _add_empty(parser: ArgumentParser) -> None:
 
 
 async def main(options: Namespace, screen: Screen) -> Exit | None:
-    """List what was removed, restore it, or delete it."""
+    """List, restore or permanently delete the removed files in the bin."""
     match options.action:
         case "restore" if options.at is not None:
             return await _restore_at(options, screen)
@@ -230,7 +230,7 @@ def _as_text(entry: BinDetails) -> str:
 
 
 def _time_left(entry: BinDetails) -> str:
-    """Return the least time that it stays, or what is left of it, in a few words, so that keys fit beside them."""
+    """Return a short label for how long a removed file stays in the bin, or its state if it is incomplete."""
     if entry.state != "whole":
         return entry.state
     if entry.hidden:
@@ -339,7 +339,7 @@ async def _restore_at(options: Namespace, screen: Screen) -> Exit:
 
 
 def _paths_to_restore(options: Namespace) -> list[Spellings]:
-    """Return the keys, or the one prefix; raise `UsageError` if the options make no sense together."""
+    """Return the stored paths to restore, or the single prefix of `-r`; raise `UsageError` for conflicting options."""
     typed = options.keys
     if not typed or options.holder is not None or options.remove_added:
         raise UsageError(
@@ -360,7 +360,7 @@ def _paths_to_restore(options: Namespace) -> list[Spellings]:
 
 
 async def empty_target(connection: CommandContext, target: str, screen: Screen, *, yes: bool) -> Exit | None:
-    """Say what emptying the bin of a target deletes, ask unless `yes` is given, and empty it."""
+    """Empty the bin of a backup target. Without `yes`, first show what would be deleted and ask for confirmation."""
     if not yes:
         planned = await empty_target_bin(connection, target, preview=True)
         losses, name = paragraphs(_target_losses(planned)), safe_line(planned.name)
@@ -404,7 +404,7 @@ def _target_losses(planned: EmptiedTargetBin) -> list[str]:
 
 
 def _name_target_files(emptied: EmptiedTargetBin, *, is_done: bool) -> list[str]:
-    """Return the sentences that name the files which a target loses."""
+    """Return sentences that list the files which emptying a target's bin will delete, or has deleted."""
     name, sentences = safe_line(emptied.name), []
     if emptied.files:
         files, among = count_of(emptied.files, "removed file"), _name_some(emptied.names, emptied.files)

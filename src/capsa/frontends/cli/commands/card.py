@@ -1,4 +1,4 @@
-"""`card`: how to reach the network.
+"""`capsa card`: print the contact card, which contains members' addresses and the network secret.
 
 JSON: `card`
 """

@@ -1,4 +1,4 @@
-"""`cluster`: several nodes of one owner on this computer.
+"""`capsa cluster`: run several nodes of one owner on this computer, for trying and testing.
 
 Node N logs to `DIR/N.log`. `cluster status STORED_PATH` makes each running node prove how many of the file's blocks it
 holds.
@@ -114,7 +114,7 @@ def _folder(options: Namespace) -> Path:
 
 
 def _cluster_command(options: Namespace, *words: str) -> str:
-    """Return a command for the same cluster, ready to paste."""
+    """Return a `capsa cluster` command line for the user to paste, with the current `--dir` if one was given."""
     return command_line("cluster", *words, *(() if options.dir is None else ("--dir", str(_folder(options)))))
 
 

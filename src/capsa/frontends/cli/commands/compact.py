@@ -1,4 +1,4 @@
-"""`compact`: get the space of removed files back from packs.
+"""`capsa compact`: rewrite mostly unused packs, to free the space of removed files.
 
 `compact` rewrites only as many packs as the nodes have space for. Snapshots that contain a moved file have to be
 rewritten too, so it does nothing if the new snapshots would take more space than it frees. If the new packs would have
@@ -41,7 +41,7 @@ EXAMPLES: Final = (
     ("capsa compact --all", "also repack files that 'capsa put' stored, which invalidates their caps"),
 )
 _PINNED_SHARE: Final = 20
-"""Bytes that cannot be freed are worth a word from one in so many on."""
+"""Unused bytes that cannot be freed are reported if they exceed the total size of the packs divided by this number."""
 
 
 def add_options(parser: ArgumentParser) -> None:

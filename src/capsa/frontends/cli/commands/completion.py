@@ -1,4 +1,4 @@
-"""`completion`: a script for a shell; and, when that asks, the stored keys that may follow what is typed.
+"""`capsa completion`: print a shell completion script, and complete stored paths when that script asks.
 
 The script for bash needs version 4.3 or later. macOS comes with bash 3.2, so use zsh there.
 
@@ -22,7 +22,7 @@ from capsa.frontends.cli.runner import run
 
 _PATHS_MAX: Final = 1000
 _PATIENCE_SECONDS: Final = 2.0
-"""A person has pressed a key, and waits."""
+"""The timeout for completing a stored path. It is short, because the user has pressed Tab and is waiting."""
 
 EXPLANATION: Final = (
     "The script completes commands, options and option values. While a node is running and your keys are unlocked, it "
@@ -44,7 +44,7 @@ def add_options(parser: ArgumentParser) -> None:
 
 
 def main(options: Namespace, screen: Screen) -> None:
-    """Print a shell's script, or keys for it."""
+    """Print the completion script for a shell, or with `--keys` the completions of a partly typed stored path."""
     if options.keys is not None:
         with suppress(CapsaError, OSError, TimeoutError):  # a shell that completes wants no complaints
             run(_stored_paths(options, screen))
@@ -57,7 +57,7 @@ def main(options: Namespace, screen: Screen) -> None:
 
 
 async def _stored_paths(options: Namespace, screen: Screen) -> None:
-    """Print keys and folders that begin with what was typed, one a line. Works only while the home's node runs."""
+    """Print the stored files and folders that begin with the typed prefix, one per line. The node must be running."""
     prefix = check_prefix(options.keys)
     # No passphrase is asked for in the middle of a line.
     unlock = CommandUnlocker(Namespace(**{**vars(options), "passphrase_file": None, "no_passphrase": True}))

@@ -1,4 +1,4 @@
-"""`copies`: on how many other computers the owner's files are kept.
+"""`capsa copies`: show or change on how many other computers the owner's files are stored.
 
 A number that is higher than the number of computers that offer space is refused.
 
@@ -36,7 +36,7 @@ def add_options(parser: ArgumentParser) -> None:
 
 
 async def main(options: Namespace, screen: Screen) -> None:
-    """Show or change the number."""
+    """Show or change the number of remote copies that the owner's files should have."""
     number = None if options.number is None else whole_number(options.number, "N")
     async with at_home(options, keys=number is not None, members=True) as connection:
         policy = await (ask_copy_policy(connection) if number is None else set_copies(connection, number))

@@ -1,4 +1,4 @@
-"""`cp`: stored files get further names. `mv` takes its options and its report from here.
+"""`capsa cp`: copy stored files without uploading them again. `capsa mv` reuses the options and the output code.
 
 The exit status is 2 if you copy a file onto itself or a folder into itself, 7 if a file or folder already exists at the
 destination, and 4 if copies are missing.
@@ -97,7 +97,7 @@ class _MoveReport(Report):
         self._outlook = outlook
 
     def add(self, file: CopiedDetails) -> None:
-        """Print one file."""
+        """Print one copied or moved file, and add it to the totals."""
         self._files[self._done] += 1
         self._size += file.size
         self._short = self._short or not file.copies.complete
@@ -118,7 +118,7 @@ class _MoveReport(Report):
         self._screen.say(f"{one_line(file.source)}: {what} {one_line(file.key)}{versions}{copies}")
 
     def sum_up(self) -> None:
-        """Print many files in one line."""
+        """Print the totals if there were several files, and a note if remote copies are missing."""
         if self._files[self._done] > 1:
             self._screen.say(f"{count_of(self._files[self._done], 'file')} {self._done}; {show_size(self._size)}")
         if self._short:

@@ -1,4 +1,4 @@
-"""`demo`: a network of five nodes on this computer. A file is stored, two nodes are killed, and the file comes back.
+"""`capsa demo`: start five local nodes, store a file, kill two nodes, and fetch the file again.
 
 After `--keep`, you can manage the network with [`cluster`](#cluster) and `--dir`. Its nodes have names instead of
 numbers, and belong to five different members.
@@ -47,7 +47,10 @@ EXAMPLES: Final = (
 )
 _NAMES: Final = ("ann", "ben", "cleo", "dan", "eve")
 _DISK_FACTOR: Final = 8
-"""The file, four copies of its blocks, the fetched file, and some reserve."""
+"""The disk space that the demo needs, as a multiple of the size of its file.
+
+This covers the file, four copies of its blocks, the fetched file, and some reserve.
+"""
 _BESIDES_BLOCKS: Final = 256 * 1024 * 1024
 _FILE_SIZE_MIN: Final = 4096
 _COLUMNS: Final = 79
@@ -79,13 +82,13 @@ def main(options: Namespace, screen: Screen) -> None:
 
 
 def _terminal(screen: Screen) -> Terminal | None:
-    """Return where the nodes are drawn, or None if the steps are not printed on a terminal."""
+    """Return the terminal for the live display of the nodes, or None if the output does not go to a terminal."""
     return None if screen.json or screen.quiet or not is_terminal(sys.stdout) else Terminal.on(sys.stderr)
 
 
 @contextmanager
 def _interruptible() -> Iterator[None]:
-    """Let SIGTERM, and SIGHUP from a closed terminal, end the demo in order, as Ctrl-C does."""
+    """Turn SIGTERM and SIGHUP into `KeyboardInterrupt` within the block, so that the demo cleans up after itself."""
 
     def interrupt(number: int, frame: FrameType | None) -> None:
         raise KeyboardInterrupt
@@ -100,7 +103,7 @@ def _interruptible() -> Iterator[None]:
 
 @contextmanager
 def _workspace(*, keep: bool) -> Iterator[Cluster]:
-    """Yield a `temporary_cluster` whose removal no signal interrupts."""
+    """Yield a temporary cluster for the demo, and ignore stop signals while the cluster is being removed."""
     with temporary_cluster("capsa-demo-", keep=keep) as cluster:
         try:
             yield cluster
@@ -110,7 +113,7 @@ def _workspace(*, keep: bool) -> Iterator[Cluster]:
 
 
 class _Steps:
-    """The steps of the demo, printed as they are done and summed up at the end."""
+    """Runs the steps of the demo, and prints each finished step and a final summary."""
 
     def __init__(self, cluster: Cluster, screen: Screen, monitor: Monitor) -> None:
         self._cluster = cluster
@@ -123,7 +126,7 @@ class _Steps:
         self._steps: list[dict[str, Any]] = []
 
     def _done(self, name: str, text: str, **facts: object) -> None:
-        """Print what has just been done, and how long it took."""
+        """Record a finished step of the demo, and print it with its duration."""
         now = time.monotonic()
         seconds = round(now - self._last, 3)
         self._last = now
@@ -132,13 +135,13 @@ class _Steps:
         self._monitor.above(lambda: self._screen.say(line))
 
     def make(self, path: Path, size: int) -> Path:
-        """Create the file to store."""
+        """Generate the sample file that the demo stores, and return its path."""
         make_film(path, max(size, _FILE_SIZE_MIN))
         self._done("make", f"a file of {show_size(size)} is created, {path.name}", bytes=size)
         return path
 
     def run(self, source: Path) -> None:
-        """Do all steps, from the first node to the file that came back."""
+        """Run the demo's steps: create the network, store the file, kill two nodes, and fetch the file."""
         self._found(_size_of(source))
         self._meet()
         stored = self._put(source)
@@ -199,7 +202,7 @@ class _Steps:
         return stored
 
     def _locate(self, key: str) -> list[str]:
-        """Show how many blocks each node has, and return the names of those that have some, without Ann."""
+        """Print how many of the file's blocks each node holds, and return the holders other than the owner's node."""
         info = run_well(self._home(_NAMES[0]), "info", key).last
         held = {node.name: info["holders"].get(node.node, 0) for node in run_in_thread(self._cluster.nodes())}
         listed = ", ".join(f"{name.title()} {count}" for name, count in held.items())
@@ -257,7 +260,7 @@ class _Steps:
         )
 
     def sum_up(self, source: Path, *, keep: bool) -> None:
-        """Print the summary, and with `keep` how to use the network."""
+        """Print the demo's duration and speeds. If the network is left running, also explain how to use it."""
         seconds = round(time.monotonic() - self._began, 1)
         speeds = {step["step"]: step["bytes_per_second"] for step in self._steps if "bytes_per_second" in step}
         size = _size_of(source)
@@ -277,7 +280,10 @@ class _Steps:
             self._explain_use(homes)
 
     def _prepare_for_use(self) -> None:
-        """Start the killed nodes again, and delete the files that `capsa cluster remove` would take for the user's."""
+        """Prepare the network for `--keep`: restart the killed nodes, and delete the demo's sample files.
+
+        `capsa cluster remove` would mistake the sample files for the user's files, and leave them behind.
+        """
         run_in_thread(self._cluster.start())
         for name in (_FILM, _FETCHED):
             (self._folder / name).unlink(missing_ok=True)

@@ -1,4 +1,4 @@
-"""`diff`: what changed between two snapshots, or since one.
+"""`capsa diff`: list the files that changed between two snapshots, or since a snapshot.
 
 JSON: a line for each file, sorted by path, with `key, what` (`added`, `removed` or `changed`), `before` and `after`
 (each `{kind, size, mtime}` or null), and `metadata_only` (true if the content is the same)

@@ -1,4 +1,4 @@
-"""`doctor`: what is wrong with this home, and what to do about it.
+"""`capsa doctor`: diagnose problems of this computer's node and data directory, and suggest fixes.
 
 The command checks the data directory, the clock, the disk, the ports and the other nodes. The exit status is 1 if
 something does not work, or if files are at risk or lost. `--rebuild` exits with status 10 if the node is running.
@@ -68,7 +68,7 @@ def add_options(parser: ArgumentParser) -> None:
 
 
 def main(options: Namespace, screen: Screen) -> Exit:
-    """Check everything, whatever fails on the way; exit code 1 if something does not work, or files are at risk."""
+    """Run all diagnostic checks and print their results. The exit status is 1 if a check fails or files are at risk."""
     if options.self_test:
         return _self_test(screen)
     root = home_root(options)
@@ -99,7 +99,7 @@ def _as_json(findings: Iterable[Finding]) -> list[dict[str, object]]:
 
 
 def _self_test(screen: Screen) -> Exit:
-    """Print one line for each check as it ends; exit code 1 if any fails."""
+    """Test capsa on this operating system, and print a line for each check. The exit status is 1 if any fails."""
     from capsa.api.health.self_test.run import run_self_test  # here, since the other checks need none of it
 
     system = f"capsa {__version__}, Python {platform.python_version()}, {platform.platform()}"
@@ -116,7 +116,7 @@ def _self_test(screen: Screen) -> Exit:
 
 
 def show(findings: Iterable[Finding], *, width: int | None = None, style: Style | None = None) -> list[str]:
-    """Format findings as lines that fit the terminal: level, name, sentence; the remedy below."""
+    """Format the results of diagnostic checks for the terminal: level, name and message, with the remedy below."""
     style = style or Style(colour=wants_colour(sys.stdout))
     width = min(max(width or columns_of(sys.stdout), _WIDTH_MIN), _WIDTH_MAX)
     findings = list(findings)
@@ -133,7 +133,7 @@ def show(findings: Iterable[Finding], *, width: int | None = None, style: Style 
 
 
 def _conclude(findings: Iterable[Finding], health_status: HealthStatus | None) -> list[str]:
-    """Return how many errors and warnings there are, and then the verdict."""
+    """Return the closing lines of the report: the numbers of errors and warnings, and the health status."""
     counts = Counter(each.level for each in findings)
     parts = [
         f"{counts[level]} {level if counts[level] == 1 else plural}"
@@ -151,7 +151,7 @@ def _conclude(findings: Iterable[Finding], health_status: HealthStatus | None) -
 
 
 def _rebuild_index(root: Path, screen: Screen) -> None:
-    """Rebuild the index of what is stored; `HomeInUseError` while a node or another command has the home."""
+    """Rebuild the block store's index. Raises `HomeInUseError` if another process is using the data directory."""
     with rebuilding(root) as (size, rebuild):
         begun = time.monotonic()
         with Progress(screen, "reading", size) as progress:

@@ -1,4 +1,4 @@
-"""`drill`: try a recovery without losing anything.
+"""`capsa drill`: run a test restore, to check that a new computer could recover the files.
 
 Damage on any connected target fails the drill. A target that is outdated or not connected determines the outcome only
 if nothing else has passed. Up to 1,000 files that an earlier drill found to be lost are tested in addition to the
@@ -122,7 +122,7 @@ def add_options(parser: ArgumentParser) -> None:
 
 
 def main(options: Namespace, screen: Screen) -> Exit:
-    """Name what a recovery would miss, and sum up."""
+    """Run a test restore, and print each file that could not be recovered and a summary."""
     words = None if options.phrase_file is None else read_text(options.phrase_file)
     if words is None and not options.json and is_terminal(sys.stdin) and somebody_is_there():
         words = ask_words("Type the 24 recovery words from your paper, or press Enter to skip: ").strip() or None

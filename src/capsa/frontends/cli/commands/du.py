@@ -1,4 +1,4 @@
-"""`du`: how much is stored, and what it costs.
+"""`capsa du`: show the sizes of stored folders, the disk space that they use, and how to free it.
 
 The sizes in the ranking are upper bounds, taken before compression, and items below 100 kB are left out.
 
@@ -63,7 +63,7 @@ def add_options(parser: ArgumentParser) -> None:
 
 
 async def main(options: Namespace, screen: Screen) -> None:
-    """Show how much is stored in each folder, what that costs on this computer and others, and what could be freed."""
+    """Print the size of each stored folder, the local and remote disk space used, and what could be freed."""
     async with at_home(options, keys=True, members=not options.prefix) as context:
         usage = await measure(context, options.prefix, options.depth)
         rankings = [] if usage.total.key else await rank_space(context)

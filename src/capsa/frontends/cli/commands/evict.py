@@ -1,4 +1,4 @@
-"""`evict`: this computer stores nothing more for some owners.
+"""`capsa evict`: stop storing a member's data on this computer, and move the data to other nodes.
 
 Retained data is moved, too.
 
@@ -39,7 +39,7 @@ def add_options(parser: ArgumentParser) -> None:
 
 
 async def main(options: Namespace, screen: Screen) -> None:
-    """Evict owners, or take them back, and list those who are evicted."""
+    """Stop storing the named members' data (or resume it, with `--undo`), and list all evicted members."""
     if options.undo and not options.names:
         raise UsageError("--undo needs the names of the evicted owners.", "'capsa evict' lists who is evicted.")
     async with at_home(options, members=True) as context:

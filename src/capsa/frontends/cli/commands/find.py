@@ -1,4 +1,4 @@
-"""`find`: files by name, type, date and size, over all of time.
+"""`capsa find`: search current, older and removed files by name, type, date and size.
 
 `--at` searches the listing of a snapshot instead of the index of names, so it also finds imported files, and moved
 files under the paths that they had then.

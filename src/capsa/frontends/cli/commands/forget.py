@@ -1,4 +1,4 @@
-"""`forget`: remove snapshots, by name or by rules.
+"""`capsa forget`: delete snapshots, by name or according to a retention policy.
 
 The exit status is 2 if you give neither snapshots nor [keep rules](files.md#keep-rules).
 
@@ -60,7 +60,7 @@ def add_options(parser: ArgumentParser) -> None:
 
 
 def add_rules(parser: ArgumentParser) -> None:
-    """Add the rules that say which snapshots to keep."""
+    """Add the `--keep-*` options, which define the retention policy for snapshots."""
     parser.add_argument("--keep-last", metavar="N", help="keep the last N snapshots")
     for name, periods in _PERIODS.items():
         parser.add_argument(f"--keep-{name}", metavar="N", help=f"keep the last snapshot of each of N {periods}")
@@ -94,7 +94,7 @@ def _folder_of(prefix: str | None) -> Spellings:
 
 
 def rules_of(options: Namespace) -> KeepRules:
-    """Return the rules that were given, maybe none."""
+    """Return the retention policy that the `--keep-*` options define. It is empty if none was given."""
     counts = {
         name: parse_keep_count(number)
         for name in ("last", *_PERIODS)

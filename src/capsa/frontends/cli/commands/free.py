@@ -1,4 +1,4 @@
-"""`free`: give up one of the things that `du` lists, and get its space back.
+"""`capsa free`: free the space of a folder's excluded files, deleted files, older versions or local copy.
 
 Retained and shared files stay, and so do the files of the newest snapshot, of named and pinned snapshots, and of other
 computers' snapshots. Nothing is removed during a mass change that you have not acknowledged. A snapshot stays while no
@@ -109,7 +109,11 @@ async def _free_files(connection: CommandContext, plan: Reclamation, options: Na
 
 
 async def _return_space(connection: CommandContext, options: Namespace, screen: Screen) -> Exit | None:
-    """Empty the bin that the options name. A full target or holder has no room for compacted packs."""
+    """Reclaim the disk space of the files just removed, by emptying this computer's bin or the bin of `--target`.
+
+    Packs are compacted only before the local bin is emptied, because a full target or holder has no space for the new
+    packs. With `--keep-bin`, nothing is done.
+    """
     if options.target is not None:
         return await empty_target(connection, options.target, screen, yes=options.yes)
     if options.keep_bin:

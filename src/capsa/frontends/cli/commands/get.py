@@ -1,4 +1,4 @@
-"""`get`: fetch a file by key or by cap, a range of it, or a folder.
+"""`capsa get`: download a file, a byte range or a folder, by its stored path or its cap.
 
 The exit status is 5 if blocks are lost, and 6 if the nodes that hold them cannot be reached.
 
@@ -89,7 +89,7 @@ def add_options(parser: ArgumentParser) -> None:
 
 
 def add_attribute_options(parser: ArgumentParser) -> None:
-    """Add how the attributes of a folder's files are restored."""
+    """Add the options that control how the owners and privileged attributes of files are restored."""
     parser.add_argument("--numeric-ids", action="store_true", help="set owners and groups by number, not by name")
     parser.add_argument(
         "--privileged",
@@ -99,7 +99,10 @@ def add_attribute_options(parser: ArgumentParser) -> None:
 
 
 def main(options: Namespace, screen: Screen) -> Coroutine[None, None, int | None]:
-    """Fetch one file, or with -r a folder. What comes on stdin is read before the event loop runs."""
+    """Validate the options, and return a coroutine that downloads the file, or with `-r` the folder.
+
+    A cap on stdin is read here, before the event loop starts.
+    """
     if options.output == "":
         raise UsageError("The path after -o is empty.", "Write . for the current folder, or leave out -o.")
     if _goes_to_stdout(options) and screen.json:
@@ -120,7 +123,7 @@ def main(options: Namespace, screen: Screen) -> Coroutine[None, None, int | None
 
 
 def _cap_of(options: Namespace) -> Cap | None:
-    """Return the cap that was given, in whatever way; None if it was a key."""
+    """Return the cap (read capability) from the argument, stdin or `--cap-file`; None if a stored path was given."""
     if options.cap_file is not None:
         if options.what is not None:
             raise UsageError("Two files were given.", "Give only one of STORED_PATH, CAP and --cap-file.")
@@ -181,7 +184,8 @@ async def _get_file(options: Namespace, asked: Spellings | Cap, byte_range: Byte
                     with closing(outlet):
                         await file.stream(outlet, (start, stop), progress)
                     if _goes_to_stdout(options):
-                        return  # a word more, and it would be part of the file
+                        # Any further output would become part of the downloaded file.
+                        return
                     target = Path(options.output)
     seconds = round(time.monotonic() - began, 3)
     screen.document(
@@ -200,7 +204,7 @@ async def _get_file(options: Namespace, asked: Spellings | Cap, byte_range: Byte
 
 
 def _outlet(output: str | None) -> Outlet | None:
-    """Open stdout, a pipe or a device, if the output is one."""
+    """Open the output for streaming if it is stdout, a pipe or a device; otherwise return None."""
     if output is None:
         return None
     return open_stdout() if is_stdout(output) else open_outlet(output)
@@ -209,7 +213,11 @@ def _outlet(output: str | None) -> Outlet | None:
 async def _look_back(
     options: Namespace, connection: CommandContext, asked: Spellings | Cap, screen: Screen
 ) -> CommandContext:
-    """Return a connection that shows what is asked for: at the time of `--at`, or as a member publishes it."""
+    """Return the context from which to read the requested path.
+
+    The context shows the files at the time of `--at`, or another member's published folder. For a cap, the given
+    context is returned unchanged.
+    """
     return connection if isinstance(asked, Cap) else await view_at(options.at, connection, asked, screen)
 
 
@@ -244,17 +252,20 @@ async def _get_folder(options: Namespace, asked: Spellings | Cap, screen: Screen
 
 
 class FolderReport(Report):
-    """Prints the files that are fetched: for people `each`, or only those that fail."""
+    """Prints the results of downloading a folder.
+
+    If `each` is false, the text output lists only the files that failed.
+    """
 
     def __init__(self, screen: Screen, *, each: bool = True) -> None:
         super().__init__(screen)
         self._each = each
         self._lacking: dict[str, tuple[str, int]] = {}
-        """By what could not be restored, the first key and how many more."""
+        """For each attribute that could not be restored: the first affected path, and the number of further paths."""
         self._renamed, self._first_renamed = 0, ""
 
     def add(self, file: FetchedDetails | FailedFile) -> None:
-        """Print one file."""
+        """Print one downloaded or failed file, and add it to the totals."""
         if isinstance(file, FailedFile):
             self.fail(file.key, file.error)
             return
@@ -285,7 +296,7 @@ class FolderReport(Report):
             self._screen.say(f"{one_line(path_as_text(file.place))}: {size}")
 
     def name_lacking(self) -> None:
-        """Say what could not be restored, and of which files."""
+        """Warn about file attributes that could not be restored, and about files that had to be renamed."""
         for what, (first, more) in self._lacking.items():
             others = " With --json, each is named." * bool(more and not self._each and not self._screen.json)
             self._screen.warn(f"Not restored: {what}, of {first}{and_more(more)}.{others}")
@@ -293,7 +304,9 @@ class FolderReport(Report):
             self._screen.warn(f"{describe_renamed(self._renamed)} The first is {self._first_renamed}.")
 
     def sum_up(self, target: Path, seconds: float) -> None:
-        """Print all of them in one line."""
+        """Print the warnings about attributes, and a summary line with the numbers of files, their size and the
+        time.
+        """
         self.name_lacking()
         counts = ", ".join(f"{count:,} {what}" for what, count in self._files.items())
         self._screen.say(f"{target}: {counts}; {show_size(self._size)} in {seconds:.1f} s")

@@ -1,4 +1,4 @@
-"""`help`: the commands explained, on the terminal.
+"""`capsa help`: list all commands, or explain one command.
 
 The general `--help` and that of `backup` are shorter: they explain the usual commands or options, and only name the
 others.
@@ -38,7 +38,7 @@ def main(options: Namespace, screen: Screen) -> None:
 
 
 def known_command(name: str | None) -> str | None:
-    """Return today's name of a command; raise `UsageError` if there is no such command."""
+    """Resolve a command's name or former name to its current name; raise `UsageError` for an unknown command."""
     if name in FORMER_NAMES:
         return FORMER_NAMES[name]
     if name is not None and name not in SUMMARIES:

@@ -1,4 +1,4 @@
-"""`history`: all versions of one file.
+"""`capsa history`: list all versions of one stored file.
 
 JSON: a line for each version, with `version, id, current, movable, copies, blocks, device`
 """
@@ -35,7 +35,7 @@ def add_options(parser: ArgumentParser) -> None:
 
 
 async def main(options: Namespace, screen: Screen) -> None:
-    """List the versions of a key, newest first."""
+    """List the versions of a stored file, newest first."""
     key = spellings(options.key)
     async with at_home(options, keys=True, members=True) as context:
         versions = await list_versions(context, key)

@@ -1,4 +1,4 @@
-"""`info`: one file, and where its copies are.
+"""`capsa info`: show a stored file's metadata, and which nodes hold its copies.
 
 JSON: the fields of `ls`, and these fields:
 
@@ -55,7 +55,7 @@ def add_options(parser: ArgumentParser) -> None:
 
 
 async def main(options: Namespace, screen: Screen) -> None:
-    """Show what a file is, and how many of its blocks each node has."""
+    """Print a stored file's metadata, and how many of its blocks each node holds."""
     key = spellings(options.key)
     async with at_home(options, keys=True, members=True) as context:
         proof = await prove_file(await view_at(options.at, context, key, screen), key)

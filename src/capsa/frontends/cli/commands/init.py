@@ -1,4 +1,4 @@
-"""`init`: a new owner with a new home, in a new network.
+"""`capsa init`: create a data directory with new keys, and found a new network.
 
 The default of `--copies` is 1 at a terminal. In a script or a pipe, and with `--json` or `--quiet`, it is 3. The
 computer is named after its host name. To do without a passphrase, press Enter at its prompt, and confirm.
@@ -29,7 +29,7 @@ from capsa.platform.terminal import is_null_device, may_be_started_by_hand
 
 _WORDS_A_LINE: Final = 6
 _COPIES_IF_TYPED: Final = 1
-"""The default for a person: the first friend who joins is then enough for complete backups."""
+"""The default number of remote copies in interactive use: the first friend who joins then makes backups complete."""
 _COPIES_IN_SCRIPTS: Final = 3
 
 EXPLANATION: Final = (
@@ -51,7 +51,7 @@ def add_options(parser: ArgumentParser) -> None:
 
 
 def main(options: Namespace, screen: Screen) -> None:
-    """Make a home and a network."""
+    """Create a data directory and a new network, and print the recovery words."""
     root = free_place(options)
     copies = None if options.copies is None else whole_number(options.copies, "--copies")
     name = check_name(options.name)  # before the passphrase is asked for
@@ -82,14 +82,14 @@ def note_printed(root: Path) -> None:
 
 
 def free_place(options: Namespace) -> Path:
-    """Return where the home is to be made; raises `RefusedError` if one is there."""
+    """Return the path for the new data directory; raise `RefusedError` if a data directory already exists there."""
     root = home_root(options)
     check_is_free(root)
     return root
 
 
 def show_new_home(home: NewHome, screen: Screen, *, with_ids: bool = True, **more: object) -> None:
-    """Show what was made, with the recovery words; `--json` has `more`."""
+    """Print the location, ids and recovery words of a new data directory. `more` adds fields to the JSON output."""
     screen.document({**ids_of(home), "phrase": home.phrase, **more})
     if with_ids:
         show_ids(home, screen)
@@ -103,12 +103,12 @@ def show_new_home(home: NewHome, screen: Screen, *, with_ids: bool = True, **mor
 
 
 def ids_of(home: NewHome | RecoveredHome) -> dict[str, str]:
-    """Return whose home this is, of which network, and its node."""
+    """Return the owner id, network id and node id of a data directory."""
     return {"owner": home.owner, "network": home.network, "node": home.node}
 
 
 def show_ids(home: NewHome | RecoveredHome, screen: Screen) -> None:
-    """Show where the home is, and its ids."""
+    """Print the path of a data directory, and its owner id, network id and node id."""
     screen.result(f"home     {home.home}")
     for noun, identifier in ids_of(home).items():
         screen.result(f"{noun:8} {identifier}")

@@ -1,4 +1,4 @@
-"""`invite`: a contact card, and a grant to a one-time key that only the invite holds.
+"""`capsa invite`: print a one-time token with which another person can join the network.
 
 The command warns if the invite may not work from another household, and says what to do. That is the case if the invite
 has no address, or only loopback, private or IPv6 addresses. The addresses are not tested; `doctor` does that.
@@ -63,7 +63,7 @@ async def main(options: Namespace, screen: Screen) -> None:
 
 
 async def _advise_on_reach(connection: CommandContext, reach: Reach) -> Advice:
-    """Say how to get an invite with which a computer in another household can connect."""
+    """Return advice on making this node reachable, so that an invite works from another household."""
     root = connection.home.root
     if not connection.facts.serving:
         if installed_service(root):
@@ -92,7 +92,7 @@ async def _advise_on_reach(connection: CommandContext, reach: Reach) -> Advice:
 
 
 def _advise_reinstall(root: Path, *options: str) -> Advice:
-    """Say how to give the node's service these options of `up`; the advice is empty if no service is installed."""
+    """Return advice on reinstalling the node's service with more options of `capsa up`; empty if none is installed."""
     if installed_service(root, system=True):
         how = advise("As root, run `capsa service install --system --home={root} {added}`.", root=root, added=options)
     elif installed_service(root):

@@ -1,4 +1,4 @@
-"""`join`: a new owner with a new home, in the network of an invite.
+"""`capsa join`: create a data directory with new keys, and join a network with an invite.
 
 If a member already has the name that you chose, `join` asks whether you are that member before it uses the invite,
 because a second computer of the same person needs [`recover`](#recover) instead. Without a terminal, `join` prints a
@@ -65,7 +65,7 @@ def add_options(parser: ArgumentParser) -> None:
 
 
 def main(options: Namespace, screen: Screen) -> None:
-    """Make a home, and let the network's members admit it."""
+    """Create a data directory and join the invite's network, or with `--again` rejoin with the existing keys."""
     if options.again:
         run(_join_again(options, _invite_text(options), screen))
         return
@@ -95,7 +95,10 @@ async def _join_again(options: Namespace, invite: str, screen: Screen) -> None:
 
 
 async def _check_is_new(invite: Invite, name: str, screen: Screen) -> None:
-    """Ask whether the joiner is the member who has this name; without a terminal, only warn."""
+    """Guard against joining twice: if a member already has the chosen name, ask whether the user is that member.
+
+    Raises `RefusedError` if the answer is yes. Without a terminal, only a warning is printed.
+    """
     if not await is_name_taken(invite, name):
         return
     screen.note(f"A member is called {name} already. Joining makes a new member, without that member's files.")
@@ -109,7 +112,7 @@ async def _check_is_new(invite: Invite, name: str, screen: Screen) -> None:
 
 
 def _invite_text(options: Namespace) -> str:
-    """Return the invite, from wherever it was given."""
+    """Return the text of the invite from the argument, a file or stdin."""
     if options.invite in (None, STDIN):
         return read_or_paste(options.invite_file or STDIN, "the invite")
     if options.invite_file:

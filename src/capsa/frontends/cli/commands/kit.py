@@ -1,4 +1,4 @@
-"""`kit`: a page to print, with which a person brings everything back after the loss of the machine.
+"""`capsa kit`: create the printable recovery kit, with which files are recovered after the loss of a computer.
 
 Its QR code holds the contact card only: a photograph of it must not be enough to read the files.
 
@@ -35,7 +35,10 @@ _TEXT: Final = "text"
 _HTML: Final = "html"
 _PAGES: Final = {".html", ".htm"}
 _TEXT_CODE_MAX: Final = 666
-"""Characters in a code of version 14, the largest (73 dots and a margin) that 80 columns hold: ISO/IEC 18004."""
+"""The maximum number of characters in the QR code of a plain-text recovery kit.
+
+This is the capacity of version 14 (ISO/IEC 18004), the largest that fits in 80 columns: 73 modules and a margin.
+"""
 
 EXPLANATION: Final = (
     "Anyone who has the recovery kit can read all your files and act as you. Print the kit, keep it in a safe place, "
@@ -58,7 +61,7 @@ def add_options(parser: ArgumentParser) -> None:
 
 
 async def main(options: Namespace, screen: Screen) -> None:
-    """Write the kit, or show it."""
+    """Write the recovery kit to a file or to stdout."""
     path = None if options.output is None or is_stdout(options.output) else Path(options.output)
     form = options.format or (_HTML if path is not None and path.suffix.lower() in _PAGES else _TEXT)
     if path is not None:

@@ -1,4 +1,4 @@
-"""`leave`: take this computer out of the network.
+"""`capsa leave`: move the copies that this computer holds to other nodes, and remove it from the network.
 
 The exit status is 7 if no other node answers, or if no other node accepts the remaining copies.
 
@@ -61,7 +61,7 @@ def add_options(parser: ArgumentParser) -> None:
 
 
 async def main(options: Namespace, screen: Screen) -> None:
-    """Leave, and show what remains to be done."""
+    """Remove this computer from the network and print the progress, or cancel that with `--undo`."""
     if options.undo and options.now:
         raise UsageError("Give either --now or --undo.")
     async with at_home(options, keys=not options.undo, members=True) as context:
@@ -104,7 +104,7 @@ async def main(options: Namespace, screen: Screen) -> None:
 
 
 async def _follow(departures: AsyncIterator[Departure], screen: Screen) -> Departure:
-    """Show each change, and return the last state."""
+    """Print the progress of leaving the network whenever it changes, and return the final state."""
     shown: Departure | None = None
     try:
         async for departure in departures:

@@ -1,4 +1,4 @@
-"""`lock`: the running node forgets the owner's keys.
+"""`capsa lock`: make the running node forget the owner's unlocked keys.
 
 An automatic drill that is running stops, and continues when the keys are unlocked again.
 
@@ -31,7 +31,7 @@ def add_options(parser: ArgumentParser) -> None:
 
 
 async def main(options: Namespace, screen: Screen) -> None:
-    """Let the running node forget the keys."""
+    """Make the running node forget the unlocked keys, and optionally turn off unattended unlocking."""
     async with at_home(options) as context:
         await stop_keeping(context.link)
         if options.keychain:
