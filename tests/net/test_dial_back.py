@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from capsa.net.dial_back import addresses_back, is_outside
+from capsa.net.dial_back import dial_back_addresses, is_public_address
 
 HOME = "tcp://203.0.113.7:50123"
 
@@ -24,7 +24,7 @@ HOME = "tcp://203.0.113.7:50123"
     ],
 )  # fmt: skip
 def test_only_the_source_address_is_dialled(remote: str, advertised: list[str], expected: list[str]) -> None:
-    assert addresses_back(remote, advertised) == tuple(expected)
+    assert dial_back_addresses(remote, advertised) == tuple(expected)
 
 
 @pytest.mark.parametrize(
@@ -41,4 +41,4 @@ def test_only_the_source_address_is_dialled(remote: str, advertised: list[str], 
     ],
 )
 def test_addresses_on_the_internet(remote: str, outside: bool) -> None:
-    assert is_outside(remote) is outside
+    assert is_public_address(remote) is outside

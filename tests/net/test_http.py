@@ -51,7 +51,7 @@ async def test_answers_may_end_at_any_time(check: TransportCheck, monkeypatch: p
 
 
 def test_an_answer_and_the_end_wait_while_the_stream_is_clogged() -> None:
-    stream, visit = mock.Mock(), http_accepted.Visit(mock.Mock())
+    stream, visit = mock.Mock(), http_accepted.RequestStream(mock.Mock())
     stream.write.return_value = False
     visit.connected(stream)
     request = b"POST / HTTP/1.1\r\nHost: node\r\n\r\n"

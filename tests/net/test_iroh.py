@@ -11,7 +11,7 @@ from iroh import iroh_ffi
 from capsa.api.home.addresses import listen_addresses
 from capsa.errors import UsageError
 from capsa.installation import how_to_add
-from capsa.net.transports.iroh import Address, IrohTransport, parse_address, speed_up
+from capsa.net.transports.iroh import Address, IrohTransport, parse_address, patch_buffer_copy
 from capsa.net.transports.urls import Url
 from capsa.testing.transports import Recorder, pattern
 
@@ -74,7 +74,7 @@ def test_the_package_copies_the_same_bytes_faster(monkeypatch: pytest.MonkeyPatc
     monkeypatch.setattr(builder, "write", builder.write)  # so that it is put back
     slow, written = builder.write, []
     for fast in (False, True):
-        assert not fast or speed_up(iroh_ffi)
+        assert not fast or patch_buffer_copy(iroh_ffi)
         assert (builder.write is not slow) == fast
         buffer = builder()
         for part in (b"", b"head", pattern(100_000), b"tail"):
@@ -100,5 +100,5 @@ def test_an_unknown_package_stays_as_it_is() -> None:
         SimpleNamespace(_UniffiRustBufferBuilder=Builder, _UniffiRustBuffer=Buffer),
         SimpleNamespace(_UniffiRustBufferBuilder=object, _UniffiRustBuffer=iroh_ffi._UniffiRustBuffer),
     ):
-        assert not speed_up(binding)
+        assert not patch_buffer_copy(binding)
     assert Builder.write is before

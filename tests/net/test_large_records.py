@@ -20,7 +20,7 @@ from capsa.net import secure
 from capsa.net.memory import BulkMemory
 from capsa.net.pool import VERSION, Pool
 from capsa.net.rpc import Answer
-from capsa.net.secure import Inbound, Outbound
+from capsa.net.secure import RecordDecryptor, RecordEncryptor
 from capsa.net.session import Session
 from capsa.net.transports.tcp import TcpTransport
 from tests.net.cast import make_pool, running
@@ -37,9 +37,11 @@ class Direction:
     def __init__(self, size_max: int | None = None) -> None:
         self.arrived: list[bytes] = []
         self.writer = FrameWriter()
-        self.outbound = Outbound(KEY, self.writer, BulkMemory(), SimpleNamespace(write_size_max=size_max))
+        self.outbound = RecordEncryptor(KEY, self.writer, BulkMemory(), SimpleNamespace(write_size_max=size_max))
         self.outbound.may_switch = True
-        self.inbound = Inbound(KEY, FrameReader(lambda message: self.arrived.append(bytes(message))), BulkMemory())
+        self.inbound = RecordDecryptor(
+            KEY, FrameReader(lambda message: self.arrived.append(bytes(message))), BulkMemory()
+        )
         self.now = 0.0
 
     def feed(self, data: bytes | memoryview, portion: int = MIB) -> None:

@@ -9,7 +9,7 @@ from capsa.core.claims import ClaimPart, ReleaseNote
 from capsa.core.ids import BlockId, ClaimId, OwnerId
 from capsa.core.store.segments import RecordHeader, RecordKind, record_size
 from capsa.stores.base import PENDING_RENEWED_SECONDS, PENDING_SECONDS, StoreStats
-from capsa.stores.tables.queries import Place, SegmentLoad
+from capsa.stores.tables.queries import Place, SegmentUsage
 
 LOST = Place(0, 0, 0)
 """Where the record of a claim part or a release lies that is lost or damaged."""
@@ -78,7 +78,7 @@ class IndexModel:
             self.rot.discard(block)
             self.pending = {key: came for key, came in self.pending.items() if key[0] != block}
 
-    def lapse(self, blocks: Sequence[BlockId], now: int) -> None:
+    def expire(self, blocks: Sequence[BlockId], now: int) -> None:
         for block in blocks:
             self.bin.pop(block, None)
         self.pending = {
@@ -124,7 +124,7 @@ class IndexModel:
         lost = [digest for digest, (_, place) in self.parts.items() if place == LOST]
         self.drop_parts(self.spent_parts(lost, 0))
 
-    def begin_anew(self, now: int) -> None:
+    def restart_grace_periods(self, now: int) -> None:
         self.drop_spent()
         if not self.doubt:
             return
@@ -135,7 +135,7 @@ class IndexModel:
             if block not in self.bin and not self.is_claimed(block):
                 self.pending[block, DOUBTED] = now
 
-    def take_out(self, segment: int) -> None:
+    def mark_unreadable(self, segment: int) -> None:
         self.spoil([block for block, place in self.blocks.items() if place.segment == segment])
         if segment in self.segments:
             frontier, sealed = self.segments[segment]
@@ -188,7 +188,7 @@ class IndexModel:
             block for block, since in self.bin.items() if since <= before and (retained or not self.was_retained(block))
         )
 
-    def unheld(self, claim: ClaimId, blocks: Sequence[BlockId], now: int) -> list[BlockId]:
+    def needing_hold(self, claim: ClaimId, blocks: Sequence[BlockId], now: int) -> list[BlockId]:
         return [
             block
             for block in blocks
@@ -219,9 +219,9 @@ class IndexModel:
             *((RecordKind.RELEASE, digest, place) for digest, (_, place) in self.notes.items() if place != LOST),
         ]
 
-    def loads(self) -> list[SegmentLoad]:
+    def loads(self) -> list[SegmentUsage]:
         return [
-            SegmentLoad(
+            SegmentUsage(
                 number,
                 frontier,
                 sum(record_size(place.length) for _, _, place in self.pointed() if place.segment == number),

@@ -11,7 +11,14 @@ from capsa.core.claims import ClaimItem, ClaimPart, ReleaseNote
 from capsa.core.ids import BlockId, Buffer, ClaimId, OwnerId, block_id, format_block_id
 from capsa.errors import NotFoundError, RefusedError
 from capsa.runtime import Clock
-from capsa.stores.base import COLLECTED_MAX, PENDING_RENEWED_SECONDS, PENDING_SECONDS, Scrubbed, StoreStats, first_of
+from capsa.stores.base import (
+    COLLECTED_MAX,
+    PENDING_RENEWED_SECONDS,
+    PENDING_SECONDS,
+    Scrubbed,
+    StoreStats,
+    take_up_to_size,
+)
 
 
 class _Cover(Struct, frozen=True):
@@ -58,7 +65,7 @@ class MemoryStore:
         return self._get(block)
 
     async def get_several(self, blocks: Sequence[BlockId], size_max: int) -> dict[BlockId, Buffer]:
-        return first_of(((block, self._blocks[block]) for block in blocks if block in self._blocks), size_max)
+        return take_up_to_size(((block, self._blocks[block]) for block in blocks if block in self._blocks), size_max)
 
     async def sample(self, block: BlockId, offset: int, size: int) -> tuple[bytes, int]:
         data = self._get(block)

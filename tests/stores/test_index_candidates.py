@@ -8,7 +8,7 @@ import pytest
 
 from capsa.core.ids import BlockId
 from capsa.core.store.segments import NO_CLAIM, RecordHeader, RecordKind
-from capsa.stores.index import Index, SegmentState, Value
+from capsa.stores.index import DecodedPayload, Index, SegmentState
 from capsa.stores.tables.queries import Place
 from capsa.testing.store_cast import START, claim_id, claim_part, ids_of, make_blocks, release_of
 from capsa.testing.world.disk import SimDisk
@@ -30,7 +30,7 @@ class Store:
         for block, data in BLOCKS:
             self.commit(RecordHeader(RecordKind.BLOCK, len(data), block, claim_id(9), NOW), None)
 
-    def commit(self, header: RecordHeader, value: Value) -> None:
+    def commit(self, header: RecordHeader, value: DecodedPayload) -> None:
         place = Place(1, self.end + 88, header.length)
         self.end += 1000
         self.index.commit([(header, place, value)], [SegmentState(1, bytes(32), self.end, sealed=False)])

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from capsa.core.store.segments import NO_CLAIM, RecordHeader, RecordKind, record_size
-from capsa.stores.index import Applied, Index, SegmentState
-from capsa.stores.tables.queries import Listed, Place, SegmentLoad
+from capsa.stores.index import DecodedRecord, Index, SegmentState
+from capsa.stores.tables.queries import ListedRecord, Place, SegmentUsage
 from capsa.testing.store_cast import START, Block, claim_id, claim_part, ids_of, make_blocks, release_of
 from tests.stores.rigs import sim_disk
 
@@ -22,7 +22,7 @@ def state(number: int, frontier: int = 10_000, *, sealed: bool = True) -> Segmen
     return SegmentState(number, bytes([number]) * 32, frontier, sealed)
 
 
-def block_at(block: Block, segment: int, offset: int, claim: int = 1) -> Applied:
+def block_at(block: Block, segment: int, offset: int, claim: int = 1) -> DecodedRecord:
     header = RecordHeader(BLOCK, len(block[1]), block[0], claim_id(claim), NOW)
     return header, Place(segment, offset, len(block[1])), None
 
@@ -42,9 +42,9 @@ def test_loads_count_what_the_index_points_to() -> None:
     )
     signed = record_size(len(part.signed)) + record_size(9)
     assert index.loads() == [
-        SegmentLoad(1, 10_000, 88 + 104, sealed=True),
-        SegmentLoad(2, 2000, record_size(201) + signed, sealed=False),
-        SegmentLoad(3, 10_000, 0, sealed=True),
+        SegmentUsage(1, 10_000, 88 + 104, sealed=True),
+        SegmentUsage(2, 2000, record_size(201) + signed, sealed=False),
+        SegmentUsage(3, 10_000, 0, sealed=True),
     ]
     index.quarantine(ids_of([two]))
     assert [load.live for load in index.loads()] == [88 + 104, signed, 0]
@@ -137,7 +137,7 @@ def test_a_part_is_spent_when_nothing_can_need_it() -> None:
     assert index.spent_parts(asked, NOW + 9) == []
     index.drop_parts([parts["of what is here"].digest, bytes(32)])
     assert sorted(index.parts(None)) == sorted([parts["wanted"].digest, parts["retained"].digest])
-    assert index.unheld(claim_id(4), ids_of([here]), NOW) == ids_of([here])
+    assert index.needing_hold(claim_id(4), ids_of([here]), NOW) == ids_of([here])
     assert index.part_place(parts["released"].digest) is None
 
 
@@ -159,7 +159,7 @@ def test_a_listing_meets_all_that_is_here_once() -> None:
         [state(1), state(2)],
     )
     for limit in (1, 7, 1000):
-        met: list[Listed] = []
+        met: list[ListedRecord] = []
         while step := index.listed(met[-1].position if met else 0, limit):
             assert len(step) <= limit
             met += step

@@ -13,8 +13,8 @@ from capsa.core.claims import ClaimItem, make_part
 from capsa.core.ids import BlockId, ClaimId, OwnerId
 from capsa.core.store.segments import NO_CLAIM, RecordHeader, RecordKind, record_size
 from capsa.stores.base import PENDING_SECONDS
-from capsa.stores.index import Applied, Index, SegmentState
-from capsa.stores.tables.queries import Listed, Place
+from capsa.stores.index import DecodedRecord, Index, SegmentState
+from capsa.stores.tables.queries import ListedRecord, Place
 from capsa.testing.store_cast import (
     ALICE,
     BOB,
@@ -77,7 +77,7 @@ class Life:
         self.model = IndexModel()
         self.now = NOW
         self.segment, self.end = 1, 64
-        self.written: list[Applied] = []
+        self.written: list[DecodedRecord] = []
 
     def _open(self) -> Index:
         return Index(self.disk.database("store/index.db", durable=False), TIERS)
@@ -101,7 +101,7 @@ class Life:
             self.model.segments[number] = self.end, number < self.segment
         return [SegmentState(number, bytes(32), self.end, number < self.segment) for number in numbers]
 
-    def commit(self, *records: Applied) -> None:
+    def commit(self, *records: DecodedRecord) -> None:
         self.index.commit(records, self.states())
 
 
@@ -189,7 +189,7 @@ def spoil_at(at: int) -> Step:
     def step(life: Life) -> None:
         if life.written:
             header, place, _ = life.written[at % len(life.written)]
-            life.index.rotten(BlockId(header.id), place)
+            life.index.mark_damaged_at(BlockId(header.id), place)
             life.model.spoil_at(BlockId(header.id), place)
 
     return step
@@ -207,8 +207,8 @@ def cut(segment: int, size: int) -> Step:
 def take_out(segment: int) -> Step:
     def step(life: Life) -> None:
         number = segment % life.segment + 1
-        life.index.take_out(number)
-        life.model.take_out(number)
+        life.index.mark_unreadable(number)
+        life.model.mark_unreadable(number)
 
     return step
 
@@ -227,15 +227,15 @@ def lose(at: int) -> Step:
 
 def begin_anew() -> Step:
     def step(life: Life) -> None:
-        life.index.begin_anew(life.now)
-        life.model.begin_anew(life.now)
+        life.index.restart_grace_periods(life.now)
+        life.model.restart_grace_periods(life.now)
 
     return step
 
 
 def doubt() -> Step:
     def step(life: Life) -> None:
-        life.index.doubt()
+        life.index.suspect_lost_claims()
         life.model.doubt = True
 
     return step
@@ -244,8 +244,8 @@ def doubt() -> Step:
 def lapse(which: list[int]) -> Step:
     def step(life: Life) -> None:
         blocks = [IDS[number] for number in which]
-        life.index.lapse(blocks, life.now)
-        life.model.lapse(blocks, life.now)
+        life.index.expire(blocks, life.now)
+        life.model.expire(blocks, life.now)
 
     return step
 
@@ -322,7 +322,7 @@ def check(life: Life) -> None:
     assert index.damaged() == sorted(model.rot)
     assert index.damaged_among(IDS) == [block for block in IDS if block in model.rot]
     for name in CLAIMS:
-        assert index.unheld(name, IDS, now) == model.unheld(name, IDS, now)
+        assert index.needing_hold(name, IDS, now) == model.needing_hold(name, IDS, now)
         assert index.held(name, IDS) == [(b, model.pending[b, name]) for b in IDS if (b, name) in model.pending]
     for part in PARTS:
         place = model.parts.get(part.digest, (None, LOST))[1]
@@ -356,7 +356,7 @@ def check(life: Life) -> None:
 
 
 def check_listing(index: Index, model: IndexModel) -> None:
-    met: list[Listed] = []
+    met: list[ListedRecord] = []
     while step := index.listed(met[-1].position if met else 0, 7):
         met += step
     pointed = model.pointed()

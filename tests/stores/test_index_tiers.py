@@ -13,7 +13,7 @@ import pytest
 from capsa.core.ids import BlockId
 from capsa.core.store.segments import RecordHeader, RecordKind
 from capsa.stores.disk import Disk, SystemDisk
-from capsa.stores.index import Applied, Index, SegmentState
+from capsa.stores.index import DecodedRecord, Index, SegmentState
 from capsa.stores.recovery.startup import open_index
 from capsa.stores.tables.id_map import range_of
 from capsa.stores.tables.queries import Place, Queries
@@ -33,7 +33,7 @@ def an_id(number: int, prefix: int | None = None) -> BlockId:
     return BlockId(spread.to_bytes(6) + number.to_bytes(26))
 
 
-def blocks(ids: list[BlockId]) -> list[Applied]:
+def blocks(ids: list[BlockId]) -> list[DecodedRecord]:
     return [
         (
             RecordHeader(RecordKind.BLOCK, 8, block, claim_id(1), int(START)),
@@ -44,7 +44,7 @@ def blocks(ids: list[BlockId]) -> list[Applied]:
     ]
 
 
-def about(kind: RecordKind, ids: list[BlockId]) -> Applied:
+def about(kind: RecordKind, ids: list[BlockId]) -> DecodedRecord:
     return RecordHeader(kind, 32 * len(ids), bytes(32), claim_id(1), int(START)), Place(1, 8, 8), tuple(ids)
 
 

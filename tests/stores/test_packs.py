@@ -11,7 +11,7 @@ from capsa.core.claims import ClaimItem, ClaimPart, make_part
 from capsa.core.ids import ClaimId, block_id
 from capsa.core.keys import Ed25519Key
 from capsa.core.store.segments import NO_CLAIM, RecordHeader, RecordKind
-from capsa.stores.index import Index, Value
+from capsa.stores.index import DecodedPayload, Index
 from capsa.stores.tables.queries import Place
 from capsa.testing.store_cast import ALICE, HOME, NETWORK, START, release_of
 
@@ -32,7 +32,7 @@ class Store:
         self.index = Index(self.connection)
         self.commit(RecordKind.BLOCK, PACK, None, claim_of(0))
 
-    def commit(self, kind: RecordKind, name: bytes, value: Value, claim: bytes = NO_CLAIM) -> None:
+    def commit(self, kind: RecordKind, name: bytes, value: DecodedPayload, claim: bytes = NO_CLAIM) -> None:
         self.index.commit([(RecordHeader(kind, 100, name, claim, NOW), Place(1, 100, 100), value)], [])
 
     def claim(self, numbers: Iterable[int], others=(), key=ALICE) -> ClaimPart:
@@ -116,7 +116,7 @@ def test_the_collector_looks_at_a_pack_once_however_many_releases_there_were():
     [
         pytest.param(lambda store: store.index.claimed([PACK]), id="claimed"),
         pytest.param(lambda store: store.index.kept([PACK], NOW), id="kept"),
-        pytest.param(lambda store: store.index.unheld(claim_of(9999), [PACK], NOW), id="unheld"),
+        pytest.param(lambda store: store.index.needing_hold(claim_of(9999), [PACK], NOW), id="unheld"),
         pytest.param(lambda store: store.hold(9999), id="hold"),
         pytest.param(lambda store: store.index.settle_pending(0, 9), id="settle"),
     ],

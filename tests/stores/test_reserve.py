@@ -120,9 +120,9 @@ def test_it_is_made_where_the_disk_is_less_than_95_percent_full_with_it(free_per
     for _ in range(2):
         reserve.make()
         assert disk.space()[0] == free_percent * 10 * KIB - (10 * KIB if held else 0), "a hundredth of the disk"
-    assert reserve.let_go() is held
+    assert reserve.release() is held
     assert disk.space()[0] == free_percent * 10 * KIB
-    assert reserve.let_go() is False
+    assert reserve.release() is False
 
 
 @pytest.mark.full
@@ -133,10 +133,10 @@ def test_it_is_let_go_in_time() -> None:
     reserve.make()
     others = disk.open("others", create=True)
     others.allocate(disk.space()[0] - 1024 * KIB)
-    reserve.ease()
+    reserve.release_held_if_low()
     assert len(disk.content("reserve")) == 2048 * KIB
     others.allocate(len(disk.content("others")) + 1)
-    reserve.ease()
+    reserve.release_held_if_low()
     assert disk.content("reserve") == b""
 
 

@@ -155,7 +155,7 @@ class Channel(ABC):
             return
         self._bytes_in += size
         try:
-            self._landed(size)
+            self._bytes_received(size)
         except CapsaError as error:
             self.abort(error.with_traceback(None))  # its traceback would keep the message in memory
 
@@ -173,7 +173,7 @@ class Channel(ABC):
         """Start the channel's protocol, such as its handshake, once the connection is established."""
 
     @abstractmethod
-    def _landed(self, size: int) -> None:
+    def _bytes_received(self, size: int) -> None:
         """Process `size` bytes that have arrived in the buffer from `get_buffer`. A `CapsaError` aborts the channel."""
 
     @abstractmethod
@@ -268,7 +268,7 @@ class PlainChannel(Channel):
     def _begin(self) -> None:
         self._opened(LOCAL)
 
-    def _landed(self, size: int) -> None:
+    def _bytes_received(self, size: int) -> None:
         if self._direct:
             self._reader.advance(size)
         else:

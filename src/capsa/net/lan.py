@@ -84,7 +84,7 @@ class LanDiscovery:
     ) -> None:
         logging.getLogger("zeroconf").setLevel(logging.CRITICAL)  # others could fill the log with malformed packets
         loop = asyncio.get_running_loop()
-        spots: dict[IPv4Interface, _Spot] = {}
+        spots: dict[IPv4Interface, _InterfaceDiscovery] = {}
         known: tuple[bytes, ...] = ()
         announcers: tuple[Announcer, ...] = ()
         try:
@@ -99,7 +99,7 @@ class LanDiscovery:
                     await spots.pop(own).close()
                 for own in there:
                     if own not in spots:
-                        spots[own] = spot = _Spot(announcers, own, self._clock, found)
+                        spots[own] = spot = _InterfaceDiscovery(announcers, own, self._clock, found)
                         ports = announced_ports(own.ip, listen)
                         names = {self._name(announcers[0], own.ip, port): port for port in ports}
                         await spot.open(names, f"{self._entropy.take(8).hex()}.local.")
@@ -130,7 +130,7 @@ def own_interfaces() -> list[IPv4Interface]:
     return [one for one in own if one.ip.is_private and not one.ip.is_loopback][:INTERFACES_MAX]
 
 
-class _Spot:
+class _InterfaceDiscovery:
     """The multicast DNS responder and browser of one network interface."""
 
     def __init__(

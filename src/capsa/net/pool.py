@@ -1,6 +1,7 @@
 """A node's session pool: at most one session with each peer, opened on demand and used in both directions.
 
-The callers choose which peers to connect to. If two sessions with one peer exist, `Pool._stands` decides which stays.
+The callers choose which peers to connect to. If two sessions with one peer exist, `Pool._should_replace` decides which
+stays.
 """
 
 from __future__ import annotations
@@ -169,7 +170,7 @@ class Pool(Server):
         Raises `NotMemberError` if the other side is not a member, or is not the node in `expect`. Also raises
         `UnreachableError`, `UsageError` and `ProtocolError`.
         """
-        async with self._proven(address, expect) as session:
+        async with self._authenticated_session(address, expect) as session:
             turn = turn or asyncio.Lock()
             await turn.acquire()
             try:
@@ -186,7 +187,10 @@ class Pool(Server):
         kept, so that its long calls continue. A node that is not a member yet gets a session too, in which it may ask
         for admission.
         """
-        async with self._proven(address, None, joiners=True) as session, self._greeting(session.peer.node):
+        async with (
+            self._authenticated_session(address, None, joiners=True) as session,
+            self._greeting(session.peer.node),
+        ):
             current = self._sessions.get(session.peer.node) if may_replace else self.current(session.peer.node)
             if current is None or (may_replace and cost_of(current.remote) >= cost_of(address)):
                 return await self._say_hello(session, address)
@@ -208,20 +212,22 @@ class Pool(Server):
             raise ProtocolError(f"The node at {address} did not answer the greeting.")
         if await self._secrets.renew(session, address, reply.body, seconds=DIAL_TIMEOUT_SECONDS, last=last):
             session.close()
-            async with self._proven(address, session.peer.node) as renewed:
+            async with self._authenticated_session(address, session.peer.node) as renewed:
                 return await self._say_hello(renewed, address, last=True)
-        stands = self._greeted(session, reply.body)
+        stands = self._register_session(session, reply.body)
         if session.peer.admitted:
             self._worked.worked(session.peer.node, address)
         return stands
 
     async def check(self, address: str, *, expect: NodeId) -> None:
         """Test that the expected node answers at an address, without affecting its sessions. Raises like `dial`."""
-        async with self._proven(address, expect) as session:
+        async with self._authenticated_session(address, expect) as session:
             session.abort()
 
     @asynccontextmanager
-    async def _proven(self, address: str, expect: NodeId | None, *, joiners: bool = False) -> AsyncIterator[Session]:
+    async def _authenticated_session(
+        self, address: str, expect: NodeId | None, *, joiners: bool = False
+    ) -> AsyncIterator[Session]:
         """Dial an address, and yield the session once the peer is authenticated. An error in the body aborts it."""
         await self._running.wait()
         self._check_suspension()
@@ -318,14 +324,14 @@ class Pool(Server):
             session.abort()
             return session.channel
         self._accept_limiter.enter(session)
-        welcoming = self._tasks.create_task(self._welcome(session))
+        welcoming = self._tasks.create_task(self._serve_accepted(session))
         welcoming.add_done_callback(lambda _: session.abort())  # it may be cancelled before it begins
         return session.channel
 
-    async def _welcome(self, session: Session) -> None:
+    async def _serve_accepted(self, session: Session) -> None:
         """Serve an accepted connection until it ends. It is aborted if the peer does not send its hello in time."""
         loop = asyncio.get_running_loop()
-        alarms = [loop.call_later(HANDSHAKE_TIMEOUT_SECONDS, self._give_up, session)]
+        alarms = [loop.call_later(HANDSHAKE_TIMEOUT_SECONDS, self._abort_without_hello, session)]
         try:
             peer = await session.opened()
             self._accept_limiter.leave(session)
@@ -342,7 +348,7 @@ class Pool(Server):
             self._joiners.leave(session)
             self._closed(session)
 
-    def _give_up(self, session: Session) -> None:
+    def _abort_without_hello(self, session: Session) -> None:
         if session.hello is None:
             session.abort(DeadlineError("The other side did not finish its handshake in time."))
 
@@ -379,14 +385,14 @@ class Pool(Server):
         if isinstance(message, Hello):
             hello = self._secrets.greet(session, message, self._greet(session))
             if not session.outdated:
-                self._greeted(session, message)
+                self._register_session(session, message)
             return hello, ()
         if session.hello is None and not session.dialled:
             raise BusyError("Say hello first.")
         self._secrets.check(session, message)
         return await self._handler(session, message, payload)
 
-    def _greeted(self, session: Session, hello: Hello) -> Session:
+    def _register_session(self, session: Session, hello: Hello) -> Session:
         """Register a session whose peer has sent its hello, and return the session that is kept for that peer.
 
         Raises `RefusedError` if the peer speaks another version of the protocol.
@@ -409,7 +415,7 @@ class Pool(Server):
             raise RefusedError("This node was dialled by itself, or by another one with the same device key.")
         if session.peer.admitted:
             current = self._sessions.get(node)
-            if current is not None and not self._stands(session, current):
+            if current is not None and not self._should_replace(session, current):
                 session.retire(spare=True)
                 return current
             self._sessions[node] = session
@@ -425,7 +431,7 @@ class Pool(Server):
             resolve(dial, session)
         return session
 
-    def _stands(self, new: Session, current: Session) -> bool:
+    def _should_replace(self, new: Session, current: Session) -> bool:
         """Whether a new session should replace the current session with the same peer.
 
         It normally should, because a peer only dials again if it has restarted or found the old session dead. If both

@@ -26,7 +26,7 @@ from capsa.core.peers.relays import (
     is_relayed,
 )
 from capsa.errors import BusyError, CapsaError, NotFoundError, ProtocolError, RefusedError, UnreachableError
-from capsa.net.relayed import PIECE_SECONDS, Spawn, tell_end
+from capsa.net.relayed import PIECE_SECONDS, Spawn, notify_connection_end
 from capsa.net.rpc import HANDLERS_MAX, Answer
 from capsa.net.session import Session
 
@@ -35,7 +35,7 @@ PASSED_AT_ONCE: Final = HANDLERS_MAX // 2
 """The maximum number of relayed pieces in flight to one node, which leaves it handlers for its other requests."""
 
 
-class _Passed:
+class _Circuit:
     """A connection that this node relays: the sessions with its two ends, and the pieces in flight from each."""
 
     def __init__(self, opener: Session, target: Session) -> None:
@@ -56,38 +56,38 @@ class Relay:
         self._sessions = sessions
         self._limit = limit
         self._spawn = spawn
-        self._passed: dict[bytes, _Passed] = {}
+        self._circuits: dict[bytes, _Circuit] = {}
         self._turns = WeakKeyDictionary[Session, asyncio.Semaphore]()
 
     def __len__(self) -> int:
-        return len(self._passed)
+        return len(self._circuits)
 
     async def open(self, session: Session, message: OpenRelayed, payload: memoryview) -> Answer:
         """Handle a member's request for a relayed connection to another member. Both need a direct session with us."""
         number = message.connection
         target = self._sessions().get(NodeId(message.target))
-        if not self._limit or is_relayed(session.remote) or number in self._passed:
+        if not self._limit or is_relayed(session.remote) or number in self._circuits:
             raise RefusedError("This node does not relay the connection.")
         if target is None or target is session or target.closed or is_relayed(target.remote):
             raise UnreachableError("This node is not connected to that one.")
         if target.hello is None or RELAYED not in target.hello.features:
             raise UnreachableError("That node accepts no relayed connections.", "Update capsa there.")
-        opened = sum(passed.ends[0] is session for passed in self._passed.values())
-        if len(self._passed) >= self._limit or opened >= max(1, self._limit // 2):
+        opened = sum(passed.ends[0] is session for passed in self._circuits.values())
+        if len(self._circuits) >= self._limit or opened >= max(1, self._limit // 2):
             raise BusyError("This node has reached its limit of relayed connections.")
-        self._passed[number] = _Passed(session, target)
+        self._circuits[number] = _Circuit(session, target)
         try:
             await target.call(OfferRelayed(number, session.peer.node), timeout=OFFER_SECONDS)
         except BaseException:
             self._end(number, tell=(target,))
             raise
-        if number not in self._passed:
+        if number not in self._circuits:
             raise UnreachableError("The relayed connection ended at once.")
         return Pong(), ()
 
     def holds(self, session: Session, number: bytes) -> bool:
         """Whether this node relays the connection with the id `number`, and `session` is one of its ends."""
-        passed = self._passed.get(number)
+        passed = self._circuits.get(number)
         return passed is not None and session in passed.ends
 
     async def pass_on(self, session: Session, message: Relayed, payload: memoryview) -> Answer:
@@ -95,7 +95,7 @@ class Relay:
         number = message.connection
         if not self.holds(session, number):
             raise NotFoundError("The relayed connection is over.")
-        passed = self._passed[number]
+        passed = self._circuits[number]
         if passed.waiting[session] >= PIECES_MAX or len(payload) > PIECE_SIZE_MAX:
             self._end(number, tell=passed.ends)
             raise ProtocolError("More came for a relayed connection than may wait.")
@@ -114,14 +114,14 @@ class Relay:
     def ended(self, session: Session, message: EndRelayed) -> None:
         """Handle the notice that one end has closed a relayed connection, and notify the other end."""
         if self.holds(session, message.connection):
-            self._end(message.connection, tell=(self._passed[message.connection].other(session),))
+            self._end(message.connection, tell=(self._circuits[message.connection].other(session),))
 
     def closed(self, session: Session) -> None:
         """End all relayed connections of a session that has closed, and notify their other ends."""
-        for number in [number for number, passed in self._passed.items() if session in passed.ends]:
-            self._end(number, tell=(self._passed[number].other(session),))
+        for number in [number for number, passed in self._circuits.items() if session in passed.ends]:
+            self._end(number, tell=(self._circuits[number].other(session),))
 
     def _end(self, number: bytes, tell: tuple[Session, ...]) -> None:
-        if self._passed.pop(number, None) is not None:
+        if self._circuits.pop(number, None) is not None:
             for session in tell:
-                self._spawn(tell_end(session, number))
+                self._spawn(notify_connection_end(session, number))

@@ -34,7 +34,7 @@ from capsa.runtime import Entropy
 OPEN_SECONDS: Final = 8.0
 PIECE_SECONDS: Final = 30.0
 """The timeout for the acknowledgement of a relayed piece, counted from when the piece has been sent."""
-_ROOM_SIZES: Final = (32 * 1024, PIECES_MAX * PIECE_SIZE_MAX)
+_WINDOW_SIZES: Final = (32 * 1024, PIECES_MAX * PIECE_SIZE_MAX)
 """The smallest and the largest send window of a relayed connection, in unacknowledged bytes."""
 _FAST_SECONDS: Final = 2.0
 """The send window grows if a piece is acknowledged within this time."""
@@ -45,7 +45,7 @@ Spawn: TypeAlias = Callable[[Coroutine[Any, Any, None]], None]
 """A function that starts a coroutine as a supervised background task."""
 
 
-async def tell_end(session: Session, number: bytes) -> None:
+async def notify_connection_end(session: Session, number: bytes) -> None:
     """Tell the other side of a session that a relayed connection ended, if it can still be told."""
     with suppress(CapsaError):  # its session is over
         await session.call(EndRelayed(number), timeout=PIECE_SECONDS)
@@ -83,7 +83,7 @@ class RelayedConnection:
         self._sent = 0
         self._unanswered = 0
         self._unanswered_bytes = 0
-        self._room = 2 * _ROOM_SIZES[0]
+        self._window = 2 * _WINDOW_SIZES[0]
         self._pieces: dict[int, _Piece] = {}
         self._received = 0
         self._begun = False
@@ -128,17 +128,17 @@ class RelayedConnection:
 
     def _send(self) -> None:
         while self._left and self._may_send():
-            piece = bytes(self._left[: min(PIECE_SIZE_MAX, self._room)])
+            piece = bytes(self._left[: min(PIECE_SIZE_MAX, self._window)])
             self._left = self._left[len(piece) :]
             self._unanswered += 1
             self._unanswered_bytes += len(piece)
-            self._spawn(self._carry(self._sent, piece))
+            self._spawn(self._send_piece(self._sent, piece))
             self._sent += len(piece)
 
     def _may_send(self) -> bool:
-        return self._unanswered < PIECES_MAX and self._unanswered_bytes < self._room
+        return self._unanswered < PIECES_MAX and self._unanswered_bytes < self._window
 
-    async def _carry(self, position: int, piece: bytes) -> None:
+    async def _send_piece(self, position: int, piece: bytes) -> None:
         began_at = self._loop.time()
         try:
             await self.relay.call(Relayed(self._number, position), (piece,), timeout=PIECE_SECONDS, while_moving=True)
@@ -156,11 +156,11 @@ class RelayedConnection:
 
     def _adapt(self, size: int, seconds: float) -> None:
         """Grow or shrink the send window, according to how long the acknowledgement of a piece has taken."""
-        least, most = _ROOM_SIZES
+        least, most = _WINDOW_SIZES
         if seconds < _FAST_SECONDS:
-            self._room = min(most, self._room + size)
+            self._window = min(most, self._window + size)
         elif seconds > _SLOW_SECONDS:
-            self._room = max(least, self._room // 2)
+            self._window = max(least, self._window // 2)
 
     def _tell_writable(self) -> None:
         if not self.closing and not self._over:
@@ -222,7 +222,7 @@ class RelayedConnection:
     def _finish(self, error: Exception | None = None) -> None:
         """End the connection from this side, and notify the relay."""
         if not self._over:
-            self._spawn(tell_end(self.relay, self._number))
+            self._spawn(notify_connection_end(self.relay, self._number))
             self.ended(error)
 
 
@@ -275,7 +275,7 @@ class RelayedTransport:
             await session.call(OpenRelayed(number, node), timeout=OPEN_SECONDS)
         except BaseException as error:
             self._connections.pop(number, None)
-            self._spawn(tell_end(session, number))
+            self._spawn(notify_connection_end(session, number))
             if isinstance(error, CapsaError):
                 self._on_failed(RelayAddress(relay, node))
                 raise UnreachableError(f"No connection through a member: {error.message}", error.advice) from None

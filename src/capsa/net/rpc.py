@@ -108,7 +108,7 @@ class RequestLimiter:
                 turn.set_result(None)
 
 
-class Gates:
+class CallLimits:
     """The flow control for a session's outgoing calls: one limit on all requests, and one on large expected replies."""
 
     def __init__(self) -> None:

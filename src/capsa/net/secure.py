@@ -41,7 +41,7 @@ _MESSAGE_SIZES_MAX: Final = (
 )
 _BUFFER_SIZE_MIN: Final = 16 * 1024
 _BUFFER_SIZE_MAX: Final = 256 * 1024
-_BEHIND_SIZE: Final = 8 * 1024
+_READ_AHEAD_SIZE: Final = 8 * 1024
 """The extra buffer space after a large record, so that the same read also brings the next record's length."""
 FAST_RATE: Final = 16e6
 """The send rate, in bytes per second, from which large records are used. One of them then takes at most 65 ms."""
@@ -94,8 +94,8 @@ class SecureChannel(Channel):
         self._in = memoryview(bytearray(LENGTH_SIZE))
         """The buffer for the next handshake message, of which `_end_at` bytes have arrived."""
         self._end_at = 0
-        self._inbound: Inbound | None = None
-        self._outbound: Outbound | None = None
+        self._inbound: RecordDecryptor | None = None
+        self._outbound: RecordEncryptor | None = None
 
     def agree(self, *, large: bool) -> None:
         if self._inbound is not None and self._outbound is not None:
@@ -116,12 +116,12 @@ class SecureChannel(Channel):
 
     def _begin(self) -> None:
         if self._role is Role.INITIATOR:
-            self._say(b"")
+            self._send_handshake(b"")
 
-    def _landed(self, size: int) -> None:
+    def _bytes_received(self, size: int) -> None:
         if self._handshake is not None:
             self._end_at += size
-            self._handshake_landed(self._handshake)
+            self._read_handshake(self._handshake)
         elif (inbound := self._inbound) is not None:
             inbound.landed(size)
             if inbound.opener.used >= RECORDS_WORN:
@@ -137,13 +137,13 @@ class SecureChannel(Channel):
 
     # --- handshake -------------------------------------------------------------------------------
 
-    def _say(self, proof: bytes) -> None:
+    def _send_handshake(self, proof: bytes) -> None:
         assert self._handshake is not None and len(proof) <= PROOF_SIZE_MAX
         message = self._handshake.write(proof)
         self._step += 1
         self._write(memoryview(len(message).to_bytes(LENGTH_SIZE, "big") + message))
 
-    def _handshake_landed(self, handshake: Handshake) -> None:
+    def _read_handshake(self, handshake: Handshake) -> None:
         """Process the next handshake message once it is complete. No byte beyond that message is ever read."""
         if self._end_at < len(self._in):
             return
@@ -156,7 +156,7 @@ class SecureChannel(Channel):
             self._in = buffer
             return
         if self._step == 0:
-            handshake = self._handshake = self._begun_with(self._in[LENGTH_SIZE:]) or handshake
+            handshake = self._handshake = self._handshake_for_older_secret(self._in[LENGTH_SIZE:]) or handshake
         proof = handshake.read(self._in[LENGTH_SIZE:])
         self._in = memoryview(bytearray(LENGTH_SIZE))
         self._end_at = 0
@@ -165,19 +165,19 @@ class SecureChannel(Channel):
         if step == 0:
             if proof:
                 raise ProtocolError("The other side began its handshake with a payload.")
-            self._say(self._authenticator.prove(self._role, self._static_public))
+            self._send_handshake(self._authenticator.prove(self._role, self._static_public))
             return
         peer = self._authenticator.check(self._role.other, handshake.remote_static, proof)
         if step == 1:
-            self._say(self._authenticator.prove(self._role, self._static_public))
+            self._send_handshake(self._authenticator.prove(self._role, self._static_public))
         send_key, receive_key = handshake.split()
         limited = self._connection if isinstance(self._connection, LimitedConnection) else None
-        self._outbound = Outbound(send_key, self._writer, self._memory, limited)
-        self._inbound = Inbound(receive_key, self._reader, self._memory)
+        self._outbound = RecordEncryptor(send_key, self._writer, self._memory, limited)
+        self._inbound = RecordDecryptor(receive_key, self._reader, self._memory)
         self._handshake = None
         self._opened(peer)
 
-    def _begun_with(self, message: memoryview) -> Handshake | None:
+    def _handshake_for_older_secret(self, message: memoryview) -> Handshake | None:
         """Return a handshake with the older secret that the other side began with; None if it took the newest."""
         begin, self._begin_again = self._begin_again, None  # it holds the ephemeral key
         others = [secret for secret in self._authenticator.secrets if secret != self.secret]
@@ -188,7 +188,7 @@ class SecureChannel(Channel):
         return begin(secret=secret)
 
 
-class Inbound:
+class RecordDecryptor:
     """The receiving half of a secure channel, which decrypts records and passes their plaintext to the frame reader."""
 
     def __init__(self, key: bytes, reader: FrameReader, memory: BulkMemory) -> None:
@@ -222,12 +222,12 @@ class Inbound:
             self._open(data[body:start])
         self._end = end - start
         if start or awaited > len(data):
-            self._buffer = self._fitting(awaited, bulk=end == len(data))
+            self._buffer = self._buffer_for(awaited, bulk=end == len(data))
             self._buffer[: self._end] = data[start:end]
 
-    def _fitting(self, record_size: int, *, bulk: bool) -> memoryview:
+    def _buffer_for(self, record_size: int, *, bulk: bool) -> memoryview:
         if record_size > _BUFFER_SIZE_MAX:
-            return self._memory.take(record_size + _BEHIND_SIZE)
+            return self._memory.take(record_size + _READ_AHEAD_SIZE)
         if len(self._own) < _BUFFER_SIZE_MAX and (bulk or record_size > len(self._own)):
             self._own = memoryview(bytearray(_BUFFER_SIZE_MAX))
         return self._own
@@ -245,7 +245,7 @@ class Inbound:
             self._length_size, reader.frame_size_max = LARGE_LENGTH_SIZE, LARGE_FRAME_SIZE_MAX
 
 
-class Outbound:
+class RecordEncryptor:
     """The sending half of a secure channel, which encrypts queued frames, and adapts its writes to the bandwidth.
 
     Large writes and records cost less CPU time, but a small message has to wait for the current write and frame to end.
@@ -277,7 +277,7 @@ class Outbound:
         fast = (
             self.may_switch and self._writer.bulky and self._size == _WRITE_SIZE_MAX and self._rate.at(now) >= FAST_RATE
         )
-        data = self._large() if fast else self._usual()
+        data = self._encrypt_large() if fast else self._encrypt_normal()
         self._rate.note(len(data), now)
         self._wrote_at = now
         return data
@@ -293,14 +293,14 @@ class Outbound:
         elif took < _SLOW_SECONDS / 4:
             self._size = min(self._size * 2, self._size_max)
 
-    def _usual(self) -> memoryview:
+    def _encrypt_normal(self) -> memoryview:
         wanted = self._size if self._writer.bulky else min(_WRITE_SIZE_WITHOUT_BULK, self._size)
         if len(self._own) < wanted:
             self._own = memoryview(bytearray(wanted))
         self._writer.limit_frames(self._size)
         return self._fill(self._own[: self._size], 0, PLAINTEXT_SIZE_MAX)
 
-    def _large(self) -> memoryview:
+    def _encrypt_large(self) -> memoryview:
         out = self._memory.take(_LARGE_SIZE)
         self._writer.limit_frames(len(out), large=True)
         at = self.sealer.switch_into(out) if self.sealer.length_size == LENGTH_SIZE else 0

@@ -27,7 +27,7 @@ from capsa.net.rpc import (
     REQUEST_BYTES_MAX,
     REQUESTS_MAX,
     Answer,
-    Gates,
+    CallLimits,
     Reply,
 )
 from capsa.runtime import shielded
@@ -92,7 +92,7 @@ class MovingDeadline:
         self._timer: asyncio.TimerHandle | None = None
 
     def __enter__(self) -> Self:
-        self._await_look()
+        self._schedule_check()
         return self
 
     def __exit__(self, *_: object) -> None:
@@ -106,19 +106,19 @@ class MovingDeadline:
         This does nothing if the call has already ended.
         """
         if self._timer is not None:
-            self._put_off(self._loop.time() + self._seconds)
+            self._extend(self._loop.time() + self._seconds)
             self.__exit__()
 
-    def _await_look(self) -> None:
-        self._timer = self._loop.call_later(self._seconds / 2, self._look)
+    def _schedule_check(self) -> None:
+        self._timer = self._loop.call_later(self._seconds / 2, self._check_progress)
 
-    def _look(self) -> None:
+    def _check_progress(self) -> None:
         before, self._before = self._before, self._moved()
         if self._before - before >= SLOWEST_RATE * self._seconds / 2:
-            self._put_off(min(self._last, self._loop.time() + self._seconds))
-        self._await_look()
+            self._extend(min(self._last, self._loop.time() + self._seconds))
+        self._schedule_check()
 
-    def _put_off(self, when: float) -> None:
+    def _extend(self, when: float) -> None:
         if not self._deadline.expired():
             self._deadline.reschedule(when)
 
@@ -151,7 +151,7 @@ class Session:
         self._error: CapsaError | None = None
         self._next_request = 0
         self._calls: dict[int, _Call] = {}
-        self._gates = Gates()
+        self._call_limits = CallLimits()
         self._requests: deque[_Request] = deque()
         self._handled: dict[int, int] = {}
         self._handled_bytes = 0
@@ -322,7 +322,7 @@ class Session:
                 call.reply.set_exception(lost)
                 call.reply.exception()
         self._calls.clear()
-        self._gates.close(lost)
+        self._call_limits.close(lost)
         self._requests.clear()
         self._ended.set_result(None)
 
@@ -345,7 +345,7 @@ class Session:
         request = self._next_request
         self._next_request = (request + 1) % 2**32
         head = self._codec.encode(Type.REQUEST, request, message, size)
-        await self._gates.enter(size, answer_size)
+        await self._call_limits.enter(size, answer_size)
         if self.closed:
             raise self._lost()
         reply: asyncio.Future[Reply] = self._loop.create_future()
@@ -365,7 +365,7 @@ class Session:
         call = self._calls.get(request)
         if call is not None and self.channel.withdraw(outgoing):
             del self._calls[request]
-            self._gates.leave(call.size, call.answer_size)
+            self._call_limits.leave(call.size, call.answer_size)
             self._close_if_retired()
 
     def _answered(self, envelope: Envelope) -> None:
@@ -373,12 +373,12 @@ class Session:
         if call is None:
             raise ProtocolError("The other side sent an answer without a request.")
         if not call.reply.done():
-            self._hand_over(envelope, call.reply)  # a malformed answer ends the session, and so this call
+            self._resolve_reply(envelope, call.reply)  # a malformed answer ends the session, and so this call
         del self._calls[envelope.request]
-        self._gates.leave(call.size, call.answer_size)
+        self._call_limits.leave(call.size, call.answer_size)
         self._close_if_retired()
 
-    def _hand_over(self, envelope: Envelope, reply: asyncio.Future[Reply]) -> None:
+    def _resolve_reply(self, envelope: Envelope, reply: asyncio.Future[Reply]) -> None:
         try:
             body = self._codec.decode(envelope)
         except UnknownKindError as error:

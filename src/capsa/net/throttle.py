@@ -115,13 +115,13 @@ class LimitedConnection:
             now = self._loop.time()
             paid_at = self._download.spend(size, now)
             if paid_at > now:
-                self._reading = self._loop.call_at(paid_at, self._read_on)
+                self._reading = self._loop.call_at(paid_at, self._end_read_pause)
                 self._inner.pause_reading()
         self._receiver.buffer_updated(size)
 
     def writable(self) -> None:
         self._clogged = False
-        self._go_on()
+        self._resume_sending()
 
     def disconnected(self, error: Exception | None) -> None:
         self._end()
@@ -140,13 +140,13 @@ class LimitedConnection:
             now = self._loop.time()
             paid_at = limit.spend(len(portion), now)
             if paid_at > now:
-                self._sending = self._loop.call_at(paid_at, self._paid)
+                self._sending = self._loop.call_at(paid_at, self._end_send_pause)
 
-    def _paid(self) -> None:
+    def _end_send_pause(self) -> None:
         self._sending = None
-        self._go_on()
+        self._resume_sending()
 
-    def _go_on(self) -> None:
+    def _resume_sending(self) -> None:
         if self._upload is not None:
             self._send(self._upload)
         if self._closing:
@@ -156,7 +156,7 @@ class LimitedConnection:
             self._awaited = False
             self._receiver.writable()
 
-    def _read_on(self) -> None:
+    def _end_read_pause(self) -> None:
         self._reading = None
         if not self._paused:
             self._inner.resume_reading()

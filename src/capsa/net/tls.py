@@ -84,23 +84,23 @@ def client_context(files: TlsFiles) -> ssl.SSLContext:
 
     The context is cached until the authorities' files change. The first call may take 0.2 s, so call it in a thread.
     """
-    bundle = _other_bundle()
+    bundle = _fallback_bundle()
     read = files.authorities, bundle, ssl.get_default_verify_paths().cafile
     return _client_context(files.authorities, bundle, tuple(_version(path) for path in read if path))
 
 
-def _other_bundle() -> str:
+def _fallback_bundle() -> str:
     """Return the path of the system's CA bundle if OpenSSL finds no authorities by itself; otherwise an empty
     string.
     """
     known = ssl.get_default_verify_paths()
     is_set = known.openssl_cafile_env in os.environ or known.openssl_capath_env in os.environ
-    if is_set or known.cafile or _hashed(known.capath):
+    if is_set or known.cafile or _hashed_certificates(known.capath):
         return ""
     return next((path for path in authority_bundles() if _version(path)), "")
 
 
-def _hashed(folder: str | None) -> list[Path]:
+def _hashed_certificates(folder: str | None) -> list[Path]:
     """Return the CA certificates in a folder that have OpenSSL's hashed file names."""
     return sorted(Path(folder).glob("*.[0-9]")) if folder else []
 
@@ -147,8 +147,8 @@ def read_authorities(files: TlsFiles) -> bytes:
     """Return all certificates that are trusted, for libraries with a TLS of their own; raises as `client_context`."""
     client_context(files)
     known = ssl.get_default_verify_paths()
-    bundle = known.cafile or _other_bundle()
-    paths = [Path(bundle)] if bundle else _hashed(known.capath)
+    bundle = known.cafile or _fallback_bundle()
+    paths = [Path(bundle)] if bundle else _hashed_certificates(known.capath)
     if files.authorities:
         paths.append(Path(files.authorities))
     read = [stored] if (stored := stored_authorities()) else []

@@ -14,7 +14,7 @@ import h11
 from capsa.errors import UnreachableError
 from capsa.net.tls import TlsFiles, client_context, explain
 from capsa.net.transports.proxies import open_tunnel, proxy_for
-from capsa.net.transports.tcp import why_not
+from capsa.net.transports.tcp import socket_error_reason
 from capsa.net.transports.urls import Url
 
 _ANSWER_SIZE_MAX: Final = 32 * 1024
@@ -50,7 +50,7 @@ async def call_webhook(
     except ssl.SSLError as error:
         reason = explain(error)[0]
     except OSError as error:
-        reason = f"the server cannot be reached ({why_not(error) if error.errno else 'no address answers'})"
+        reason = f"the server cannot be reached ({socket_error_reason(error) if error.errno else 'no address answers'})"
     except (h11.ProtocolError, ValueError):
         reason = "the server did not answer in HTTP"
     raise UnreachableError(reason)

@@ -18,7 +18,7 @@ from capsa.core.keys import DeviceKey
 from capsa.core.pause import PauseRules
 from capsa.core.store.former_members import KEPT_SECONDS
 from capsa.core.store.scrub import PERIOD_SECONDS
-from capsa.stores.compaction import CARE_RATE
+from capsa.stores.compaction import COMPACTION_RATE
 from capsa.stores.log import SEGMENT_SIZE
 from capsa.stores.preallocation import PREALLOCATION
 
@@ -116,7 +116,7 @@ class NodeConfig:
     credentials: tuple[bytes, ...] = ()
     segment_size: int = SEGMENT_SIZE
     preallocation: int = PREALLOCATION
-    care_rate: int = CARE_RATE
+    care_rate: int = COMPACTION_RATE
     bucket_budget: Budget = field(default_factory=Budget)
     uplink_period: int = PERIOD_SIZE
     batch_rate: int = BATCH_RATE

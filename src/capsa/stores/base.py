@@ -54,7 +54,7 @@ class Scrubbed(Struct, frozen=True):
     damaged: tuple[BlockId, ...]
 
 
-def first_of(blocks: Iterable[tuple[BlockId, Buffer]], size_max: int) -> dict[BlockId, Buffer]:
+def take_up_to_size(blocks: Iterable[tuple[BlockId, Buffer]], size_max: int) -> dict[BlockId, Buffer]:
     """Return the leading blocks whose total size is at most `size_max` bytes."""
     taken: dict[BlockId, Buffer] = {}
     for block, data in blocks:

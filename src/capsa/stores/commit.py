@@ -16,7 +16,7 @@ from capsa.core.store.segments import NO_CLAIM, PAYLOAD_SIZE_MAX, RecordHeader, 
 from capsa.errors import CapsaError, NoSpaceError, RefusedError
 from capsa.runtime import Clock
 from capsa.stores.guard import FileGuard
-from capsa.stores.index import Index, Value
+from capsa.stores.index import DecodedPayload, Index
 from capsa.stores.log import SegmentLog
 from capsa.stores.reserve import Reserve
 from capsa.stores.tables.queries import Place
@@ -37,7 +37,7 @@ class PutBlocks(Struct, frozen=True):
         return sum(len(data) for _, data in self.blocks)
 
 
-class KeepSigned(Struct, frozen=True):
+class StoreSigned(Struct, frozen=True):
     """A request to store a signed claim part or release, byte for byte."""
 
     value: ClaimPart | ReleaseNote
@@ -77,7 +77,7 @@ class AbandonBlocks(Struct, frozen=True):
         return 32 * len(self.blocks)
 
 
-Request: TypeAlias = PutBlocks | KeepSigned | DropBlocks | AbandonBlocks
+Request: TypeAlias = PutBlocks | StoreSigned | DropBlocks | AbandonBlocks
 
 
 class _Batch(Struct):
@@ -86,13 +86,15 @@ class _Batch(Struct):
     came: int
     """The Unix time that is written into the records' headers."""
     records: list[tuple[RecordHeader, Buffer]] = field(default_factory=list)
-    values: list[Value] = field(default_factory=list)
+    values: list[DecodedPayload] = field(default_factory=list)
     ids: set[tuple[RecordKind, bytes]] = field(default_factory=set)
     """The kind and id of each record. The id alone is ambiguous, because a block may have the bytes of a claim part."""
     held: set[tuple[ClaimId, BlockId]] = field(default_factory=set)
     """The pairs of a claim and a block that this batch already records as pending."""
 
-    def add(self, kind: RecordKind, identifier: bytes, payload: Buffer, value: Value, claim: bytes = NO_CLAIM) -> None:
+    def add(
+        self, kind: RecordKind, identifier: bytes, payload: Buffer, value: DecodedPayload, claim: bytes = NO_CLAIM
+    ) -> None:
         self.records.append((RecordHeader(kind, len(payload), identifier, claim, self.came), payload))
         self.values.append(value)
         self.ids.add((kind, identifier))
@@ -102,7 +104,7 @@ class _Batch(Struct):
             self.add(kind, identifier, packed, some, claim)
 
 
-def still_claimed(kept: int) -> RefusedError:
+def still_claimed_error(kept: int) -> RefusedError:
     """Return the error that refuses a deletion. `kept` is the number of blocks that are still claimed."""
     return RefusedError(f"{kept} of these blocks are still claimed.", "Release their claims first.")
 
@@ -142,7 +144,7 @@ class Committer:
         others = [request for request in requests if not isinstance(request, PutBlocks)]
         try:
             if len(others) == len(requests):
-                self._reserve.ease()
+                self._reserve.release_held_if_low()
                 return self._reserve.retrying(self._commit, requests)
             outcomes_of_all = self._commit(requests)
             self._reserve.make()
@@ -189,10 +191,10 @@ class Committer:
             match request:
                 case PutBlocks():
                     blocks += (block for block, _ in request.blocks)
-                case KeepSigned(ClaimPart() as part):
+                case StoreSigned(ClaimPart() as part):
                     blocks += part.sizes
                     places.append(self._index.part_place(part.digest))
-                case KeepSigned(ReleaseNote() as note):
+                case StoreSigned(ReleaseNote() as note):
                     places.append(self._index.note_place(note.digest))
         extents = self._index.extents(blocks)
         for place in filter(None, places):
@@ -203,15 +205,15 @@ class Committer:
         match request:
             case PutBlocks(claim, blocks):
                 self._plan_put(claim, blocks, batch)
-            case KeepSigned(ClaimPart() as part):
+            case StoreSigned(ClaimPart() as part):
                 if (RecordKind.CLAIM, part.digest) not in batch.ids and self._index.part_place(part.digest) is None:
                     batch.add(RecordKind.CLAIM, part.digest, part.signed, part)
-            case KeepSigned(ReleaseNote() as note):
+            case StoreSigned(ReleaseNote() as note):
                 if (RecordKind.RELEASE, note.digest) not in batch.ids and self._index.note_place(note.digest) is None:
                     batch.add(RecordKind.RELEASE, note.digest, note.signed, note)
             case DropBlocks(kind, blocks, now):
                 if kept := self._index.kept(blocks, now):
-                    raise still_claimed(len(kept))
+                    raise still_claimed_error(len(kept))
                 gone = set(self._index.missing(blocks))
                 if here := [block for block in dict.fromkeys(blocks) if block not in gone]:
                     batch.came = int(now)
@@ -239,7 +241,7 @@ class Committer:
                 batch.add(RecordKind.BLOCK, block, data, None, claim)
                 batch.held.add((claim, block))
         others = [block for block in dict.fromkeys(ids) if (claim, block) not in batch.held]
-        to_hold = self._index.unheld(claim, others, batch.came)
+        to_hold = self._index.needing_hold(claim, others, batch.came)
         batch.add_ids(RecordKind.HOLD, to_hold, claim)
         batch.held.update((claim, block) for block in to_hold)
 

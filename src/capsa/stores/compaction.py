@@ -34,12 +34,19 @@ from capsa.core.store.segments import (
 from capsa.errors import NoSpaceError
 from capsa.runtime import Lane, Workers, wait_uncancelled
 from capsa.stores.index import SegmentState
-from capsa.stores.reader import SegmentReader, is_possible, read_records
-from capsa.stores.relocation import LISTS, POINTED, Carrier, Damaged, IntactRecord, counting_list
+from capsa.stores.reader import SegmentReader, is_plausible_place, read_records
+from capsa.stores.relocation import (
+    ID_LIST_KINDS,
+    INDEXED_KINDS,
+    DamagedRecord,
+    IntactRecord,
+    RecordMover,
+    live_list_entries,
+)
 from capsa.stores.scan import headers
-from capsa.stores.tables.queries import Place, SegmentLoad
+from capsa.stores.tables.queries import Place, SegmentUsage
 
-CARE_RATE: Final = 32 * 1024 * 1024
+COMPACTION_RATE: Final = 32 * 1024 * 1024
 """The default limit on the bytes per second that compaction copies."""
 PIECE_SIZE: Final = 8 * 1024 * 1024
 """The number of payload bytes that compaction copies in one batch."""
@@ -60,7 +67,7 @@ _SURVEYED_SIZE: Final = 16 * 1024 * 1024
 """The maximum number of bytes of a segment whose record headers one job scans."""
 _SURVEYED_RECORDS: Final = 16 * 1024
 """The maximum number of record headers that one job scans."""
-_AGAIN_SECONDS: Final = 24 * 3600
+_RETRY_SECONDS: Final = 24 * 3600
 """The delay before a segment is considered again that was not worth compacting, or contains damage."""
 _PERSIST_ATTEMPTS: Final = 60
 """How often a checkpoint of the index is tried, once a second. It fails while a reader uses an older snapshot."""
@@ -74,7 +81,7 @@ class Compaction:
     def __init__(
         self,
         readers: Mapping[Lane, SegmentReader],
-        carrier: Carrier,
+        mover: RecordMover,
         workers: Workers,
         *,
         segment_size: int,
@@ -86,11 +93,11 @@ class Compaction:
         """
         self._readers = readers
         self._reader = readers[Lane.CARE]
-        self._carrier = carrier
+        self._mover = mover
         self._workers = workers
         self._segment_size = segment_size
         self._rate = rate
-        self._turn = asyncio.Lock()
+        self._lock = asyncio.Lock()
         self._passed_over: dict[int, float] = {}
 
     async def step(self) -> int:
@@ -99,7 +106,7 @@ class Compaction:
         Returns 0 if no segment is worth it, or if the disk has no space for the copy. Raises `DiskError` if the store
         is read-only. After a cancellation, the next call continues with the records that were not copied yet.
         """
-        async with self._turn:
+        async with self._lock:
             loads, room = await self._workers.run(Lane.CARE, self._loads)
             now = asyncio.get_running_loop().time()
             self._passed_over = {number: again for number, again in self._passed_over.items() if again > now}
@@ -120,26 +127,26 @@ class Compaction:
 
         Short-lived blocks then go into a new segment, which is cheap to compact once they are deleted.
         """
-        async with self._turn:
+        async with self._lock:
             loads, _ = await self._workers.run(Lane.CARE, self._loads)
             if any(not load.sealed and load.live > size for load in loads):
-                await self._workers.run(Lane.DISK, self._carrier.seal)
+                await self._workers.run(Lane.DISK, self._mover.seal)
 
-    def _loads(self) -> tuple[list[SegmentLoad], int]:
-        return self._reader.index.loads(), self._carrier.room()
+    def _loads(self) -> tuple[list[SegmentUsage], int]:
+        return self._reader.index.loads(), self._mover.room()
 
-    async def _compact(self, load: SegmentLoad) -> int:
-        state = await self._workers.run(Lane.DISK, self._carrier.state, load.number)
+    async def _compact(self, load: SegmentUsage) -> int:
+        state = await self._workers.run(Lane.DISK, self._mover.state, load.number)
         if state is None:
             return 0
-        survey = Survey()
+        survey = SegmentSurvey()
         await self._survey(survey, state)
         if load.live + survey.weight > WORTH_SHARE * state.frontier:
             self._pass_over(load.number)
             return 0
         if not state.sealed:
-            await self._workers.run(Lane.DISK, self._carrier.seal)
-            state = await self._workers.run(Lane.DISK, self._carrier.state, load.number)
+            await self._workers.run(Lane.DISK, self._mover.seal)
+            state = await self._workers.run(Lane.DISK, self._mover.state, load.number)
             # A segment that is still unsealed is not the active one, but one whose end could not be read.
             if state is None or not state.sealed:
                 self._pass_over(load.number)
@@ -148,45 +155,45 @@ class Compaction:
         carried = 0
         number: int | None = 0
         while number is not None:
-            blocks, number = await self._workers.run(Lane.CARE, blocks_of, self._reader, state, number)
-            carried += await self._carry_all(state, blocks, PIECE_SIZE)
-        carried += await self._carry_all(state, survey.others, PIECE_SIZE)
-        carried += await self._carry_all(state, survey.claims, _CLAIMS_SIZE)
+            blocks, number = await self._workers.run(Lane.CARE, next_live_blocks, self._reader, state, number)
+            carried += await self._move_all(state, blocks, PIECE_SIZE)
+        carried += await self._move_all(state, survey.others, PIECE_SIZE)
+        carried += await self._move_all(state, survey.claims, _CLAIMS_SIZE)
         return await self._remove(state, carried)
 
-    async def _survey(self, survey: Survey, state: SegmentState) -> None:
+    async def _survey(self, survey: SegmentSurvey, state: SegmentState) -> None:
         while survey.position < state.frontier:
-            await self._workers.run(Lane.CARE, look_through, self._reader, state, survey)
+            await self._workers.run(Lane.CARE, extend_survey, self._reader, state, survey)
 
-    async def _carry_all(self, state: SegmentState, spots: Spots, size: int) -> int:
-        return sum([await self._carry(state, places) for places in spots.pieces(state.number, size)])
+    async def _move_all(self, state: SegmentState, locations: RecordLocations, size: int) -> int:
+        return sum([await self._move_batch(state, places) for places in locations.pieces(state.number, size)])
 
-    async def _carry(self, state: SegmentState, places: Sequence[Place]) -> int:
-        piece = await self._workers.run(Lane.CARE, read_piece, self._reader, state, places)
+    async def _move_batch(self, state: SegmentState, places: Sequence[Place]) -> int:
+        piece = await self._workers.run(Lane.CARE, read_record_batch, self._reader, state, places)
         carried = 0
         if piece.damaged:
-            lost = await self._workers.run(Lane.DISK, self._carrier.quarantine, piece.damaged)
+            lost = await self._workers.run(Lane.DISK, self._mover.quarantine, piece.damaged)
             for block in lost:
                 _log.warning("block %s is damaged", format_block_id(block))
         if piece.records:
-            carried = await self._workers.run(Lane.DISK, self._carrier.carry, piece.records)
+            carried = await self._workers.run(Lane.DISK, self._mover.relocate, piece.records)
         await asyncio.sleep(piece.size / self._rate)
         return carried
 
     async def _remove(self, state: SegmentState, carried: int) -> int:
         for _ in range(_PERSIST_ATTEMPTS):
-            if await self._workers.run(Lane.DISK, self._carrier.persist):
+            if await self._workers.run(Lane.DISK, self._mover.persist):
                 break
             await asyncio.sleep(1)
         else:
             # A long read blocks the checkpoint. The next step continues here.
             return 0
-        removing = asyncio.ensure_future(self._workers.run(Lane.DISK, self._carrier.remove, state.number))
+        removing = asyncio.ensure_future(self._workers.run(Lane.DISK, self._mover.remove, state.number))
         try:
             await wait_uncancelled(removing)
         finally:
             for lane, reader in self._readers.items():
-                await self._workers.run(lane, reader.let_go, state.number)
+                await self._workers.run(lane, reader.close_segment, state.number)
         if not removing.result():
             _log.warning("segment %d is kept: part of it cannot be read, or its file cannot be removed", state.number)
             self._pass_over(state.number)
@@ -194,10 +201,10 @@ class Compaction:
         return state.frontier - carried
 
     def _pass_over(self, number: int) -> None:
-        self._passed_over[number] = asyncio.get_running_loop().time() + _AGAIN_SECONDS
+        self._passed_over[number] = asyncio.get_running_loop().time() + _RETRY_SECONDS
 
 
-class Spots:
+class RecordLocations:
     """A compact list of record locations in one segment. Each takes twelve bytes, as there may be many thousands."""
 
     def __init__(self) -> None:
@@ -231,7 +238,7 @@ class Spots:
             yield piece
 
 
-class Survey(Struct):
+class SegmentSurvey(Struct):
     """The live records other than blocks that a scan of a segment has found so far.
 
     Dead records are left out, because they never become live again.
@@ -240,18 +247,18 @@ class Survey(Struct):
     position: int = SEGMENT_HEADER_SIZE
     """The offset up to which the segment has been scanned."""
     weight: int = 0
-    """The bytes that the lists of block ids take when they are copied. `SegmentLoad.live` does not include them."""
-    claims: Spots = field(default_factory=Spots)
+    """The bytes that the lists of block ids take when they are copied. `SegmentUsage.live` does not include them."""
+    claims: RecordLocations = field(default_factory=RecordLocations)
     """The locations of the claim parts."""
-    others: Spots = field(default_factory=Spots)
+    others: RecordLocations = field(default_factory=RecordLocations)
     """The locations of the releases and the lists of block ids."""
 
 
-class Piece(Struct, frozen=True):
+class RecordBatch(Struct, frozen=True):
     """One batch of records that compaction has read, divided into intact and damaged ones."""
 
     records: list[IntactRecord]
-    damaged: list[Damaged]
+    damaged: list[DamagedRecord]
 
     @property
     def size(self) -> int:
@@ -259,7 +266,7 @@ class Piece(Struct, frozen=True):
         return sum(len(record.payload) for record in self.records)
 
 
-def look_through(reader: SegmentReader, segment: SegmentState, survey: Survey) -> None:
+def extend_survey(reader: SegmentReader, segment: SegmentState, survey: SegmentSurvey) -> None:
     """Scan the next part of a segment, and add its live records other than blocks to `survey`.
 
     Runs on the care lane. Raises `OSError` if the record headers cannot be read.
@@ -276,9 +283,9 @@ def look_through(reader: SegmentReader, segment: SegmentState, survey: Survey) -
         survey.position = offset + record_size(record.length)
         if record.kind is not RecordKind.BLOCK:
             place = Place(segment.number, offset + RECORD_HEADER_SIZE, record.length)
-            if record.kind in POINTED:
+            if record.kind in INDEXED_KINDS:
                 signed.append((record.kind, record.id, place))
-            elif record.kind in LISTS and (weight := _weight(reader, record, place)):
+            elif record.kind in ID_LIST_KINDS and (weight := _live_list_size(reader, record, place)):
                 survey.weight += weight
                 survey.others.add(place.offset, place.length)
         if survey.position - start >= _SURVEYED_SIZE:
@@ -292,35 +299,35 @@ def look_through(reader: SegmentReader, segment: SegmentState, survey: Survey) -
             (survey.claims if kind is RecordKind.CLAIM else survey.others).add(place.offset, place.length)
 
 
-def _weight(reader: SegmentReader, header: RecordHeader, place: Place) -> int:
+def _live_list_size(reader: SegmentReader, header: RecordHeader, place: Place) -> int:
     """Return the size of a record of block ids with only its live entries; 0 if it has none, or is damaged."""
     payload = reader.verified(place, header.id)
-    counting = counting_list(reader.index, IntactRecord(header, payload, place)) if payload is not None else ()
+    counting = live_list_entries(reader.index, IntactRecord(header, payload, place)) if payload is not None else ()
     return record_size(ID_SIZE * len(counting)) if counting else 0
 
 
-def blocks_of(reader: SegmentReader, segment: SegmentState, behind: int) -> tuple[Spots, int | None]:
+def next_live_blocks(reader: SegmentReader, segment: SegmentState, behind: int) -> tuple[RecordLocations, int | None]:
     """Return the locations of the next batch of a segment's live blocks, sorted by offset, and a cursor.
 
     Pass 0 as `behind` for the first batch, and then the returned cursor, which is None at the end. Runs on the care
     lane.
     """
-    spots = Spots()
-    rows = reader.index.lying(segment.number, behind, _SORTED_BLOCKS)
+    locations = RecordLocations()
+    rows = reader.index.blocks_in_segment(segment.number, behind, _SORTED_BLOCKS)
     for _, offset, length in rows:
-        if is_possible(Place(segment.number, offset, length)):
-            spots.add(offset, length)
-    spots.sort()
-    return spots, rows[-1][0] if len(rows) == _SORTED_BLOCKS else None
+        if is_plausible_place(Place(segment.number, offset, length)):
+            locations.add(offset, length)
+    locations.sort()
+    return locations, rows[-1][0] if len(rows) == _SORTED_BLOCKS else None
 
 
-def read_piece(reader: SegmentReader, segment: SegmentState, places: Sequence[Place]) -> Piece:
+def read_record_batch(reader: SegmentReader, segment: SegmentState, places: Sequence[Place]) -> RecordBatch:
     """Read and verify the records at the given locations of a segment. Runs on the care lane.
 
     A record with an invalid header is skipped, so the segment stays until a scrub has rewritten that record. Raises
     `OSError` if a header cannot be read.
     """
-    piece = Piece([], [])
+    piece = RecordBatch([], [])
     for place, (head, payload) in zip(places, read_records(reader, places), strict=True):
         if (record := _header(reader, segment, place, head)) is None:
             continue
@@ -330,7 +337,7 @@ def read_piece(reader: SegmentReader, segment: SegmentState, places: Sequence[Pl
         there = Place(segment.number, place.offset, record.length)
         if (again := reader.verified(there, record.id)) is not None:
             piece.records.append(IntactRecord(record, again, there))
-        elif record.kind in POINTED:
+        elif record.kind in INDEXED_KINDS:
             piece.damaged.append((record.kind, record.id, there))
     return piece
 

@@ -40,13 +40,15 @@ from capsa.platform.status import read_status
 from capsa.shell import worded
 from capsa.stores.ownership import create_file, make_folder, write_unsynced
 
-OVERSTRAINED: Final = frozenset({errno.EMFILE, errno.ENFILE, errno.ENOMEM, errno.ESTALE, errno.EBUSY})
+TRANSIENT_ERRORS: Final = frozenset({errno.EMFILE, errno.ENFILE, errno.ENOMEM, errno.ESTALE, errno.EBUSY})
 """The errno values that do not indicate damage: a resource is exhausted, the disk was moved, or a file is in use."""
 OVERSTRAINED_HINT: Final = worded(
     "Close other programs on this computer, or raise its limit of open files ('ulimit -n').",
     on_windows="Close other programs on this computer.",
 )
-HELD_HINT: Final = "Try again. If this keeps happening, exclude the folder from virus scans and from synchronisation."
+FILE_IN_USE_HINT: Final = (
+    "Try again. If this keeps happening, exclude the folder from virus scans and from synchronisation."
+)
 _STALE_HINT: Final = "Move the store back to where it was, or restart the node where it is now."
 _BORROWED: Final = ".borrowed"
 _LATELY: Final = 16
@@ -57,7 +59,7 @@ _PAGES_BEFORE_CHECKPOINT: Final = 1000
 
 def hint_of(error: OSError) -> str:
     """Return advice for the user on an OS error that does not indicate damage, such as too many open files."""
-    return {errno.ESTALE: _STALE_HINT, errno.EBUSY: HELD_HINT}.get(error.errno or 0, OVERSTRAINED_HINT)
+    return {errno.ESTALE: _STALE_HINT, errno.EBUSY: FILE_IN_USE_HINT}.get(error.errno or 0, OVERSTRAINED_HINT)
 
 
 def check_shared_memory(error: apsw.Error) -> None:

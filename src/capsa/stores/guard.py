@@ -18,7 +18,7 @@ from capsa.errors import NoSpaceError, OverstrainedError
 from capsa.stores.disk import Disk, file_status
 from capsa.stores.index import Index, SegmentState
 from capsa.stores.log import SegmentLog, segment_name, segment_numbers
-from capsa.stores.pins import Pins
+from capsa.stores.pins import PinnedFiles
 from capsa.stores.tables.queries import Queries
 
 _log = logging.getLogger(__name__)
@@ -27,7 +27,7 @@ _log = logging.getLogger(__name__)
 class FileGuard:
     """Detects files of an open store that were deleted, moved, replaced or truncated."""
 
-    def __init__(self, disk: Disk, folder: str, log: SegmentLog, index: Index, pins: Pins) -> None:
+    def __init__(self, disk: Disk, folder: str, log: SegmentLog, index: Index, pins: PinnedFiles) -> None:
         self._disk = disk
         self._folder = folder
         self._log = log
@@ -82,9 +82,9 @@ class FileGuard:
             self._pins.check()
         for state in self._index.segments():
             if state.number in lost and lost[state.number] < state.frontier:
-                self._take_out(state, lost[state.number])
+                self._record_lost_segment(state, lost[state.number])
 
-    def _take_out(self, state: SegmentState, left: int) -> None:
+    def _record_lost_segment(self, state: SegmentState, left: int) -> None:
         left = left if left > SEGMENT_HEADER_SIZE else 0
         try:
             self._index.cut(state.number, left)

@@ -1,8 +1,8 @@
 """The index of a segment store: an SQLite database that can be rebuilt from the segments at any time.
 
 All records enter it through `commit`, in the order of the log, whether they were just appended or found by recovery.
-Both paths therefore produce the same index. `quarantine`, `rotten`, `lose` and `cut` record damage on the disk. `move`,
-`drop_parts` and `drop_segment` record the results of compaction.
+Both paths therefore produce the same index. `quarantine`, `mark_damaged_at`, `lose` and `cut` record damage on the
+disk. `move`, `drop_parts` and `drop_segment` record the results of compaction.
 """
 
 from __future__ import annotations
@@ -21,21 +21,21 @@ from capsa.core.store.segments import RecordKind
 from capsa.stores.tables.blocks import BlockRows
 from capsa.stores.tables.candidates import Candidates
 from capsa.stores.tables.claims import ClaimRows
-from capsa.stores.tables.doubts import Doubts
 from capsa.stores.tables.id_map import TIERS, WritableIdMap
+from capsa.stores.tables.lost_claims import LostClaimsFlag
 from capsa.stores.tables.queries import Place, Queries
-from capsa.stores.tables.records import Applied, Value, runs_of_blocks, value_of
+from capsa.stores.tables.records import DecodedPayload, DecodedRecord, decode_payload, runs_of_blocks
 from capsa.stores.tables.schema import SCHEMA, VERSION, check_version
-from capsa.stores.tables.tallies import Tallies
+from capsa.stores.tables.totals import RunningTotals
 
-__all__ = ["Applied", "Index", "SegmentState", "Value", "value_of"]
+__all__ = ["DecodedPayload", "DecodedRecord", "Index", "SegmentState", "decode_payload"]
 
 _CACHE_KIB: Final = 16 * 1024
 """The size of SQLite's page cache, which holds the growing ends of all tables and most of the small id tiers."""
 _PUT_SEGMENT: Final = """
 INSERT INTO segments VALUES (?1, ?2, ?3, ?4) ON CONFLICT (number) DO UPDATE SET secret = ?2, frontier = ?3, sealed = ?4
 """
-_BEHIND: Final = """
+_BLOCKS_BEYOND: Final = """
 SELECT blocks.number FROM loads CROSS JOIN blocks ON blocks.number BETWEEN loads.first AND loads.last
     WHERE loads.segment = ?1 AND blocks.segment = ?1 AND blocks.offset + blocks.length > ?2
 """
@@ -66,11 +66,11 @@ class Index(Queries):
         ids = WritableIdMap(connection, tiers)
         super().__init__(connection, ids)
         self._writable_ids = ids
-        self._tallies = Tallies(connection)
+        self._totals = RunningTotals(connection)
         self._candidates = Candidates(connection)
-        self._blocks = BlockRows(connection, ids, self._tallies, self._candidates)
-        self._claims = ClaimRows(connection, self._blocks, self._tallies, self._candidates)
-        self._doubts = Doubts(connection)
+        self._blocks = BlockRows(connection, ids, self._totals, self._candidates)
+        self._claims = ClaimRows(connection, self._blocks, self._totals, self._candidates)
+        self._lost_claims = LostClaimsFlag(connection)
         if not has_tables:
             with self._transaction():
                 connection.execute(SCHEMA)
@@ -87,11 +87,11 @@ class Index(Queries):
         try:
             yield
             self._candidates.prune()
-            self._writable_ids.fold()
-            self._tallies.write()
+            self._writable_ids.merge_tiers()
+            self._totals.write()
             self._db.execute("COMMIT")
         except BaseException:
-            for remembering in (self._writable_ids, self._tallies, self._candidates, self._blocks, self._claims):
+            for remembering in (self._writable_ids, self._totals, self._candidates, self._blocks, self._claims):
                 remembering.forget()
             if self._db.in_transaction:  # SQLite itself rolls back where the disk is full or fails
                 self._db.execute("ROLLBACK")
@@ -107,7 +107,7 @@ class Index(Queries):
         row = self._db.execute("SELECT secret, frontier, sealed FROM segments WHERE number = ?", (number,)).fetchone()
         return SegmentState(number, row[0], row[1], bool(row[2])) if row else None
 
-    def commit(self, records: Sequence[Applied], segments: Sequence[SegmentState]) -> None:
+    def commit(self, records: Sequence[DecodedRecord], segments: Sequence[SegmentState]) -> None:
         """Index durable log records in order, and store the new states of their segments, in one transaction.
 
         Repeating the call changes nothing.
@@ -117,7 +117,7 @@ class Index(Queries):
                 self._apply(run)
             self._put_segments(segments)
 
-    def _apply(self, run: Sequence[Applied]) -> None:
+    def _apply(self, run: Sequence[DecodedRecord]) -> None:
         header, place, value = run[0]
         match header.kind, value:
             case RecordKind.BLOCK, _:
@@ -182,7 +182,7 @@ class Index(Queries):
     def quarantine(self, blocks: Sequence[BlockId]) -> None:
         """Mark blocks as damaged. A block that is not stored is only marked if a claim part covers it."""
         with self._transaction():
-            self._blocks.rot(array("q", self._writable_ids.find(blocks).values()))
+            self._blocks.mark_damaged(array("q", self._writable_ids.find(blocks).values()))
 
     def give_up(self, blocks: Sequence[BlockId], owner: OwnerId, claims: Sequence[ClaimId]) -> None:
         """Drop the local copies of offloaded blocks, unless anything but the owner's given claims protects them."""
@@ -199,7 +199,7 @@ class Index(Queries):
         with self._transaction():
             self._claims.revive(owner, claims)
 
-    def miss(self, blocks: Iterable[BlockId]) -> None:
+    def mark_missing(self, blocks: Iterable[BlockId]) -> None:
         """Mark those of the given blocks as damaged that a claim part covers, but that are not stored."""
         if lost := [block for block in blocks if self.place(block) is None]:
             self.quarantine(lost)
@@ -211,15 +211,15 @@ class Index(Queries):
                 at = (digest, place.segment, place.offset)
                 self._claims.lose("digest = ? AND segment = ? AND offset = ?", at)
 
-    def rotten(self, block: BlockId, place: Place) -> None:
+    def mark_damaged_at(self, block: BlockId, place: Place) -> None:
         """Mark a block as damaged whose bytes at `place` are wrong, unless the index points to another copy."""
         with self._transaction():
-            self._blocks.rot_at(block, place)
+            self._blocks.mark_damaged_at(block, place)
 
-    def lapse(self, blocks: Sequence[BlockId], now: int) -> None:
+    def expire(self, blocks: Sequence[BlockId], now: int) -> None:
         """Take blocks out of the bin, and remove their pending entries that have expired by the Unix time `now`."""
         with self._transaction():
-            self._blocks.lapse(array("q", self._writable_ids.find(blocks).values()), now)
+            self._blocks.expire(array("q", self._writable_ids.find(blocks).values()), now)
 
     def abandon(self, claims: Sequence[ClaimId], blocks: Sequence[BlockId]) -> dict[BlockId, int]:
         """Remove the pending entries that blocks have for abandoned claims.
@@ -239,16 +239,16 @@ class Index(Queries):
                 self._blocks.end_pending(rows)
         return rows[-1][0] if len(rows) == limit else None
 
-    def take_out(self, segment: int) -> None:
+    def mark_unreadable(self, segment: int) -> None:
         """Mark a segment as unreadable, and its blocks as damaged until they are put again or the segment is back.
 
         Its claims and releases stay in effect. Its frontier is negated until `commit` stores a new state.
         """
         with self._transaction():
-            self._blocks.rot(self._behind(segment, 0))
+            self._blocks.mark_damaged(self._blocks_beyond(segment, 0))
             self._db.execute("UPDATE segments SET frontier = -abs(frontier) WHERE number = ?", (segment,))
             if not self._is_sealed(segment):  # the index may be behind it
-                self._doubts.open()
+                self._lost_claims.open()
 
     def cut(self, segment: int, size: int) -> None:
         """Record that a segment's file was truncated to `size` bytes, or is gone if `size` is 0.
@@ -258,39 +258,39 @@ class Index(Queries):
         """
         with self._transaction():
             if self._is_live(segment):
-                self._blocks.rot(self._behind(segment, size))
+                self._blocks.mark_damaged(self._blocks_beyond(segment, size))
                 self._claims.lose("segment = ?1 AND offset + length > ?2", (segment, size))
-                self._doubts.open()
+                self._lost_claims.open()
             elif not self._is_sealed(segment):
-                self._doubts.open()
+                self._lost_claims.open()
             if size:
                 self._db.execute("UPDATE segments SET frontier = min(frontier, ?2) WHERE number = ?1", (segment, size))
             else:
-                self._tallies.write()
+                self._totals.write()
                 self._drop_segment(segment)
 
-    def _behind(self, segment: int, size: int) -> array[int]:
+    def _blocks_beyond(self, segment: int, size: int) -> array[int]:
         """Return the row numbers of the blocks that extend beyond the first `size` bytes of a segment."""
-        rows = self._db.execute(_BEHIND, (segment, size))
+        rows = self._db.execute(_BLOCKS_BEYOND, (segment, size))
         return array("q", [row[0] for row in rows])
 
-    def doubt(self) -> None:
+    def suspect_lost_claims(self) -> None:
         """Record that claims which the index never knew may have been lost, so that deletions will be delayed."""
         with self._transaction():
-            self._doubts.open()
+            self._lost_claims.open()
 
-    def begin_anew(self, now: int) -> None:
+    def restart_grace_periods(self, now: int) -> None:
         """Restart the grace periods of unclaimed blocks at the Unix time `now`, if unknown claims may have been lost.
 
         Call this after recovery has indexed all segments. It affects pending blocks, blocks in the bin, and blocks
         whose claims are all released. Lost claim parts that protect nothing are dropped, too.
         """
-        if not self._doubts.is_open and not self.lost_parts():
+        if not self._lost_claims.is_open and not self.lost_parts():
             return
         with self._transaction():
             self._claims.drop_spent()
-            if self._doubts.is_open:
-                self._doubts.renew(now)
+            if self._lost_claims.is_open:
+                self._lost_claims.renew(now)
 
     def _is_sealed(self, segment: int) -> bool:
         sql = "SELECT 1 FROM segments WHERE number = ? AND sealed"

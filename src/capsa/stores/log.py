@@ -123,7 +123,7 @@ class SegmentLog:
         self._folder = folder
         self._entropy = entropy
         self._size_max = size_max
-        self._room = Preallocation(disk, preallocation)
+        self._preallocation = Preallocation(disk, preallocation)
         self._next_number = 1
         self._current: OpenSegment | None = None
         self._touched: list[OpenSegment] = []
@@ -173,7 +173,7 @@ class SegmentLog:
         if current is None or current.fresh:
             return {}
         frontier = current.frontier
-        left = self._left_of(current, frontier)
+        left = self._remaining_size(current, frontier)
         if left == frontier and self._is_overwritten(current):
             left = 0
         return {current.header.number: left} if left < frontier else {}
@@ -196,7 +196,7 @@ class SegmentLog:
         try:
             places = self._append(records)
         except OSError as error:
-            self._undo_shortage(error)
+            self._raise_if_exhausted(error)
             self._abandon()
             places = self._append_again(records)
         return places, [*self._abandoned, *(segment.state(segment.end) for segment in self._touched)]
@@ -264,7 +264,7 @@ class SegmentLog:
         try:
             return self._append(records)
         except OSError as error:
-            self._undo_shortage(error)
+            self._raise_if_exhausted(error)
             self._abandon()
             raise self.fail(error) from error
 
@@ -295,7 +295,9 @@ class SegmentLog:
             self._touched.append(segment)
         surplus = seal and segment.length > end
         if buffers:
-            segment.length = self._room.grow(segment.file, segment.length, end, self._size_max if not seal else end)
+            segment.length = self._preallocation.grow(
+                segment.file, segment.length, end, self._size_max if not seal else end
+            )
             segment.file.write(segment.end, buffers)
             segment.length = max(segment.length, end)
         if surplus:
@@ -303,7 +305,7 @@ class SegmentLog:
             segment.length = end
         if buffers or surplus:
             segment.file.sync()
-            if self._left_of(segment, end) < end:
+            if self._remaining_size(segment, end) < end:
                 raise OSError(errno.ESTALE, "a segment is no longer in its folder")
         segment.end = end
         segment.sealed = segment.sealed or seal
@@ -318,7 +320,7 @@ class SegmentLog:
         segment = OpenSegment(header, file, SEGMENT_HEADER_SIZE, SEGMENT_HEADER_SIZE, length=0, fresh=True)
         self._touched.append(segment)
         self._current = segment
-        segment.length = self._room.grow(file, 0, SEGMENT_HEADER_SIZE, self._size_max)
+        segment.length = self._preallocation.grow(file, 0, SEGMENT_HEADER_SIZE, self._size_max)
         file.write(0, [encode_segment_header(header)])
         segment.length = max(segment.length, SEGMENT_HEADER_SIZE)
         file.sync()
@@ -349,14 +351,14 @@ class SegmentLog:
             return any(mark.data) and not any(file.read(mark.offset, len(mark.data)))
         return False
 
-    def _left_of(self, segment: OpenSegment, size: int) -> int:
+    def _remaining_size(self, segment: OpenSegment, size: int) -> int:
         """Return how many of a segment's first `size` bytes its file still has; 0 if it was deleted or replaced."""
         status = file_status(self._disk, segment_name(self._folder, segment.header.number))
         if status is None or status.identity != segment.identity:
             return 0
         return size if status.size is None else min(size, status.size)
 
-    def _undo_shortage(self, error: OSError) -> None:
+    def _raise_if_exhausted(self, error: OSError) -> None:
         """Roll the batch back and raise if the error means a lack of disk space or file descriptors."""
         if error.errno in FULL_ERRORS:
             self.undo()

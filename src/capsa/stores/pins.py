@@ -19,7 +19,7 @@ class MisplacedError(DiskError):
     """A file is not where a restart will look for it."""
 
 
-class Pins:
+class PinnedFiles:
     """The essential files of a store, each recorded with its identity so that its removal or replacement is noticed."""
 
     def __init__(self, disk: Disk) -> None:

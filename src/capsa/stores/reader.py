@@ -15,8 +15,8 @@ from blake3 import blake3
 from capsa.core.ids import BlockId, Buffer, ClaimId, OwnerId, format_block_id
 from capsa.core.store.segments import PAYLOAD_SIZE_MAX, RECORD_HEADER_SIZE
 from capsa.errors import CapsaError, IntegrityError, NotFoundError, OverstrainedError
-from capsa.stores.base import first_of
-from capsa.stores.disk import OVERSTRAINED, Disk, DiskFile, file_status, hint_of
+from capsa.stores.base import take_up_to_size
+from capsa.stores.disk import TRANSIENT_ERRORS, Disk, DiskFile, file_status, hint_of
 from capsa.stores.log import segment_name
 from capsa.stores.tables.queries import Place, Queries
 
@@ -30,7 +30,7 @@ _STRETCH_SIZE: Final = 1024 * 1024
 _GAP_MAX: Final = 16 * 1024
 """The largest gap in bytes between two records that are still fetched in a single read."""
 
-Read: TypeAlias = tuple[bytes, bytes]
+RawRecord: TypeAlias = tuple[bytes, bytes]
 """The unverified bytes of a record's header and payload. They may be cut short, and are empty after a read error."""
 
 
@@ -70,7 +70,7 @@ class SegmentReader:
                     with suppress(CapsaError, OSError):
                         yield block, _read(self.file(place.segment), place, 0, place.length)
 
-        return first_of(read(), size_max)
+        return take_up_to_size(read(), size_max)
 
     def sample(self, block: BlockId, offset: int, size: int) -> tuple[bytes, int]:
         """Return up to `size` bytes of a block, from `offset` modulo its length, and the block's length."""
@@ -98,7 +98,7 @@ class SegmentReader:
         A payload only counts as damaged after a second read, which bypasses the page cache. Raises `OSError` for
         failures that do not indicate damage, such as too many open files.
         """
-        if not is_possible(place):
+        if not is_plausible_place(place):
             return None
         for _ in range(2):
             try:
@@ -107,7 +107,7 @@ class SegmentReader:
                     return payload
                 file.forget(place.offset, place.offset + place.length)
             except OSError as error:
-                if error.errno in OVERSTRAINED:
+                if error.errno in TRANSIENT_ERRORS:
                     raise
         return None
 
@@ -118,7 +118,7 @@ class SegmentReader:
             self._files[segment] = self._open(segment_name(self._folder, segment))
             self._identities[segment] = identity
             if len(self._files) > FILES_MAX:
-                self.let_go(next(iter(self._files)))
+                self.close_segment(next(iter(self._files)))
         self._files.move_to_end(segment)
         return self._files[segment]
 
@@ -135,17 +135,17 @@ class SegmentReader:
                 raise
             raise OSError(errno.ESTALE, "the store is no longer in its folder") from None
 
-    def let_go(self, segment: int) -> None:
+    def close_segment(self, segment: int) -> None:
         """Close a segment's file: the space of a removed file is free only when no process has it open."""
         if (file := self._files.pop(segment, None)) is not None:
             del self._identities[segment]
             file.close()
 
-    def let_go_of_replaced(self, segments: Iterable[int]) -> None:
+    def close_replaced_segments(self, segments: Iterable[int]) -> None:
         """Close the given segments' files if they were replaced on the disk, so that the new files are read."""
         for segment in segments:
             if segment in self._files and self._identity(segment) != self._identities[segment]:
-                self.let_go(segment)
+                self.close_segment(segment)
 
     def _identity(self, segment: int) -> Hashable:
         status = file_status(self._disk, segment_name(self._folder, segment))
@@ -184,18 +184,18 @@ class SegmentReader:
 def unreadable(place: Place, error: OSError) -> IntegrityError | OverstrainedError:
     """Convert a failed read of a segment into the error for lost data, or for a temporary lack of resources."""
     message = f"Segment {place.segment} cannot be read ({error})."
-    if error.errno in OVERSTRAINED:
+    if error.errno in TRANSIENT_ERRORS:
         return OverstrainedError(message, hint_of(error))
     return IntegrityError(message, _HINT)
 
 
-def is_possible(place: Place) -> bool:
+def is_plausible_place(place: Place) -> bool:
     """Whether a location's offset and length are plausible. A damaged index could otherwise cause a huge allocation."""
     return 0 <= place.offset < _OFFSET_MAX and 0 <= place.length <= PAYLOAD_SIZE_MAX
 
 
 def _read(file: DiskFile, place: Place, start: int, size: int) -> bytes:
-    if not is_possible(place):
+    if not is_plausible_place(place):
         raise IntegrityError(f"The index does not match segment {place.segment}.", _HINT)
     try:
         data = _read_twice(file, place.offset + start, size)
@@ -214,14 +214,14 @@ def _read_twice(file: DiskFile, offset: int, size: int) -> bytes:
         return file.read(offset, size)
 
 
-def read_records(reader: SegmentReader, places: Sequence[Place]) -> Iterator[Read]:
+def read_records(reader: SegmentReader, places: Sequence[Place]) -> Iterator[RawRecord]:
     """Yield the unverified header and payload at each of some locations in one segment, which should be sorted.
 
     Neighbouring records are fetched in one read, which costs little more than a short one. A caller that finds a wrong
     record should read it again alone (`SegmentReader.verified`), so that a bad sector costs only the records in it.
     Raises `OSError` for failures that do not indicate damage, such as too many open files.
     """
-    for run in stretches(places):
+    for run in group_adjacent(places):
         start = run[0].offset - RECORD_HEADER_SIZE
         data = _read_stretch(reader, run[0].segment, start, _end(run[-1]) - start) if _is_readable(run[0]) else b""
         for place in run:
@@ -229,7 +229,7 @@ def read_records(reader: SegmentReader, places: Sequence[Place]) -> Iterator[Rea
             yield data[at - RECORD_HEADER_SIZE : at], data[at : at + place.length]
 
 
-def stretches(places: Iterable[Place]) -> Iterator[list[Place]]:
+def group_adjacent(places: Iterable[Place]) -> Iterator[list[Place]]:
     """Group consecutive record locations into runs that are close enough together for a single read."""
     run: list[Place] = []
     for place in places:
@@ -247,7 +247,7 @@ def stretches(places: Iterable[Place]) -> Iterator[list[Place]]:
 
 
 def _is_readable(place: Place) -> bool:
-    return place.offset >= RECORD_HEADER_SIZE and is_possible(place)
+    return place.offset >= RECORD_HEADER_SIZE and is_plausible_place(place)
 
 
 def _end(place: Place) -> int:
@@ -258,6 +258,6 @@ def _read_stretch(reader: SegmentReader, segment: int, start: int, size: int) ->
     try:
         return reader.file(segment).read(start, size)
     except OSError as error:
-        if error.errno in OVERSTRAINED:
+        if error.errno in TRANSIENT_ERRORS:
             raise
         return b""

@@ -32,7 +32,7 @@ from capsa.errors import IntegrityError, NoSpaceError
 from capsa.stores.commit import id_lists
 from capsa.stores.disk import Disk
 from capsa.stores.guard import FileGuard
-from capsa.stores.index import Index, SegmentState, value_of
+from capsa.stores.index import Index, SegmentState, decode_payload
 from capsa.stores.log import SegmentLog, segment_name
 from capsa.stores.reserve import Reserve
 from capsa.stores.tables.queries import Place, Queries
@@ -40,12 +40,12 @@ from capsa.stores.tables.schema import ERRORS
 
 _log = logging.getLogger(__name__)
 
-POINTED: Final = frozenset({RecordKind.BLOCK, RecordKind.CLAIM, RecordKind.RELEASE})
+INDEXED_KINDS: Final = frozenset({RecordKind.BLOCK, RecordKind.CLAIM, RecordKind.RELEASE})
 """Kinds of records that the index points to."""
-LISTS: Final = frozenset({RecordKind.HOLD, RecordKind.BIN})
+ID_LIST_KINDS: Final = frozenset({RecordKind.HOLD, RecordKind.BIN})
 """The kinds of records that list block ids, and whose live entries compaction copies."""
 
-Damaged: TypeAlias = tuple[RecordKind, bytes, Place]
+DamagedRecord: TypeAlias = tuple[RecordKind, bytes, Place]
 """The kind, id and location of an indexed record whose payload is damaged."""
 
 
@@ -58,7 +58,7 @@ class IntactRecord:
     place: Place
 
 
-class Carrier:
+class RecordMover:
     """Moves records to the end of the log, and removes what is left of their segments."""
 
     def __init__(
@@ -77,7 +77,7 @@ class Carrier:
 
     def seal(self) -> None:
         """Close the active segment to further writes, and record that in the index."""
-        with self._failing():
+        with self._guarded_write():
             if states := self._log.seal():
                 self._move([], states)
 
@@ -85,24 +85,24 @@ class Carrier:
         """Return the bytes available for copying records: the free disk space plus the reserve. Thread-safe."""
         return self._disk.space()[0] + self._reserve.held
 
-    def carry(self, records: Sequence[IntactRecord]) -> int:
+    def relocate(self, records: Sequence[IntactRecord]) -> int:
         """Copy the live ones among a segment's records durably to the end of the log, and return the bytes written.
 
         After `NoSpaceError`, nothing has changed. Any other failure makes the store read-only, as a failed put does.
         """
-        self._reserve.ease()
-        return self._reserve.retrying(self._carry, records)
+        self._reserve.release_held_if_low()
+        return self._reserve.retrying(self._relocate, records)
 
-    def _carry(self, records: Sequence[IntactRecord]) -> int:
-        with self._failing():
-            moving = self._counting(records)
+    def _relocate(self, records: Sequence[IntactRecord]) -> int:
+        with self._guarded_write():
+            moving = self._live_records(records)
             spent = set(self._index.spent_parts([r.header.id for r in moving if r.header.kind is RecordKind.CLAIM], 0))
             moving = [r for r in moving if r.header.kind is not RecordKind.CLAIM or r.header.id not in spent]
             fresh: list[tuple[RecordHeader, Buffer]] = [(record.header, record.payload) for record in moving]
             for record in records:
                 if record.header.kind is RecordKind.HOLD:
-                    fresh += _lists(RecordKind.HOLD, counting_list(self._index, record), record.header.claim)
-            naming = [*moving, *(record for record in records if record.header.kind in LISTS)]
+                    fresh += _lists(RecordKind.HOLD, live_list_entries(self._index, record), record.header.claim)
+            naming = [*moving, *(record for record in records if record.header.kind in ID_LIST_KINDS)]
             named = list(dict.fromkeys(block for record in naming for block in _ids(record)))
             fresh += _lists(RecordKind.BIN, self._index.in_bin(named))
             if fresh:
@@ -115,7 +115,7 @@ class Carrier:
 
     def persist(self) -> bool:
         """Checkpoint the index, so that it survives power loss. Returns False if this must be tried again later."""
-        with self._failing():
+        with self._guarded_write():
             return self._index.persist()
 
     def remove(self, number: int) -> bool:
@@ -123,7 +123,7 @@ class Carrier:
 
         Call `persist` first. Otherwise, a power failure could roll the index back to a state that needs the file.
         """
-        with self._failing():
+        with self._guarded_write():
             load = next((load for load in self._index.loads() if load.number == number), None)
             if load is None or load.live or not load.sealed:
                 return False
@@ -136,16 +136,16 @@ class Carrier:
                 return False
             return self._index.drop_segment(number)
 
-    def quarantine(self, damaged: Sequence[Damaged]) -> list[BlockId]:
+    def quarantine(self, damaged: Sequence[DamagedRecord]) -> list[BlockId]:
         """Mark records as damaged if the index still points to the given locations, and return the affected blocks.
 
         A damaged claim part or release stays in effect, and is written again when a caller next supplies it.
         """
-        self._reserve.ease()
+        self._reserve.release_held_if_low()
         return self._reserve.retrying(self._quarantine, damaged)
 
-    def _quarantine(self, damaged: Sequence[Damaged]) -> list[BlockId]:
-        with self._failing():
+    def _quarantine(self, damaged: Sequence[DamagedRecord]) -> list[BlockId]:
+        with self._guarded_write():
             blocks = [(BlockId(identifier), place) for kind, identifier, place in damaged if kind is RecordKind.BLOCK]
             counting = [block for block, place in blocks if self._index.place(block) == place]
             if counting:
@@ -154,8 +154,8 @@ class Carrier:
                 self._index.lose(signed)
             return counting
 
-    def _counting(self, records: Sequence[IntactRecord]) -> list[IntactRecord]:
-        pointed = [record for record in records if record.header.kind in POINTED]
+    def _live_records(self, records: Sequence[IntactRecord]) -> list[IntactRecord]:
+        pointed = [record for record in records if record.header.kind in INDEXED_KINDS]
         if not pointed:
             return []
         asked = [(record.header.kind, record.header.id, record.place.offset) for record in pointed]
@@ -171,7 +171,7 @@ class Carrier:
         self._log.commit()
 
     @contextmanager
-    def _failing(self) -> Iterator[None]:
+    def _guarded_write(self) -> Iterator[None]:
         """Check that the store's files are in place, and convert the body's errors as `Committer.commit` does.
 
         A full disk raises `NoSpaceError`. Any other disk or database error makes the store read-only.
@@ -185,7 +185,7 @@ class Carrier:
             raise self._log.fail(error) from error
 
 
-def counting_list(index: Queries, record: IntactRecord) -> list[tuple[BlockId, int]]:
+def live_list_entries(index: Queries, record: IntactRecord) -> list[tuple[BlockId, int]]:
     """Return the blocks of a hold or bin record that are still pending or in the bin, each with its Unix timestamp."""
     if record.header.kind is RecordKind.HOLD:
         return index.held(ClaimId(record.header.claim), _ids(record))
@@ -197,7 +197,7 @@ def _ids(record: IntactRecord) -> Sequence[BlockId]:
     if record.header.kind is RecordKind.BLOCK:
         return (BlockId(record.header.id),)
     try:
-        value = value_of(record.header, record.payload)
+        value = decode_payload(record.header, record.payload)
     except IntegrityError:
         return ()  # intact, but nothing that we would have stored
     if isinstance(value, ClaimPart):

@@ -59,13 +59,13 @@ class Reserve:
             finally:
                 file.close()
 
-    def ease(self) -> None:
+    def release_held_if_low(self) -> None:
         """Release the reserve if this process holds it and the disk is nearly full.
 
         This is done before a write fails, because SQLite cannot always distinguish a full disk from a failing one.
         """
         if self._held:
-            self.make_way()
+            self.release_if_low()
 
     def is_scarce(self) -> bool:
         """Whether the disk has so little free space that only operations which free space should use it."""
@@ -74,13 +74,13 @@ class Reserve:
             return free < min(self._size, _LOW_SIZE, total // _SHARE)
         return False
 
-    def make_way(self) -> None:
+    def release_if_low(self) -> None:
         """Release the reserve if the disk is nearly full, even if an earlier process has allocated it."""
         with suppress(OSError):
             if self._disk.space()[0] < _LOW_SIZE:
-                self.let_go()
+                self.release()
 
-    def let_go(self) -> bool:
+    def release(self) -> bool:
         """Free the reserved disk space, and return whether there was any."""
         self._held = 0
         with suppress(OSError):
@@ -98,6 +98,6 @@ class Reserve:
         try:
             return fn(*args, **kwargs)
         except NoSpaceError:
-            if not self.let_go():
+            if not self.release():
                 raise
         return fn(*args, **kwargs)

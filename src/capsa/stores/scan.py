@@ -52,14 +52,14 @@ class SummarisedFile(ABC):
         """Yield its records from `start` on; blocks have no payload, and count as intact."""
 
 
-class Unreadable(Struct):
+class UnreadableBytes(Struct):
     """A counter of the bytes that a scan could not read because of I/O errors."""
 
     size: int = 0
 
 
 def scan(
-    file: ReadableFile, segment: SegmentHeader, start: int, unreadable: Unreadable | None = None
+    file: ReadableFile, segment: SegmentHeader, start: int, unreadable: UnreadableBytes | None = None
 ) -> Iterator[FoundRecord]:
     """Yield all records of a segment file from the record boundary `start` on, and skip bytes that belong to none.
 
@@ -98,7 +98,7 @@ def _headers(window: _Window, segment: SegmentHeader, start: int) -> Iterator[tu
 class _Window:
     """A buffered reader of a file up to the offset `stop`, which loads `size` bytes at a time."""
 
-    def __init__(self, file: ReadableFile, stop: int, size: int, unreadable: Unreadable | None = None) -> None:
+    def __init__(self, file: ReadableFile, stop: int, size: int, unreadable: UnreadableBytes | None = None) -> None:
         self._file = file
         self._size = size
         self._unreadable = unreadable
@@ -140,7 +140,7 @@ class _Window:
             pages = range(offset, stop, _PAGE_SIZE)
             self._data = b"".join(self._page(at, min(_PAGE_SIZE, stop - at), unreadable) for at in pages)
 
-    def _page(self, offset: int, size: int, unreadable: Unreadable) -> bytes:
+    def _page(self, offset: int, size: int, unreadable: UnreadableBytes) -> bytes:
         try:
             return self._file.read(offset, size)
         except OSError as error:

@@ -25,8 +25,8 @@ from capsa.errors import IntegrityError, NoSpaceError
 from capsa.runtime import Clock, Lane, Workers
 from capsa.stores.base import Scrubbed
 from capsa.stores.reader import SegmentReader, read_records
-from capsa.stores.relocation import Carrier, IntactRecord
-from capsa.stores.tables.queries import Listed
+from capsa.stores.relocation import IntactRecord, RecordMover
+from capsa.stores.tables.queries import ListedRecord
 
 _STEP_SIZE: Final = 8 * 1024 * 1024
 _STEP_RECORDS: Final = 4096
@@ -34,7 +34,7 @@ _STEP_RECORDS: Final = 4096
 _log = logging.getLogger(__name__)
 
 
-class _Look(Struct):
+class _BatchResult(Struct):
     """The findings of one batch of a scrub."""
 
     position: int = 0
@@ -43,17 +43,17 @@ class _Look(Struct):
     blocks_size: int = 0
     size: int = 0
     """The payload bytes that were read, including those of claim parts and releases."""
-    damaged: list[Listed] = field(default_factory=list)
-    headless: list[tuple[Listed, bytes]] = field(default_factory=list)
+    damaged: list[ListedRecord] = field(default_factory=list)
+    headless: list[tuple[ListedRecord, bytes]] = field(default_factory=list)
     """The records whose header is damaged, each with its intact payload."""
 
 
 class Scrub:
     """Verifies all indexed records, quarantines the damaged ones, and rewrites those with a damaged header."""
 
-    def __init__(self, reader: SegmentReader, carrier: Carrier, workers: Workers, clock: Clock) -> None:
+    def __init__(self, reader: SegmentReader, mover: RecordMover, workers: Workers, clock: Clock) -> None:
         self._reader = reader
-        self._carrier = carrier
+        self._mover = mover
         self._workers = workers
         self._clock = clock
 
@@ -65,7 +65,7 @@ class Scrub:
         blocks = blocks_size = 0
         damaged: list[BlockId] = []
         while True:
-            look = await self._workers.run(Lane.CARE, _look, self._reader, position, min(size, _STEP_SIZE))
+            look = await self._workers.run(Lane.CARE, _scrub_batch, self._reader, position, min(size, _STEP_SIZE))
             damaged += await self._take_out_of_service(look.damaged)
             await self._write_again(look.headless)
             blocks, blocks_size = blocks + look.blocks, blocks_size + look.blocks_size
@@ -73,7 +73,7 @@ class Scrub:
             if position == 0 or size <= 0:
                 return Scrubbed(position, blocks, blocks_size, tuple(damaged))
 
-    async def _take_out_of_service(self, damaged: Sequence[Listed]) -> list[BlockId]:
+    async def _take_out_of_service(self, damaged: Sequence[ListedRecord]) -> list[BlockId]:
         """Mark records as damaged, so that they are fetched again, and return the ids of the blocks among them."""
         for listed in damaged:
             if listed.kind is not RecordKind.BLOCK:
@@ -81,12 +81,12 @@ class Scrub:
         if not damaged:
             return []
         wrong = [(listed.kind, listed.id, listed.place) for listed in damaged]
-        lost = await self._workers.run(Lane.DISK, self._carrier.quarantine, wrong)
+        lost = await self._workers.run(Lane.DISK, self._mover.quarantine, wrong)
         for block in lost:
             _log.warning("block %s is damaged", format_block_id(block))
         return lost
 
-    async def _write_again(self, headless: Sequence[tuple[Listed, bytes]]) -> None:
+    async def _write_again(self, headless: Sequence[tuple[ListedRecord, bytes]]) -> None:
         """Rewrite intact payloads whose record headers are damaged, because a rebuild of the index would miss them.
 
         The claim for which a block was put is lost with its header, so the new record is pending for seven days from
@@ -99,14 +99,14 @@ class Scrub:
         ]
         for segment, records in groupby(found, key=lambda record: record.place.segment):
             try:
-                await self._workers.run(Lane.DISK, self._carrier.carry, list(records))
+                await self._workers.run(Lane.DISK, self._mover.relocate, list(records))
             except NoSpaceError as error:
                 _log.warning("damaged headers in segment %d could not be rewritten: %s", segment, error)
 
 
-def _look(reader: SegmentReader, position: int, size: int) -> _Look:
+def _scrub_batch(reader: SegmentReader, position: int, size: int) -> _BatchResult:
     """Read and verify about `size` bytes of the indexed records after `position`. Runs on the care lane."""
-    look = _Look(position)
+    look = _BatchResult(position)
     listed = reader.index.listed(position, _STEP_RECORDS)
     for segment, some in groupby(_up_to(listed, size), key=lambda one: one.place.segment):
         batch = list(some)
@@ -119,16 +119,18 @@ def _look(reader: SegmentReader, position: int, size: int) -> _Look:
                 look.blocks_size += one.place.length
             payload = read if _is_whole(read, one) else reader.verified(one.place, one.id)
             if payload is None:
-                if one.kind is RecordKind.BLOCK or not _is_out(reader, segment):
+                if one.kind is RecordKind.BLOCK or not _cannot_be_opened(reader, segment):
                     look.damaged.append(one)
-            elif header is not None and not (_is_its(header, head, one) or _is_found(reader, header, one)):
+            elif header is not None and not (
+                _is_valid_header(header, head, one) or _has_valid_header_on_disk(reader, header, one)
+            ):
                 look.headless.append((one, payload))
     if not listed or (len(listed) < _STEP_RECORDS and look.position == listed[-1].position):
         look.position = 0
     return look
 
 
-def _up_to(listed: Sequence[Listed], size: int) -> Iterator[Listed]:
+def _up_to(listed: Sequence[ListedRecord], size: int) -> Iterator[ListedRecord]:
     """Yield the leading records until their payloads add up to at least `size` bytes."""
     for one in listed:
         yield one
@@ -137,7 +139,7 @@ def _up_to(listed: Sequence[Listed], size: int) -> Iterator[Listed]:
             return
 
 
-def _prepare(reader: SegmentReader, segment: int, batch: Sequence[Listed]) -> SegmentHeader | None:
+def _prepare(reader: SegmentReader, segment: int, batch: Sequence[ListedRecord]) -> SegmentHeader | None:
     """Drop records from the page cache, so that they are read from the disk, and return their segment's header.
 
     Returns None if the header is damaged or unreadable.
@@ -152,7 +154,7 @@ def _prepare(reader: SegmentReader, segment: int, batch: Sequence[Listed]) -> Se
         return None
 
 
-def _is_out(reader: SegmentReader, segment: int) -> bool:
+def _cannot_be_opened(reader: SegmentReader, segment: int) -> bool:
     """Whether a segment's file exists but cannot be opened, perhaps only temporarily.
 
     Its claim parts and releases are then not marked as lost. They may be the only copies, and the index knows their
@@ -167,21 +169,21 @@ def _is_out(reader: SegmentReader, segment: int) -> bool:
     return False
 
 
-def _is_whole(payload: bytes, one: Listed) -> bool:
+def _is_whole(payload: bytes, one: ListedRecord) -> bool:
     return len(payload) == one.place.length and blake3(payload).digest() == one.id
 
 
-def _is_its(segment: SegmentHeader, read: bytes, one: Listed) -> bool:
+def _is_valid_header(segment: SegmentHeader, read: bytes, one: ListedRecord) -> bool:
     """Whether the bytes in `read` are a valid header for the given record, as a rebuild of the index needs it."""
     header = decode_record_header(segment, one.place.offset - RECORD_HEADER_SIZE, read)
     return header is not None and (header.kind, header.id, header.length) == (one.kind, one.id, one.place.length)
 
 
-def _is_found(reader: SegmentReader, segment: SegmentHeader, one: Listed) -> bool:
+def _has_valid_header_on_disk(reader: SegmentReader, segment: SegmentHeader, one: ListedRecord) -> bool:
     """Read a record's header again on its own, and return whether it is valid."""
     file = reader.file(one.place.segment)
     try:
         read = file.read(one.place.offset - RECORD_HEADER_SIZE, RECORD_HEADER_SIZE)
     except OSError:
         return False
-    return _is_its(segment, read, one)
+    return _is_valid_header(segment, read, one)

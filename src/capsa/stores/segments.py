@@ -22,17 +22,32 @@ from capsa.core.store.segments import RecordKind
 from capsa.errors import CapsaError, DiskError, NoSpaceError
 from capsa.runtime import Clock, Entropy, Lane, Workers, shielded, wait_uncancelled
 from capsa.stores.base import COLLECTED_MAX, Scrubbed, StoreStats
-from capsa.stores.commit import AbandonBlocks, Committer, DropBlocks, KeepSigned, PutBlocks, Request, still_claimed
-from capsa.stores.compaction import CARE_RATE, Compaction
+from capsa.stores.commit import (
+    AbandonBlocks,
+    Committer,
+    DropBlocks,
+    PutBlocks,
+    Request,
+    StoreSigned,
+    still_claimed_error,
+)
+from capsa.stores.compaction import COMPACTION_RATE, Compaction
 from capsa.stores.disk import Disk
 from capsa.stores.guard import FileGuard
 from capsa.stores.index import Index
 from capsa.stores.log import SEGMENT_SIZE, SegmentLog
-from capsa.stores.pins import MisplacedError, Pins
+from capsa.stores.pins import MisplacedError, PinnedFiles
 from capsa.stores.preallocation import PREALLOCATION
 from capsa.stores.reader import INDEX_NAME, SegmentReader
-from capsa.stores.recovery.startup import closed, index_failed, is_full, not_opened, open_store, reading
-from capsa.stores.relocation import Carrier
+from capsa.stores.recovery.startup import (
+    closed_error,
+    index_error,
+    is_disk_full,
+    open_error,
+    open_store,
+    translating_store_errors,
+)
+from capsa.stores.relocation import RecordMover
 from capsa.stores.reserve import RESERVE_SIZE, Reserve
 from capsa.stores.scrub import Scrub
 from capsa.stores.tables.schema import ERRORS
@@ -44,7 +59,7 @@ Asked = TypeVar("Asked", DropBlocks, AbandonBlocks)
 
 _DROPPED_MAX: Final = 4096
 """The maximum number of blocks or claims that one job drops, so that other writes need not wait for all of them."""
-_FEWER: Final = 4
+_BATCH_SHRINK_FACTOR: Final = 4
 """The factor by which a batch of deletions shrinks when the disk is too full to record it."""
 _BATCH_SIZE: Final = 32 * 1024 * 1024
 
@@ -70,13 +85,13 @@ def _take_batch(queue: deque[_QueuedRequest]) -> list[_QueuedRequest]:
     """Pop the requests for the next group commit: at least one, and more up to `_BATCH_SIZE` bytes."""
     batch = [queue.popleft()]
     size = batch[0].request.size
-    while queue and _joins(batch, queue[0]) and size + queue[0].request.size <= _BATCH_SIZE:
+    while queue and _can_join_batch(batch, queue[0]) and size + queue[0].request.size <= _BATCH_SIZE:
         batch.append(queue.popleft())
         size += batch[-1].request.size
     return batch
 
 
-def _joins(batch: Sequence[_QueuedRequest], candidate: _QueuedRequest) -> bool:
+def _can_join_batch(batch: Sequence[_QueuedRequest], candidate: _QueuedRequest) -> bool:
     """Whether a request may be added to a batch. Deletions run alone, as they are checked against committed data."""
     alone = (DropBlocks, AbandonBlocks)
     return not isinstance(batch[0].request, alone) and not isinstance(candidate.request, alone)
@@ -98,7 +113,7 @@ class SegmentStore:
         folder: str = "store",
         segment_size: int = SEGMENT_SIZE,
         preallocation: int = PREALLOCATION,
-        care_rate: int = CARE_RATE,
+        care_rate: int = COMPACTION_RATE,
     ) -> None:
         """Set up the store without opening it.
 
@@ -113,7 +128,7 @@ class SegmentStore:
         self._segment_size = segment_size
         self._log = SegmentLog(disk, self._segments, entropy, segment_size, preallocation)
         self.reserve = Reserve(disk, f"{folder}/reserve", min(RESERVE_SIZE, segment_size))
-        self.pins = Pins(disk)
+        self.pins = PinnedFiles(disk)
         """The files that must be in their place for the store to confirm anything. Callers may add their own."""
         self.lost_files = asyncio.Event()
         """An event that is set when files of the store are found to be lost. The task that waits for it clears it."""
@@ -123,7 +138,7 @@ class SegmentStore:
         self._arrived = asyncio.Event()
         self._index: Index | None = None
         self._committer: Committer | None = None
-        self._carrier: Carrier | None = None
+        self._mover: RecordMover | None = None
         self._readers: dict[Lane, SegmentReader] = {}
         self._care_rate = care_rate
         self._compaction: Compaction | None = None
@@ -157,24 +172,24 @@ class SegmentStore:
             self.pins.pin_database(index_name)
             self._guard = guard = FileGuard(self._disk, self._segments, self._log, self._index, self.pins)
             self._committer = Committer(self._log, self._index, self._clock, self.reserve, guard)
-            self._carrier = carrier = Carrier(self._disk, self._segments, self._log, self._index, self.reserve, guard)
+            self._mover = mover = RecordMover(self._disk, self._segments, self._log, self._index, self.reserve, guard)
             for lane in (Lane.READ, Lane.CARE):
                 connection = self._disk.database(index_name, durable=False)
                 self._readers[lane] = SegmentReader(self._disk, self._segments, connection)
             self._compaction = Compaction(
-                self._readers, carrier, self._workers, segment_size=self._segment_size, rate=self._care_rate
+                self._readers, mover, self._workers, segment_size=self._segment_size, rate=self._care_rate
             )
-            self._scrub = Scrub(self._readers[Lane.CARE], carrier, self._workers, self._clock)
+            self._scrub = Scrub(self._readers[Lane.CARE], mover, self._workers, self._clock)
         except (OSError, *ERRORS) as error:
-            raise not_opened(error) from error
+            raise open_error(error) from error
 
     def _recovered(self, index_name: str) -> Index:
         """Open and recover the index. If the disk is full, release the reserved space and try once more."""
-        self.reserve.make_way()
+        self.reserve.release_if_low()
         try:
             return self._open_store(index_name)
         except (OSError, *ERRORS) as error:
-            if not is_full(error) or not self.reserve.let_go():
+            if not is_disk_full(error) or not self.reserve.release():
                 raise
         return self._open_store(index_name)
 
@@ -197,7 +212,7 @@ class SegmentStore:
             await self._workers.run(lane, self._readers.pop(lane).close)
         await self._workers.run(Lane.DISK, self._close_writer)
         while self._queue:  # came while the rest was being closed
-            self._queue.popleft().finish(closed())
+            self._queue.popleft().finish(closed_error())
 
     def _close_writer(self) -> None:
         self._log.close()
@@ -208,7 +223,7 @@ class SegmentStore:
     async def _commit_batch(self) -> None:
         """Commit one batch of queued requests. A cancellation is delayed until their callers have their results."""
         if self._committer is None:
-            raise closed()
+            raise closed_error()
         batch = _take_batch(self._queue)
         requests = [waiting.request for waiting in batch]
         job = asyncio.ensure_future(self._workers.run(Lane.DISK, self._committer.commit, requests))
@@ -223,7 +238,7 @@ class SegmentStore:
                 outcomes = job.result()
             for waiting, outcome in zip(batch, outcomes, strict=True):
                 waiting.finish(outcome)
-            self._tell_losses()
+            self._signal_lost_files()
         if error is not None:
             raise error
 
@@ -233,7 +248,7 @@ class SegmentStore:
         Once the write has begun, a cancellation also waits for it, so that the caller can safely reuse its buffers.
         """
         if self._committer is None:
-            raise closed()
+            raise closed_error()
         waiting = _QueuedRequest(request, asyncio.get_running_loop().create_future())
         self._queue.append(waiting)
         self._arrived.set()
@@ -250,10 +265,10 @@ class SegmentStore:
         await self._submit(PutBlocks(claim, blocks))
 
     async def claim(self, part: ClaimPart) -> None:
-        await self._submit(KeepSigned(part))
+        await self._submit(StoreSigned(part))
 
     async def release(self, note: ReleaseNote) -> None:
-        await self._submit(KeepSigned(note))
+        await self._submit(StoreSigned(note))
 
     async def discard(self, blocks: Sequence[BlockId], now: float) -> None:
         await self._drop(RecordKind.DISCARD, blocks, now)
@@ -267,9 +282,9 @@ class SegmentStore:
         Other requests run between the batches, so each batch is checked again.
         """
         if kept := await self._read(self._reading.index.kept, blocks, now):
-            raise still_claimed(len(kept))
+            raise still_claimed_error(len(kept))
         if len(blocks) > _DROPPED_MAX:
-            blocks = await self._read(self._reading.index.arranged, blocks)
+            blocks = await self._read(self._reading.index.in_row_order, blocks)
         if kind is RecordKind.DISCARD:
             await self._submit_in_steps(lambda some: DropBlocks(kind, some, now), blocks)
             return
@@ -299,16 +314,16 @@ class SegmentStore:
             try:
                 await self._submit(request)
             except NoSpaceError:
-                if not await self._make_room() and step == 1:
+                if not await self._free_space() and step == 1:
                     raise
-                step = max(1, min(step, len(blocks) - done) // _FEWER)
+                step = max(1, min(step, len(blocks) - done) // _BATCH_SHRINK_FACTOR)
             else:
                 submitted.append(request)
                 done += step
                 step = min(2 * step, _DROPPED_MAX)
         return submitted
 
-    async def _make_room(self) -> int:
+    async def _free_space(self) -> int:
         """Free disk space with one step of compaction, and return the bytes freed.
 
         The index is checkpointed first, so that its write-ahead log reuses its space.
@@ -319,30 +334,32 @@ class SegmentStore:
 
     async def compact(self) -> int:
         if self._compaction is None:
-            raise closed()
-        with reading():
+            raise closed_error()
+        with translating_store_errors():
             return await self._compaction.step()
 
     async def seal_above(self, size: int) -> None:
         """Begin a new segment for short-lived blocks, unless at most `size` bytes of the current one are live."""
         if self._compaction is None:
-            raise closed()
-        with reading():
+            raise closed_error()
+        with translating_store_errors():
             await self._compaction.seal_above(size)
 
     async def scrub(self, position: int, size: int) -> Scrubbed:
         if self._scrub is None:
-            raise closed()
-        with reading():
+            raise closed_error()
+        with translating_store_errors():
             return await self._scrub.scrub(position, size)
 
     async def quarantine(self, blocks: Sequence[BlockId]) -> None:
-        await self._workers.run(Lane.DISK, self._take_out, lambda: self._writing_index.quarantine(blocks))
+        await self._workers.run(Lane.DISK, self._update_index, lambda: self._writing_index.quarantine(blocks))
 
     async def give_up(self, blocks: Sequence[BlockId], owner: OwnerId, claims: Sequence[ClaimId]) -> None:
         """Drop the local copies of offloaded blocks, unless anything but the owner's given claims protects them."""
         await self.settle_pending()
-        await self._workers.run(Lane.DISK, self._take_out, lambda: self._writing_index.give_up(blocks, owner, claims))
+        await self._workers.run(
+            Lane.DISK, self._update_index, lambda: self._writing_index.give_up(blocks, owner, claims)
+        )
 
     async def settle_pending(self) -> None:
         """End the temporary protection of blocks that were put under another claim, once their own claim is stored.
@@ -355,7 +372,7 @@ class SegmentStore:
         with suppress(NoSpaceError):
             while first is not None:
                 settle = partial(self._writing_index.settle_pending, first, _DROPPED_MAX)
-                first = await self._workers.run(Lane.DISK, self._take_out, settle)
+                first = await self._workers.run(Lane.DISK, self._update_index, settle)
 
     async def end_claims(self, owner: OwnerId) -> None:
         """Treat all claims of an owner as released, without a signed release, until `revive_claims` is called.
@@ -365,7 +382,9 @@ class SegmentStore:
         last = b""
         while claims := await self.open_claims(owner, last, _DROPPED_MAX):
             last = claims[-1]
-            await self._workers.run(Lane.DISK, self._take_out, partial(self._writing_index.end_claims, owner, claims))
+            await self._workers.run(
+                Lane.DISK, self._update_index, partial(self._writing_index.end_claims, owner, claims)
+            )
 
     async def revive_claims(self, owner: OwnerId) -> None:
         """Reactivate the claims that `end_claims` has ended, and take their blocks out of the bin."""
@@ -373,7 +392,7 @@ class SegmentStore:
         while claims := await self._read(self._reading.index.coverage.ended_claims, owner, last, _DROPPED_MAX):
             last = claims[-1]
             revive = partial(self._writing_index.revive_claims, owner, claims)
-            await self._workers.run(Lane.DISK, self._take_out, revive)
+            await self._workers.run(Lane.DISK, self._update_index, revive)
 
     async def open_claims(self, owner: OwnerId, after: bytes, limit: int) -> list[ClaimId]:
         """Return up to `limit` unreleased claims of an owner whose ids follow `after`, in order."""
@@ -387,17 +406,17 @@ class SegmentStore:
         """Return the owners of all stored claims, released or not, or only the owners of the given claim."""
         return await self._read(self._reading.index.coverage.claimants, claim)
 
-    def _take_out(self, take_out: Callable[[], R]) -> R:
+    def _update_index(self, take_out: Callable[[], R]) -> R:
         def attempt() -> R:
             try:
                 return take_out()
             except apsw.FullError as error:
                 raise NoSpaceError("The disk is full.", "Free some space on it.") from error
             except ERRORS as error:
-                raise index_failed(error) from error
+                raise index_error(error) from error
 
         self.pins.check()
-        self.reserve.ease()
+        self.reserve.release_held_if_low()
         return self.reserve.retrying(attempt)
 
     async def _confirmed(self, find: Callable[[], list[BlockId]]) -> list[BlockId]:
@@ -406,7 +425,7 @@ class SegmentStore:
         def look() -> tuple[list[BlockId], dict[int, int]]:
             blocks = find()
             extents = self._reading.index.extents(blocks)
-            self._reading.let_go_of_replaced(extents)
+            self._reading.close_replaced_segments(extents)
             return blocks, extents
 
         return await self._checked(look) or []
@@ -421,20 +440,20 @@ class SegmentStore:
         def suspecting() -> tuple[R, dict[int, int] | None]:
             self.pins.check()
             found, extents = look()
-            return found, extents if self._guarding.lost(extents) else None
+            return found, extents if self._file_guard.lost(extents) else None
 
         try:
             found, suspected = await self._read(suspecting)
             if suspected is not None:
-                await self._workers.run(Lane.DISK, self._take_out, partial(self._guarding.check, suspected))
+                await self._workers.run(Lane.DISK, self._update_index, partial(self._file_guard.check, suspected))
                 found, _ = await self._read(look)
         except MisplacedError:
             return None
         finally:
-            self._tell_losses()
+            self._signal_lost_files()
         return found
 
-    def _tell_losses(self) -> None:
+    def _signal_lost_files(self) -> None:
         was_misplaced, self._misplaced = self._misplaced, self.pins.failure is not None
         if self._misplaced > was_misplaced or (self._guard is not None and self._guard.taken_out):
             self.lost_files.set()
@@ -548,12 +567,12 @@ class SegmentStore:
 
         A node calls this every minute, which is how it notices deleted files.
         """
-        index, guard, now = self._reading.index, self._guarding, self._clock.now()
+        index, guard, now = self._reading.index, self._file_guard, self._clock.now()
         damaged = await self._checked(lambda: (index.damaged(now), self._unlisted()))
         while guard.taken_out:
             number = guard.taken_out.popleft()
             for lane, reader in tuple(self._readers.items()):
-                await self._workers.run(lane, reader.let_go, number)
+                await self._workers.run(lane, reader.close_segment, number)
         return damaged or []
 
     async def known_damaged(self) -> list[BlockId]:
@@ -561,26 +580,26 @@ class SegmentStore:
         return await self._read(self._reading.index.damaged, self._clock.now(), pending=False)
 
     def _unlisted(self) -> dict[int, int]:
-        return self._guarding.unlisted(self._reading.index)
+        return self._file_guard.unlisted(self._reading.index)
 
     async def _read(self, fn: Callable[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
-        with reading():
+        with translating_store_errors():
             return await self._workers.run(Lane.READ, fn, *args, **kwargs)
 
     @property
     def _reading(self) -> SegmentReader:
         if Lane.READ not in self._readers:
-            raise closed()
+            raise closed_error()
         return self._readers[Lane.READ]
 
     @property
-    def _guarding(self) -> FileGuard:
+    def _file_guard(self) -> FileGuard:
         if self._guard is None:
-            raise closed()
+            raise closed_error()
         return self._guard
 
     @property
     def _writing_index(self) -> Index:
         if self._index is None:
-            raise closed()
+            raise closed_error()
         return self._index

@@ -24,7 +24,7 @@ from capsa.core.store.segments import (
 )
 from capsa.errors import CapsaError
 from capsa.stores.scan import scan
-from capsa.stores.tables.records import value_of
+from capsa.stores.tables.records import decode_payload
 from capsa.stores.wrappers.verify import VerifyingStore
 from capsa.testing.store_cast import START, claim_id, claim_part, ids_of, make_blocks, release_of, running
 from capsa.testing.world.disk import SimDisk
@@ -78,7 +78,7 @@ def _payload(data: bytes) -> None:
     """A kind and a payload that are what a genuine record holds: a signed claim part, a release, packed ids."""
     kind = RecordKind(data[0] % len(RecordKind) + 1) if data else RecordKind.CLAIM
     payload = data[1:]
-    value_of(RecordHeader(kind, len(payload), blake3(payload).digest(), bytes(16), 0), payload)
+    decode_payload(RecordHeader(kind, len(payload), blake3(payload).digest(), bytes(16), 0), payload)
 
 
 def _payloads() -> list[bytes]:

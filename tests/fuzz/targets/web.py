@@ -38,16 +38,16 @@ class _Reader(MessageStream):
         self.broken = False
         self.connected(_Nothing())
 
-    def _take_head(self, head: Head) -> None:
+    def _on_head(self, head: Head) -> None:
         self.messages.append((head, bytearray()))
 
-    def _room(self) -> memoryview:
+    def _body_buffer(self) -> memoryview:
         return memoryview(self._buffer)
 
-    def _landed(self, size: int) -> None:
+    def _bytes_received(self, size: int) -> None:
         self.messages[-1][1].extend(self._buffer[:size])
 
-    def _take_end(self) -> None:
+    def _on_message_end(self) -> None:
         self.complete += 1
 
     def _fail(self, error: ProtocolError) -> None:

@@ -30,7 +30,7 @@ from capsa.net.identity import Role
 from capsa.net.memory import BulkMemory
 from capsa.net.mesh.values import decode_value, encode_value
 from capsa.net.noise import Handshake
-from capsa.net.secure import Inbound
+from capsa.net.secure import RecordDecryptor
 from capsa.testing.transports import pattern
 from tests.core.cast import seed
 from tests.core.genuine import CAST, HEAD, RECORD
@@ -98,7 +98,7 @@ def _handshake_until(number: int) -> tuple[Handshake, bytes]:
 def _records(data: bytes) -> None:
     """Before and after the switch to large records, nothing comes out but what was sealed."""
     messages: list[bytes] = []
-    inbound = Inbound(seed("key"), FrameReader(lambda message: messages.append(bytes(message))), BulkMemory())
+    inbound = RecordDecryptor(seed("key"), FrameReader(lambda message: messages.append(bytes(message))), BulkMemory())
     for at in range(len(data)):
         inbound.room()[0] = data[at]
         inbound.landed(1)

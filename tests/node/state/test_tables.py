@@ -269,9 +269,9 @@ def test_what_finds_no_room_is_written_once_more_with_what_the_reserve_held(tmp_
     database.execute(f"PRAGMA max_page_count={pages + 4}")
 
     class Letting(Reserve):
-        def let_go(self) -> bool:
+        def release(self) -> bool:
             database.execute("PRAGMA max_page_count=1000000")
-            return super().let_go()
+            return super().release()
 
     notes = [release_of(ClaimId(bytes([n]) * 16)) for n in range(200)]
     state.claims.open([NAME], [CLAIM], 1.0)

@@ -36,7 +36,7 @@ from capsa.node.blocks.pause import MachineProbe
 from capsa.node.settings import RELAY, REPAIR_AFTER_SECONDS, REPAIR_PERCENT, NodeConfig, Timing
 from capsa.platform.sockets import listen_tcp, own_hosts
 from capsa.stores.bucket.base import FOLDER, Bucket
-from capsa.stores.compaction import CARE_RATE
+from capsa.stores.compaction import COMPACTION_RATE
 from capsa.stores.disk import BorrowingDisk, SystemDisk
 from capsa.stores.log import segment_size_for
 from capsa.stores.preallocation import PREALLOCATION
@@ -97,7 +97,7 @@ def make_node(
         credentials=credentials.statements,
         segment_size=segment_size,
         preallocation=min(PREALLOCATION if settings.preallocation is None else settings.preallocation, segment_size),
-        care_rate=settings.care_rate or CARE_RATE,
+        care_rate=settings.care_rate or COMPACTION_RATE,
         bucket_budget=Budget(**{name: value for name, value in budget.items() if value is not None}),
         repair_share=(settings.repair_share or REPAIR_PERCENT) / 100,
         packs={"yes": True, "no": False}.get(settings.packs or ""),

@@ -13,22 +13,22 @@ from capsa.api.home.read_only import borrow_files
 from capsa.errors import HomeError, from_os_error
 from capsa.stores.disk import BorrowingDisk
 from capsa.stores.ownership import make_folder
-from capsa.stores.targets.contents import Borrowed
+from capsa.stores.targets.contents import BorrowedDisk
 
 
 @asynccontextmanager
-async def borrow_home(other: Path | None, scratch: Path) -> AsyncIterator[Borrowed]:
+async def borrow_home(other: Path | None, scratch: Path) -> AsyncIterator[BorrowedDisk]:
     """Make the folder `scratch` for the context: with a data directory's store and state, or else empty."""
 
-    def lay_out() -> Borrowed:
+    def lay_out() -> BorrowedDisk:
         with suppress(FileNotFoundError):
             shutil.rmtree(scratch)  # of a process that was killed
         make_folder(scratch, parents=False)
         if other is not None:
             borrow_files(other, scratch, "store", ("state.db", "store/index.db"))
             with suppress(HomeError):  # state.db may have these statements, too
-                return Borrowed(BorrowingDisk(scratch), DataDirectory.open(other).credentials().statements)
-        return Borrowed(BorrowingDisk(scratch))
+                return BorrowedDisk(BorrowingDisk(scratch), DataDirectory.open(other).credentials().statements)
+        return BorrowedDisk(BorrowingDisk(scratch))
 
     try:
         try:

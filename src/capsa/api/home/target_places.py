@@ -23,7 +23,7 @@ from capsa.platform.machine.drives import other_mounts, suppress_drive_dialogs
 from capsa.runtime import concurrently
 from capsa.stores.bucket.base import Bucket, BucketRefusedError
 from capsa.stores.targets.connections import Remote, SharedRemote
-from capsa.stores.targets.contents import Borrowed
+from capsa.stores.targets.contents import BorrowedDisk
 from capsa.stores.targets.directory import DirectoryBucket
 
 _MOUNTS_MAX: Final = 256
@@ -117,7 +117,7 @@ class SystemPlaces:
     async def aclose(self) -> None:
         await concurrently([remote.close() for remote in self._remotes.values()])
 
-    def borrow(self, address: TargetAddress) -> AbstractAsyncContextManager[Borrowed]:
+    def borrow(self, address: TargetAddress) -> AbstractAsyncContextManager[BorrowedDisk]:
         assert self._home is not None, "only a node borrows"
         return borrow_home(
             Path(os.fsdecode(address.location)) if address.kind.is_path else None, self._home / "recovering"

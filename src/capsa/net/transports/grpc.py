@@ -185,7 +185,7 @@ class _GrpcConnection(QueuedConnection):
 
     async def _run(self) -> None:
         """Send and receive until either side ends the call, and then notify the receiver."""
-        self._alarm = self._loop.call_later(self._silence_seconds, self._break_silence)
+        self._alarm = self._loop.call_later(self._silence_seconds, self._send_keepalive)
         try:
             await self._begin()
             async with asyncio.TaskGroup() as tasks:
@@ -213,8 +213,8 @@ class _GrpcConnection(QueuedConnection):
     async def _send_piece(self, data: memoryview) -> None:
         await self._stream.write(encode(data))
 
-    def _break_silence(self) -> None:
-        self._alarm = self._loop.call_later(self._silence_seconds, self._break_silence)
+    def _send_keepalive(self) -> None:
+        self._alarm = self._loop.call_later(self._silence_seconds, self._send_keepalive)
         if not self._unsent and not self._ended:
             self._outgoing.append(b"")
             self._written.set()
@@ -269,9 +269,9 @@ class _Dialled(_GrpcConnection):
         super().__init__(receiver, remote, call, silence_seconds)
         self._channel = channel
         receiver.connected(self)
-        self._task = self._loop.create_task(self._own())
+        self._task = self._loop.create_task(self._run_and_release())
 
-    async def _own(self) -> None:
+    async def _run_and_release(self) -> None:
         try:
             await self._run()
         finally:

@@ -45,12 +45,15 @@ class HttpTransport:
         self._first_answer_seconds = first_answer_seconds
 
     async def listen(self, address: str, accept: ReceiverFactory) -> Listener:
-        from capsa.net.transports.http_accepted import Site, Visit  # here: most commands only parse addresses
+        from capsa.net.transports.http_accepted import (  # here: most commands only parse addresses
+            ListenerState,
+            RequestStream,
+        )
 
         url = parse_web_address(address, self.scheme)
         tls = None if self._tls is None else server_context(self._tls, address)
-        site = Site(accept, url.path)
-        return _Listener(await self._listen_at(url, lambda: Visit(site), tls), site.close)
+        site = ListenerState(accept, url.path)
+        return _Listener(await self._listen_at(url, lambda: RequestStream(site), tls), site.close)
 
     async def dial(self, address: str, receiver: Receiver) -> Connection:
         from capsa.net.transports.http_dialled import DialledHttp

@@ -97,8 +97,8 @@ class _Part(Enum):
 class MessageStream(ABC):
     """A `Receiver` that parses the HTTP messages of one TCP connection, and passes their parts to a subclass.
 
-    Body bytes are read into the buffer from `_room`. While that buffer is empty, or `_held` is set, parsing pauses and
-    only a small amount is read ahead.
+    Body bytes are read into the buffer from `_body_buffer`. While that buffer is empty, or `_held` is set, parsing
+    pauses and only a small amount is read ahead.
     """
 
     _answers = False
@@ -123,18 +123,18 @@ class MessageStream(ABC):
     # --- for the two sides -----------------------------------------------------------------------
 
     @abstractmethod
-    def _take_head(self, head: Head) -> None: ...
+    def _on_head(self, head: Head) -> None: ...
 
     @abstractmethod
-    def _room(self) -> memoryview:
+    def _body_buffer(self) -> memoryview:
         """Return a buffer for the next bytes of the body, or an empty buffer to pause reading."""
 
     @abstractmethod
-    def _landed(self, size: int) -> None:
-        """Process `size` body bytes that have arrived in the buffer from `_room`."""
+    def _bytes_received(self, size: int) -> None:
+        """Process `size` body bytes that have arrived in the buffer from `_body_buffer`."""
 
     @abstractmethod
-    def _take_end(self) -> None:
+    def _on_message_end(self) -> None:
         """Handle the end of the current HTTP message."""
 
     @abstractmethod
@@ -158,10 +158,10 @@ class MessageStream(ABC):
         self.over = True
         self._stream.abort()
 
-    def read_on(self) -> None:
+    def process_input(self) -> None:
         """Parse as much of the buffered input as possible, and then pause or resume reading as needed."""
         try:
-            while not self._held and not self.over and self._take():
+            while not self._held and not self.over and self._parse_next():
                 pass
         except ProtocolError as error:
             self._fail(error)
@@ -181,7 +181,7 @@ class MessageStream(ABC):
 
     def get_buffer(self) -> memoryview:
         if self._next is _Part.BODY and self._start == self._end and not self.over:
-            room = self._room()[: self._left]
+            room = self._body_buffer()[: self._left]
             self._direct = bool(room)
             if self._direct:
                 return room
@@ -197,10 +197,10 @@ class MessageStream(ABC):
             return
         if self._direct:
             self._left -= size
-            self._landed(size)
+            self._bytes_received(size)
         else:
             self._end += size
-        self.read_on()
+        self.process_input()
 
     def writable(self) -> None:
         data, self._unwritten, self.clogged = self._unwritten, b"", False
@@ -212,26 +212,26 @@ class MessageStream(ABC):
     def disconnected(self, error: Exception | None) -> None:
         if self._answers and self._next is _Part.BODY and self._left > _ENDLESS // 2 and error is None:
             self._next = _Part.HEAD
-            self._take_end()
+            self._on_message_end()
         self.over = True
         self._data = bytearray()  # at once: this is in a reference cycle, and stays until the garbage collector comes
 
     # --- inside ----------------------------------------------------------------------------------
 
-    def _take(self) -> bool:
+    def _parse_next(self) -> bool:
         """Parse the next part of a message from the buffer, and return whether any progress was made."""
         if self._next is _Part.BODY and not self._left:
             self._next = _Part.CHUNK_END if self._chunked else _Part.HEAD
             if not self._chunked:
-                self._take_end()
+                self._on_message_end()
             return True
         if self._start == self._end:
             return False
         if self._next is _Part.BODY:
-            return self._take_body()
+            return self._parse_body()
         if self._next is _Part.HEAD:
-            return self._take_whole_head()
-        line = self._cut(_LINE_END, _CHUNK_LINE_MAX if self._next is _Part.CHUNK_LINE else 0)
+            return self._parse_head()
+        line = self._read_until(_LINE_END, _CHUNK_LINE_MAX if self._next is _Part.CHUNK_LINE else 0)
         if line is None:
             return False
         if self._next is _Part.CHUNK_LINE:
@@ -244,30 +244,30 @@ class MessageStream(ABC):
             self._next = _Part.CHUNK_LINE
         else:
             self._next = _Part.HEAD
-            self._take_end()
+            self._on_message_end()
         return True
 
-    def _take_body(self) -> bool:
-        room = self._room()[: min(self._end - self._start, self._left)]
+    def _parse_body(self) -> bool:
+        room = self._body_buffer()[: min(self._end - self._start, self._left)]
         if not room:
             return False
         room[:] = memoryview(self._data)[self._start : self._start + len(room)]
         self._start += len(room)
         self._left -= len(room)
-        self._landed(len(room))
+        self._bytes_received(len(room))
         return True
 
-    def _take_whole_head(self) -> bool:
+    def _parse_head(self) -> bool:
         start = bytes(self._data[self._start : min(self._end, self._start + 7)])
         if not (b"HTTP/1.".startswith(start) if self._answers else start[:1].isupper()):  # TLS, SSH: no head will end
             raise ProtocolError("The other side does not speak HTTP/1.")
-        data = self._cut(HEAD_END, HEAD_SIZE_MAX - len(HEAD_END))
+        data = self._read_until(HEAD_END, HEAD_SIZE_MAX - len(HEAD_END))
         if data is None:
             return False
         head = parse_head(data, answer=self._answers)
         self._left = self._body_size(head)
         self._next = _Part.CHUNK_LINE if self._chunked else _Part.BODY
-        self._take_head(head)
+        self._on_head(head)
         return True
 
     def _body_size(self, head: Head) -> int:
@@ -282,7 +282,7 @@ class MessageStream(ABC):
             return int(length)
         return _ENDLESS if self._answers and not self._chunked else 0
 
-    def _cut(self, end: bytes, size_max: int) -> bytes | None:
+    def _read_until(self, end: bytes, size_max: int) -> bytes | None:
         """Consume the input up to the delimiter `end`, and return the bytes before it; None if it has not arrived.
 
         Raises `ProtocolError` if more than `size_max` bytes precede the delimiter.
@@ -337,13 +337,13 @@ class HttpConnection(ABC):
     def abort(self) -> None:
         self.finish(None)
 
-    def room(self) -> memoryview:
+    def receive_buffer(self) -> memoryview:
         """Return the receiver's buffer for incoming bytes; empty while reading is paused or the connection has
         ended.
         """
         return memoryview(b"") if self._paused or self.ended else self._receiver.get_buffer()
 
-    def landed(self, size: int) -> None:
+    def bytes_received(self, size: int) -> None:
         self._receiver.buffer_updated(size)
 
     @abstractmethod

@@ -36,14 +36,14 @@ _ANSWER: Final = (
 )
 
 
-class Site:
+class ListenerState:
     """The shared state of one HTTP listener: its tunnelled connections, and its idle TCP connections."""
 
     def __init__(self, accept: ReceiverFactory, path: str) -> None:
         self.accept = accept
         self.path = path
         self.connections: dict[str, AcceptedHttp] = {}
-        self._idle: dict[Visit, asyncio.TimerHandle] = {}
+        self._idle: dict[RequestStream, asyncio.TimerHandle] = {}
         self._closed = False
 
     def close(self) -> None:
@@ -60,32 +60,32 @@ class Site:
 
     def _end_idle(self) -> None:
         if self._closed and not self.connections:
-            for visit in tuple(self._idle):
-                visit.abort()
+            for stream in tuple(self._idle):
+                stream.abort()
 
-    def wait(self, visit: Visit) -> None:
+    def wait(self, stream: RequestStream) -> None:
         """Register a TCP connection as idle, and abort it unless a request arrives within `IDLE_SECONDS`."""
         if self._closed and not self.connections:
-            visit.abort()
+            stream.abort()
             return
         if len(self._idle) >= IDLE_MAX:
             next(iter(self._idle)).abort()
-        self._idle[visit] = asyncio.get_running_loop().call_later(IDLE_SECONDS, visit.abort)
+        self._idle[stream] = asyncio.get_running_loop().call_later(IDLE_SECONDS, stream.abort)
 
-    def leave(self, visit: Visit) -> None:
+    def leave(self, stream: RequestStream) -> None:
         """Cancel the idle timeout of a TCP connection, if it has one."""
-        alarm = self._idle.pop(visit, None)
+        alarm = self._idle.pop(stream, None)
         if alarm is not None:
             alarm.cancel()
 
 
-class Visit(MessageStream):
+class RequestStream(MessageStream):
     """Serves the HTTP requests of one TCP connection.
 
     A proxy may mix requests of several tunnelled connections on it.
     """
 
-    def __init__(self, site: Site) -> None:
+    def __init__(self, site: ListenerState) -> None:
         super().__init__()
         self.remote = self.local = ""
         self._site = site
@@ -119,7 +119,7 @@ class Visit(MessageStream):
         self.write(b"".join((f"{_ANSWER}Content-Length: {len(data) + 1}\r\n\r\n".encode(), GREETING, data)))
         self._answered()
 
-    def answer_over(self) -> None:
+    def answer_gone(self) -> None:
         """Respond with 410 Gone, which tells the client that the tunnelled connection was closed normally."""
         self.write(_OVER)
         self._answered()
@@ -133,7 +133,7 @@ class Visit(MessageStream):
             self._site.wait(self)
             if self._held:
                 self._held = False
-                asyncio.get_running_loop().call_soon(self.read_on)
+                asyncio.get_running_loop().call_soon(self.process_input)
 
     def _refuse(self) -> None:
         """Respond with a plain 404, as any web server would, and close the TCP connection."""
@@ -142,7 +142,7 @@ class Visit(MessageStream):
 
     # --- MessageStream ---------------------------------------------------------------------------
 
-    def _take_head(self, head: Head) -> None:
+    def _on_head(self, head: Head) -> None:
         self._site.leave(self)
         order = _ORDER.fullmatch(head.fields.get(FIELD.lower(), ""))
         if head.method != "POST" or order is None or self._site.path not in {"", head.target.partition("?")[0]}:
@@ -157,28 +157,28 @@ class Visit(MessageStream):
             connection = AcceptedHttp(partial(self._site.forget, name), self.remote, self.local)
             self._site.connections[name] = connection
             connection.open(self._site.accept())
-        if connection is None or not (connection.asked if asks else connection.sent_from)(self, number):
+        if connection is None or not (connection.accept_poll if asks else connection.accept_upload)(self, number):
             self._refuse()
             return
         self._connection = connection
         if asks:
             self._held = True
-            connection.give(self, whole=self._order == "fetch")
+            connection.answer_poll(self, whole=self._order == "fetch")
 
-    def _room(self) -> memoryview:
-        return memoryview(b"") if self._connection is None else self._connection.room()
+    def _body_buffer(self) -> memoryview:
+        return memoryview(b"") if self._connection is None else self._connection.receive_buffer()
 
-    def _landed(self, size: int) -> None:
+    def _bytes_received(self, size: int) -> None:
         if self._connection is not None:
-            self._connection.landed(size)
+            self._connection.bytes_received(size)
 
-    def _take_end(self) -> None:
+    def _on_message_end(self) -> None:
         connection = self._connection
         if self._held or connection is None:
             return
         self.write(_TAKEN)
         self._answered()
-        connection.taken(last=self._order == "end")
+        connection.upload_ended(last=self._order == "end")
 
     def _fail(self, error: ProtocolError) -> None:
         self.abort()
@@ -211,12 +211,12 @@ class AcceptedHttp(HttpConnection):
     def __init__(self, forget: Callable[[], object], remote: str, local: str) -> None:
         super().__init__(remote, local)
         self._forget = forget
-        self._answer: Visit | None = None  # where to write
+        self._answer: RequestStream | None = None  # where to write
         self._whole = False  # an answer must be complete before the other side gets any of it
-        self._answered: Visit | None = None  # where the last answer was written, until the next request
+        self._answered: RequestStream | None = None  # where the last answer was written, until the next request
         self._asked = 0  # how often the other side asked for data
         self._written = False  # the other side was sent data
-        self._inflow: Visit | None = None  # where data comes from
+        self._inflow: RequestStream | None = None  # where data comes from
         self._received = 0
         # The number of bytes at the start of a repeated upload that were already received.
         self._skipped = 0
@@ -228,11 +228,11 @@ class AcceptedHttp(HttpConnection):
 
     def _resume(self) -> None:
         if self._inflow is not None:
-            self._loop.call_soon(self._inflow.read_on)
+            self._loop.call_soon(self._inflow.process_input)
 
     # --- out: requests for data, and their answers -----------------------------------------------
 
-    def asked(self, visit: Visit, number: int) -> bool:
+    def accept_poll(self, stream: RequestStream, number: int) -> bool:
         """Whether a poll request has the expected sequence number.
 
         The client may repeat its first poll if a proxy holds back the response. That response is then aborted.
@@ -242,19 +242,19 @@ class AcceptedHttp(HttpConnection):
             answer.abort()
         return not self.over and self._answer is None and number == self._asked
 
-    def give(self, visit: Visit, *, whole: bool) -> None:
+    def answer_poll(self, stream: RequestStream, *, whole: bool) -> None:
         """Start to answer a poll request with outgoing data: in one complete response if `whole` is set, or
         streamed.
         """
         self._asked += 1
         self._forget_answered()
         if self._closing and not self._left:
-            visit.answer_over()
+            stream.answer_gone()
             self.finish(None)
             return
-        self._answer, self._whole = visit, whole
+        self._answer, self._whole = stream, whole
         if not whole:
-            visit.begin_answer()
+            stream.begin_answer()
         self._await(ANSWER_SECONDS, self._end_answer)
         if whole and self._asked == 1:  # at once, since the other side waits for it
             self._end_answer()
@@ -298,29 +298,29 @@ class AcceptedHttp(HttpConnection):
 
     # --- in: requests with data ------------------------------------------------------------------
 
-    def sent_from(self, visit: Visit, number: int) -> bool:
+    def accept_upload(self, stream: RequestStream, number: int) -> bool:
         """Accept an upload request whose body starts at the stream offset `number`; False if that would leave a gap."""
         if self.over or number > self._received:
             return False
-        if self._inflow is not None and self._inflow is not visit:
+        if self._inflow is not None and self._inflow is not stream:
             self._inflow.abort()  # it was cut, or given up: this is its repetition
-        self._inflow = visit
+        self._inflow = stream
         self._skipped = self._received - number
         return True
 
-    def room(self) -> memoryview:
+    def receive_buffer(self) -> memoryview:
         if self._skipped:
             return memoryview(bytearray(min(self._skipped, _CHUNK_SIZE_MAX)))
-        return super().room()
+        return super().receive_buffer()
 
-    def landed(self, size: int) -> None:
+    def bytes_received(self, size: int) -> None:
         if self._skipped:
             self._skipped -= size
         else:
             self._received += size
-            super().landed(size)
+            super().bytes_received(size)
 
-    def taken(self, *, last: bool) -> None:
+    def upload_ended(self, *, last: bool) -> None:
         """Handle the end of an upload request. If `last` is set, the client has closed the connection."""
         self._inflow = None
         if last:
@@ -328,11 +328,11 @@ class AcceptedHttp(HttpConnection):
 
     # --- the end ---------------------------------------------------------------------------------
 
-    def lost(self, visit: Visit, error: Exception | None) -> None:
+    def lost(self, stream: RequestStream, error: Exception | None) -> None:
         """Handle a TCP connection that broke during a request. An upload is retried, but a lost poll is fatal."""
-        if visit is self._inflow:
+        if stream is self._inflow:
             self._inflow = None
-        elif visit is self._answer:
+        elif stream is self._answer:
             self.finish(error)
 
     def finish(self, error: Exception | None) -> None:
@@ -344,9 +344,9 @@ class AcceptedHttp(HttpConnection):
         self._forget_answered()
         if self._alarm is not None:
             self._alarm.cancel()
-        for visit in (self._answer, self._inflow):
-            if visit is not None:
-                visit.abort()
+        for stream in (self._answer, self._inflow):
+            if stream is not None:
+                stream.abort()
         self._answer = self._inflow = None
         self._loop.call_soon(self._receiver.disconnected, error)
 

@@ -35,8 +35,8 @@ class DialledHttp(HttpConnection):
         self._name = name
         self._opened: asyncio.Future[None] = self._loop.create_future()
         self._open = False
-        self._asks = Asks(self)
-        self._sends = Sends(self)
+        self._polls = PollPipeline(self)
+        self._uploads = UploadPipeline(self)
         self._sent = 0
 
     async def open(self, patience: float) -> None:
@@ -46,10 +46,10 @@ class DialledHttp(HttpConnection):
         requested instead of streamed ones.
         """
         try:
-            await self._asks.start()
+            await self._polls.start()
             await asyncio.wait((self._opened,), timeout=patience)
             if not self._opened.done():
-                await self._asks.start_again()
+                await self._polls.start_again()
             await self._opened
         except BaseException:
             self.abort()
@@ -64,7 +64,7 @@ class DialledHttp(HttpConnection):
         return b"".join((head.encode(), body))
 
     def _resume(self) -> None:
-        self._loop.call_soon(self._asks.read_on)
+        self._loop.call_soon(self._polls.process_input)
 
     # --- for the request pipelines ---------------------------------------------------------------
 
@@ -79,15 +79,15 @@ class DialledHttp(HttpConnection):
             self._opened.set_result(None)
 
     def flush(self) -> None:
-        while self._left and self._sends.ready:
+        while self._left and self._uploads.ready:
             body, self._left = self._left[:BODY_SIZE_MAX], self._left[BODY_SIZE_MAX:]
-            self._sends.send(self.request("send", self._sent, body))
+            self._uploads.send(self.request("send", self._sent, body))
             self._sent += len(body)
         if self._left or self.over:
             return
         if self._closing:
             self._closing = False
-            self._sends.finish(self.request("end", self._sent, memoryview(b"")))
+            self._uploads.finish(self.request("end", self._sent, memoryview(b"")))
         elif self._waiting:
             self._waiting = False
             self._receiver.writable()
@@ -97,8 +97,8 @@ class DialledHttp(HttpConnection):
             return
         self.over = self.ended = True
         self._left = memoryview(b"")
-        self._asks.stop()
-        self._sends.stop()
+        self._polls.stop()
+        self._uploads.stop()
         if self._open:
             self._loop.call_soon(self._receiver.disconnected, error)
         elif not self._opened.done():
@@ -124,7 +124,7 @@ class RefusedStatusError(Exception):
         self.status = status
 
 
-class _Row(ABC):
+class _Pipeline(ABC):
     """An ordered pipeline of HTTP requests on one TCP connection.
 
     If that breaks, unanswered requests are sent again.
@@ -143,15 +143,15 @@ class _Row(ABC):
     # --- what differs ----------------------------------------------------------------------------
 
     @abstractmethod
-    def room(self) -> memoryview:
+    def receive_buffer(self) -> memoryview:
         """Return a buffer for the next bytes of a response's body, or an empty buffer to pause reading."""
 
     @abstractmethod
-    def landed(self, size: int) -> None:
-        """Process `size` bytes of a response's body that have arrived in the buffer from `room`."""
+    def bytes_received(self, size: int) -> None:
+        """Process `size` bytes of a response's body that have arrived in the buffer from `receive_buffer`."""
 
     @abstractmethod
-    def _go_on(self) -> None:
+    def _send_next(self) -> None:
         """Send the next request, if there is one, after a response has ended."""
 
     @abstractmethod
@@ -167,9 +167,9 @@ class _Row(ABC):
         else:
             self._reconnect()
 
-    def read_on(self) -> None:
+    def process_input(self) -> None:
         if self._stream is not None:
-            self._stream.read_on()
+            self._stream.process_input()
 
     def stop(self) -> None:
         if self._connecting is not None:
@@ -194,15 +194,15 @@ class _Row(ABC):
 
     # --- for the stream --------------------------------------------------------------------------
 
-    def take_head(self, status: str, *, from_node: bool) -> None:
+    def on_head(self, status: str, *, from_node: bool) -> None:
         if not from_node or status not in self._expected or not self._unanswered:
             self.fail(RefusedStatusError(status))
 
-    def take_end(self) -> None:
+    def on_message_end(self) -> None:
         """Mark the oldest request as answered, and continue with the next one."""
         self._tries = 0
         self._unanswered.popleft()
-        self._go_on()
+        self._send_next()
         self._reconnect()
 
     def writable(self) -> None:
@@ -250,7 +250,7 @@ class _Row(ABC):
         self.writable()
 
 
-class Asks(_Row):
+class PollPipeline(_Pipeline):
     """The long-poll requests that download data, one at a time. Each response lasts until the node ends it."""
 
     _expected = frozenset({"200", "410"})
@@ -276,7 +276,7 @@ class Asks(_Row):
         """
         self._first, self._stream = self._stream, None
         if self._first is not None:
-            self._first.fall_silent()
+            self._first.ignore_input()
         self._unanswered.clear()
         self._order, self._count = "fetch", 0
         await self.start()
@@ -295,27 +295,27 @@ class Asks(_Row):
         self._count += 1
         return request
 
-    def take_head(self, status: str, *, from_node: bool) -> None:
+    def on_head(self, status: str, *, from_node: bool) -> None:
         self._greeted = False
         self._forget_first()
         if from_node and status == "410":
             self._end.finish(None)
         else:
-            super().take_head(status, from_node=from_node)
+            super().on_head(status, from_node=from_node)
 
-    def room(self) -> memoryview:
-        return self._end.room() if self._greeted else self._greeting
+    def receive_buffer(self) -> memoryview:
+        return self._end.receive_buffer() if self._greeted else self._greeting
 
-    def landed(self, size: int) -> None:
+    def bytes_received(self, size: int) -> None:
         if self._greeted:
-            self._end.landed(size)
+            self._end.bytes_received(size)
         elif self._greeting.tobytes() == GREETING and self._stream is not None:
             self._greeted = True
             self._end.greeted(self._stream.connection)
         else:
             self.fail(ProtocolError("The other side sent an HTTP answer that is not a node's."))
 
-    def _go_on(self) -> None:
+    def _send_next(self) -> None:
         if not self._end.over:
             self.send(self._next())
 
@@ -330,7 +330,7 @@ class Asks(_Row):
             super().fail(error)
 
 
-class Sends(_Row):
+class UploadPipeline(_Pipeline):
     """The pipelined requests that upload data. The server processes them in order."""
 
     _expected = frozenset({"204"})
@@ -349,13 +349,13 @@ class Sends(_Row):
         self._last = True
         self.send(request)
 
-    def room(self) -> memoryview:
+    def receive_buffer(self) -> memoryview:
         return memoryview(b"")
 
-    def landed(self, size: int) -> None:
+    def bytes_received(self, size: int) -> None:
         """Do nothing, because the responses to uploads have no body."""
 
-    def _go_on(self) -> None:
+    def _send_next(self) -> None:
         if self._last and not self._unanswered:
             self._end.finish(None)
         else:
@@ -370,44 +370,44 @@ class _Stream(MessageStream):
 
     _answers = True
 
-    def __init__(self, row: _Row) -> None:
+    def __init__(self, pipeline: _Pipeline) -> None:
         super().__init__()
         self.answering = False
         """Whether a response has begun to arrive, and is not complete yet."""
         self._last = False  # the other side takes no more requests on this stream
-        self._row = row
+        self._pipeline = pipeline
 
     @property
     def connection(self) -> Connection:
         return self._stream
 
-    def fall_silent(self) -> None:
+    def ignore_input(self) -> None:
         self.over = True
 
-    def _take_head(self, head: Head) -> None:
+    def _on_head(self, head: Head) -> None:
         self.answering = True
         self._last = head.ends_stream
-        self._row.take_head(head.status, from_node=FIELD.lower() in head.fields)
+        self._pipeline.on_head(head.status, from_node=FIELD.lower() in head.fields)
 
-    def _room(self) -> memoryview:
-        return self._row.room()
+    def _body_buffer(self) -> memoryview:
+        return self._pipeline.receive_buffer()
 
-    def _landed(self, size: int) -> None:
-        self._row.landed(size)
+    def _bytes_received(self, size: int) -> None:
+        self._pipeline.bytes_received(size)
 
-    def _take_end(self) -> None:
+    def _on_message_end(self) -> None:
         self.answering = False
         if self._last:
-            self._row.leave()
-        self._row.take_end()
+            self._pipeline.leave()
+        self._pipeline.on_message_end()
 
     def _fail(self, error: ProtocolError) -> None:
-        self._row.fail(error)
+        self._pipeline.fail(error)
 
     def writable(self) -> None:
         super().writable()
-        self._row.writable()
+        self._pipeline.writable()
 
     def disconnected(self, error: Exception | None) -> None:
         super().disconnected(error)
-        self._row.lost(self, error)
+        self._pipeline.lost(self, error)

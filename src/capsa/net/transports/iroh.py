@@ -26,7 +26,7 @@ from capsa.installation import how_to_add
 from capsa.net.base import Connection, Listener, Receiver, ReceiverFactory
 from capsa.net.tls import HANDSHAKE_SECONDS
 from capsa.net.transports.queued import QueuedConnection
-from capsa.net.transports.tcp import why_not
+from capsa.net.transports.tcp import socket_error_reason
 from capsa.net.transports.urls import Url, parse_web_address
 
 _READ_SIZE: Final = 256 * 1024
@@ -67,10 +67,10 @@ class IrohTransport:
         url, relay = parse_address(address)
         iroh = load(address)
         try:
-            port, places = find_places(url.port, await resolve(url))
+            port, places = choose_bind_addresses(url.port, await resolve(url))
         except (OSError, ValueError, OverflowError) as error:
             raise RefusedError(
-                f"Cannot listen on {url}: {why_not(error)}.", at_terminal("Choose another with --listen.")
+                f"Cannot listen on {url}: {socket_error_reason(error)}.", at_terminal("Choose another with --listen.")
             ) from error
         path = f"/{Ed25519Key(self._secret).public.hex()}"
         if url.path not in {"", path}:
@@ -104,9 +104,9 @@ class IrohTransport:
 
 async def _places_of(url: Url) -> list[str]:
     try:
-        return [format_place(host, url.port) for host in (await resolve(url)).values()]
+        return [format_socket_address(host, url.port) for host in (await resolve(url)).values()]
     except (OSError, ValueError) as error:
-        raise UnreachableError(f"Cannot connect to {url}: {why_not(error)}.") from error
+        raise UnreachableError(f"Cannot connect to {url}: {socket_error_reason(error)}.") from error
 
 
 def parse_address(address: str) -> Address:
@@ -242,9 +242,9 @@ class _Dialled(_IrohConnection):
     def __init__(self, receiver: Receiver, remote: str, connection: Any, dialler: _Dialler) -> None:
         super().__init__(receiver, remote, connection)
         self._dialler = dialler
-        self._task = asyncio.create_task(self._own())
+        self._task = asyncio.create_task(self._run_and_release())
 
-    async def _own(self) -> None:
+    async def _run_and_release(self) -> None:
         try:
             await self.run()
         finally:
@@ -328,7 +328,7 @@ async def resolve(url: Url) -> dict[int, str]:
     return hosts | {socket.AF_INET: "0.0.0.0"} if url.host == "::" else hosts
 
 
-def find_places(port: int, hosts: dict[int, str]) -> tuple[int, list[str]]:
+def choose_bind_addresses(port: int, hosts: dict[int, str]) -> tuple[int, list[str]]:
     """Return the port and the socket addresses that make an iroh endpoint listen only on the given hosts.
 
     Each address is test-bound, and `OSError` is raised on failure, because iroh would not give the reason. An address
@@ -338,12 +338,12 @@ def find_places(port: int, hosts: dict[int, str]) -> tuple[int, list[str]]:
     with ExitStack() as probes:
         for family, host in hosts.items():
             port = _try_port(probes, family, host, port)
-            places.append(format_place(host, port))
+            places.append(format_socket_address(host, port))
         for family, host in _LOOPBACK.items():
             if family not in hosts:
                 with suppress(OSError):  # there is no such family here
                     _try_port(probes, family, host, 0)
-                    places.append(format_place(host, 0))
+                    places.append(format_socket_address(host, 0))
     return port, places
 
 
@@ -355,7 +355,7 @@ def _try_port(probes: ExitStack, family: int, host: str, port: int) -> int:
     return int(probe.getsockname()[1])
 
 
-def format_place(host: str, port: int) -> str:
+def format_socket_address(host: str, port: int) -> str:
     return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
 
 
@@ -367,11 +367,11 @@ def load(address: str) -> Any:
         import iroh  # here, so that only those wait for it who use it
     except ImportError:
         raise UsageError(f"{address} needs a package that is not installed.", how_to_add("iroh")) from None
-    speed_up(iroh.iroh_ffi)
+    patch_buffer_copy(iroh.iroh_ffi)
     return iroh
 
 
-def speed_up(binding: Any) -> bool:
+def patch_buffer_copy(binding: Any) -> bool:
     """Patch iroh's Python binding to copy outgoing data with `memmove`, which is 25 times faster than its own loop.
 
     Returns False, and changes nothing, if the binding's buffers do not have the expected layout.

@@ -17,7 +17,7 @@ from msgspec import Struct
 
 from capsa.errors import ProtocolError, UnreachableError
 from capsa.net.base import Connection, Receiver
-from capsa.net.transports.tcp import connect_to, why_not
+from capsa.net.transports.tcp import connect_to, socket_error_reason
 from capsa.net.transports.urls import Url
 
 _KINDS: Final = {"http": "http", "ws": "http", "grpc": "http", "https": "https", "wss": "https", "grpcs": "https"}
@@ -52,7 +52,9 @@ def proxy_for(url: Url) -> Proxy | None:
     if not text or _is_loopback(url.host):
         return None
     exempt = proxies.get("no", "").lower().replace(",", " ").split()
-    if any(_names(entry, url) for entry in exempt) or proxy_bypass(url.authority):  # which knows macOS's settings, too
+    if any(_matches_no_proxy(entry, url) for entry in exempt) or proxy_bypass(
+        url.authority
+    ):  # which knows macOS's settings, too
         return None
     variable = f"{kind.upper()}_PROXY"
     try:
@@ -98,10 +100,11 @@ async def open_tunnel(url: Url, proxy: Proxy) -> socket.socket:
         tunnel = await _connect(proxy)
     except (OSError, ValueError) as error:  # names that cannot be encoded raise ValueError
         raise UnreachableError(
-            f"Cannot connect to {url}: {proxy} does not answer ({why_not(error)}).", f"Check {proxy.variable}."
+            f"Cannot connect to {url}: {proxy} does not answer ({socket_error_reason(error)}).",
+            f"Check {proxy.variable}.",
         ) from error
     try:
-        status = await _ask(tunnel, url.authority, proxy.login)
+        status = await _request_tunnel(tunnel, url.authority, proxy.login)
     except (OSError, ProtocolError):
         status = ""
     except BaseException:
@@ -134,7 +137,7 @@ async def _connect(proxy: Proxy) -> socket.socket:
     raise failure
 
 
-async def _ask(tunnel: socket.socket, authority: str, login: str) -> str:
+async def _request_tunnel(tunnel: socket.socket, authority: str, login: str) -> str:
     """Send a CONNECT request to a proxy, and return the status code of its response."""
     from capsa.net.transports.http1 import HEAD_END, HEAD_SIZE_MAX, parse_head  # here, as above
 
@@ -172,7 +175,7 @@ def _explain(status: str, proxy: Proxy) -> tuple[str, str]:
     )
 
 
-def _names(entry: str, url: Url) -> bool:
+def _matches_no_proxy(entry: str, url: Url) -> bool:
     """Whether a lower-case entry of `NO_PROXY` matches an address. No DNS lookup is made."""
     if entry.startswith("[") or entry.count(":") == 1:
         entry = entry.removesuffix(f":{url.port}")

@@ -36,7 +36,7 @@ _UNSENT_FAST: Final = 2 * 1024 * 1024
 """The limit on unsent bytes in the kernel while writes are large. asyncio copies what the kernel does not accept."""
 _SLOW_SECONDS: Final = 0.25
 """A connection counts as slow if `_UNSENT_MAX` bytes would take longer than this at the last write's rate."""
-_WHERE_KNOWN: Final = (
+_OPTIONAL_TCP_OPTIONS: Final = (
     ("TCP_KEEPIDLE", 30),
     ("TCP_KEEPINTVL", 10),
     ("TCP_KEEPCNT", 6),
@@ -74,7 +74,7 @@ def _prepare(transport: asyncio.Transport) -> None:
     connection = transport.get_extra_info("socket")
     connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
     connection.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
-    set_tcp_options(connection, _WHERE_KNOWN)
+    set_tcp_options(connection, _OPTIONAL_TCP_OPTIONS)
 
 
 class TcpConnection(StreamConnection):
@@ -147,7 +147,7 @@ async def listen_at(
         server = await serve_tcp(factory, url.host, url.port, backlog=_BACKLOG)
     except (OSError, ValueError, OverflowError) as error:
         raise RefusedError(
-            f"Cannot listen on {url}: {why_not(error)}.", at_terminal("Choose another with --listen.")
+            f"Cannot listen on {url}: {socket_error_reason(error)}.", at_terminal("Choose another with --listen.")
         ) from error
     return StreamListener(describe(server.sockets[0].getsockname()) + url.path, lambda: stop_serving(server))
 
@@ -180,7 +180,7 @@ async def connect_to(
         else:  # uvloop, which tries a name's addresses one after the other
             await connect(url.host, url.port)
     except (OSError, ValueError) as error:  # names that cannot be encoded raise ValueError
-        reason, hint = explain(error) if isinstance(error, ssl.SSLError) else (why_not(error), "")
+        reason, hint = explain(error) if isinstance(error, ssl.SSLError) else (socket_error_reason(error), "")
         if isinstance(error, OSError) and error.errno == errno.EHOSTUNREACH:
             hint = local_network_hint()
         raise UnreachableError(f"Cannot connect to {url}: {reason}.", hint) from error
@@ -210,7 +210,7 @@ def has_host(address: str) -> bool:
     return True
 
 
-def why_not(error: BaseException) -> str:
+def socket_error_reason(error: BaseException) -> str:
     """Return a short reason for a socket error, without the address that asyncio adds to its messages."""
     if isinstance(error, socket.gaierror):
         return error.strerror or str(error)

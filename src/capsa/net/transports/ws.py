@@ -141,7 +141,7 @@ class _WebSocket:
         if not self._open:
             self._stream.close()
         elif not self._clogged:
-            self._say_goodbye()
+            self._send_close_frame()
 
     def abort(self) -> None:
         self._ended = True
@@ -175,7 +175,7 @@ class _WebSocket:
         if size == _READ_SIZES[0]:
             self._buffer = memoryview(bytearray(_READ_SIZES[1]))
         self._take_messages()
-        self._answer()
+        self._send_control_frames()
         self._deliver()
 
     def writable(self) -> None:
@@ -187,7 +187,7 @@ class _WebSocket:
         if self._clogged:
             return
         if self._closing:
-            self._say_goodbye()
+            self._send_close_frame()
         elif self._waiting and not self._ended:
             self._waiting = False
             self._receiver.writable()
@@ -223,7 +223,7 @@ class _WebSocket:
             self._left = self._left[MESSAGE_SIZE_MAX:]
             self._write(b"".join(self._protocol.data_to_send()))
 
-    def _answer(self) -> None:
+    def _send_control_frames(self) -> None:
         """Send the control frames that the library has queued, such as pongs.
 
         Under backpressure, keep only the latest.
@@ -239,14 +239,14 @@ class _WebSocket:
         self._buffer = memoryview(bytearray(_READ_SIZES[0]))
         if not self._clogged and not self._ended:
             self._protocol.send_ping(b"")
-            self._answer()
+            self._send_control_frames()
 
-    def _say_goodbye(self) -> None:
+    def _send_close_frame(self) -> None:
         self._closing = False
         self._in_order = True
         if not self._protocol.close_expected():
             self._protocol.send_close(1000)
-            self._answer()
+            self._send_control_frames()
         self._stream.close()
 
     # --- in --------------------------------------------------------------------------------------

@@ -35,7 +35,7 @@ from capsa.node.context import Component, NodeContext
 from capsa.node.members.node_lists import name_silent
 from capsa.node.peer_stack import PeerStack
 from capsa.node.state.copies import OpenQuestion
-from capsa.stores.base import BlockStore, first_of
+from capsa.stores.base import BlockStore, take_up_to_size
 
 _AT_ONCE = 2
 _GATHERED_AT_ONCE = 8
@@ -170,7 +170,7 @@ class Fetcher(Component):
                     asked[node].append(block)
         async with asyncio.TaskGroup() as group:
             gave = [group.create_task(self._get_several(node, some)) for node, some in asked.items()]
-        return first_of(chain(here.items(), *(task.result() for task in gave)), PAYLOAD_SIZE_MAX)
+        return take_up_to_size(chain(here.items(), *(task.result() for task in gave)), PAYLOAD_SIZE_MAX)
 
     async def gather(self, blocks: Sequence[BlockId]) -> tuple[list[BlockId], bool]:
         """Download and cache the given small blocks, unless they are already stored locally.

@@ -9,7 +9,7 @@ from capsa.core.ids import NodeId
 from capsa.core.members.features import DIAL_BACK
 from capsa.core.messages import DialBack, DialledBack
 from capsa.errors import CapsaError
-from capsa.net.dial_back import addresses_back, is_outside, is_telling
+from capsa.net.dial_back import dial_back_addresses, is_public_address, reveals_peer_host
 from capsa.net.pool import Pool
 from capsa.net.rpc import Answer
 from capsa.net.session import Session
@@ -70,7 +70,7 @@ class Reachability(Component):
     async def _ask(self) -> str:
         """Ask peers to dial back; return "yes" or "no" for reachability, or an empty string if inconclusive."""
         able = [session for session in self._pool.sessions.values() if _can_tell(session)]
-        outside = [session for session in able if is_outside(session.remote)]
+        outside = [session for session in able if is_public_address(session.remote)]
         found = ""
         for session in sorted(outside or able, key=lambda each: each.peer.node)[:ASKED_MAX]:
             try:
@@ -86,7 +86,7 @@ class Reachability(Component):
     async def answer(self, session: Session, message: DialBack, payload: memoryview) -> Answer:
         """Dial a peer back at the host that it connected from; reply whether that worked, or None if inconclusive."""
         node = session.peer.node
-        addresses = () if session.dialled else addresses_back(session.remote, self._members.addresses(node))
+        addresses = () if session.dialled else dial_back_addresses(session.remote, self._members.addresses(node))
         if not addresses or node in self._askers or len(self._askers) >= _AT_ONCE_MAX:
             return DialledBack(None), ()
         self._askers.add(node)
@@ -96,7 +96,7 @@ class Reachability(Component):
             self._askers.discard(node)
         if any(answers):
             return DialledBack(True), ()
-        return DialledBack(False if any(map(is_telling, addresses)) else None), ()
+        return DialledBack(False if any(map(reveals_peer_host, addresses)) else None), ()
 
     async def _answers(self, address: str, node: NodeId) -> bool:
         try:
@@ -108,4 +108,4 @@ class Reachability(Component):
 
 
 def _can_tell(session: Session) -> bool:
-    return supports(session, DIAL_BACK) and session.dialled and is_telling(session.remote)
+    return supports(session, DIAL_BACK) and session.dialled and reveals_peer_host(session.remote)

@@ -14,7 +14,7 @@ from typing import Concatenate, ParamSpec, Protocol, TypeVar
 import apsw
 
 from capsa.errors import DiskError, NoSpaceError
-from capsa.stores.pins import Pins
+from capsa.stores.pins import PinnedFiles
 from capsa.stores.reserve import Reserve
 
 P = ParamSpec("P")
@@ -24,7 +24,7 @@ R = TypeVar("R")
 class Database:
     """A SQLite connection with helpers for queries and transactions, which raise capsa's own errors."""
 
-    def __init__(self, connection: apsw.Connection, pins: Pins | None = None) -> None:
+    def __init__(self, connection: apsw.Connection, pins: PinnedFiles | None = None) -> None:
         """Wrap a connection. `pins` lets each commit check that the database's files were not deleted or replaced."""
         self._pins = pins
         self._connection = connection
@@ -89,7 +89,7 @@ class Database:
         if self._reserve is None:
             return self._once(work)
         # SQLite cannot always distinguish a full disk from a failing one, so free some space beforehand.
-        self._reserve.ease()
+        self._reserve.release_held_if_low()
         return self._reserve.retrying(self._once, work)
 
     def after_commit(self, action: Callable[[], None]) -> None:

@@ -26,7 +26,7 @@ from capsa.node.state.old_heads import OldHeads
 from capsa.node.state.proofs import RecentProofs
 from capsa.node.state.target_parts import TARGET_PARTS, TargetParts
 from capsa.stores.disk import Disk, closed_on_failure
-from capsa.stores.pins import Pins
+from capsa.stores.pins import PinnedFiles
 
 STATE_NAME = "state.db"
 VERSION = 5
@@ -63,7 +63,7 @@ class Seen(Struct, frozen=True):
 class State:
     """Gives access to all tables of `state.db`, as its only writer. Raises `HomeError` if a newer capsa wrote it."""
 
-    def __init__(self, connection: apsw.Connection, pins: Pins | None = None) -> None:
+    def __init__(self, connection: apsw.Connection, pins: PinnedFiles | None = None) -> None:
         self.database = Database(connection, pins)
         self.copies = CopyRecords(self.database)
         self.claims = ClaimRecords(self.database, self.copies)
@@ -105,7 +105,7 @@ class State:
             with closed_on_failure(disk.database(STATE_NAME, durable=True)) as connection:
                 if is_used and not connection.pragma("user_version"):
                     raise lost
-                pins = Pins(disk)
+                pins = PinnedFiles(disk)
                 state = cls(connection, pins)
                 pins.pin_database(STATE_NAME)
                 return state

@@ -24,7 +24,7 @@ from capsa.node.targets.progress import Progress
 from capsa.node.targets.recovery import TargetRecovery
 from capsa.stores.bucket.network_state import read_network_state
 from capsa.stores.bucket.requests import Requests
-from capsa.stores.targets.contents import Borrowed, Places
+from capsa.stores.targets.contents import BorrowedDisk, Places
 from capsa.stores.targets.other_store import open_other_store
 from capsa.stores.targets.store import TargetStore
 
@@ -54,7 +54,7 @@ class OtherStoreRecovery(Component):
                 at_terminal("Free some space, or choose another disk with --home, and repeat the command."),
             ) from None
 
-    async def _recover(self, address: TargetAddress, borrowed: Borrowed, progress: Progress) -> None:
+    async def _recover(self, address: TargetAddress, borrowed: BorrowedDisk, progress: Progress) -> None:
         owner, old_heads = self._config.owner, list[tuple[int, bytes]]()
         bucket = None if address.kind.is_path else self._places.open(address)
         if bucket is not None:
@@ -90,7 +90,7 @@ class OtherStoreRecovery(Component):
         await self._members.absorb(Sync(heads=tuple(head.signed for head in heads)))
         progress.as_of = max(head.created for head in heads)
 
-    def _read_state(self, borrowed: Borrowed) -> tuple[NetworkState, list[tuple[int, bytes]]]:
+    def _read_state(self, borrowed: BorrowedDisk) -> tuple[NetworkState, list[tuple[int, bytes]]]:
         """Return what a data directory knew, and the owner's old heads with the times of their arrival."""
         try:
             with closing(State.open(borrowed.disk)) as state:

@@ -11,7 +11,7 @@ from typing import Final
 
 from capsa.errors import CapsaError
 from capsa.runtime import Lane
-from capsa.stores.bucket.base import fresh
+from capsa.stores.bucket.base import copy_error
 from capsa.stores.bucket.context import BucketContext
 
 _FACT: Final = "marker was missing"
@@ -53,7 +53,7 @@ class LossAlarm:
 
     def report(self, failure: CapsaError | None) -> None:
         """Wake the waiting callers with the outcome of a listing."""
-        self.failure = failure and fresh(failure)
+        self.failure = failure and copy_error(failure)
         self._checked.set()
         self._checked.clear()
 
@@ -61,7 +61,7 @@ class LossAlarm:
         """Wait until the alarm is cleared, or raise the error of the listing that failed to clear it."""
         while self.triggered.is_set():
             if self.failure is not None:
-                raise fresh(self.failure)
+                raise copy_error(self.failure)
             await self._checked.wait()
 
     async def _save(self, value: bytes) -> None:

@@ -41,12 +41,12 @@ class UnreadableError(BucketRefusedError):
         super().__init__(message, hint)
 
 
-def silence() -> BucketError:
+def timeout_error() -> BucketError:
     """Return the error for a request to a bucket that has timed out."""
     return BucketError("The bucket does not answer in time.", WAIT_HINT)
 
 
-def fresh(error: CapsaError) -> CapsaError:
+def copy_error(error: CapsaError) -> CapsaError:
     """Return a copy of an error without its traceback, which keeps blocks in memory and grows with each `raise`."""
     return type(error)(error.message, error.advice)
 

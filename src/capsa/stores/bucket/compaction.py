@@ -20,9 +20,9 @@ from capsa.stores.bucket.lease import Lease
 from capsa.stores.bucket.table import StoredObject
 from capsa.stores.bucket.upkeep import Upkeep
 from capsa.stores.bucket.uploader import Uploader
-from capsa.stores.tables.queries import SegmentLoad
+from capsa.stores.tables.queries import SegmentUsage
 
-_AGAIN_SECONDS: Final = 1800.0
+_RETRY_SECONDS: Final = 1800.0
 """The delay before compaction tries an object again that it could not compact."""
 
 
@@ -64,12 +64,12 @@ class ObjectCompaction:
                 loads, merging = await context.run(Lane.CARE, self._choose, {*self._passed_over})
                 if not loads:
                     break
-                self._passed_over |= dict.fromkeys((load.number for load in loads), now + _AGAIN_SECONDS)
-                emptied = [one for load in loads if (one := await self._empty(load, merging=merging))]
+                self._passed_over |= dict.fromkeys((load.number for load in loads), now + _RETRY_SECONDS)
+                emptied = [one for load in loads if (one := await self._copy_live_records(load, merging=merging))]
                 freed = await self._delete(emptied) if emptied else 0
         return max(0, freed)
 
-    def _choose(self, passed_over: set[int]) -> tuple[list[SegmentLoad], bool]:
+    def _choose(self, passed_over: set[int]) -> tuple[list[SegmentUsage], bool]:
         loads = self._segments.readers[Lane.CARE].index.loads()
         passed_over |= self._context.disk.spooled
         passed_over |= self._table.partial_objects()  # their unknown records would count as dead space
@@ -79,7 +79,7 @@ class ObjectCompaction:
             old=self.old,
         )
 
-    async def _empty(self, load: SegmentLoad, *, merging: bool) -> tuple[StoredObject, int] | None:
+    async def _copy_live_records(self, load: SegmentUsage, *, merging: bool) -> tuple[StoredObject, int] | None:
         """Copy an object's live records to the spool, and return the object and the bytes that deleting it will free.
 
         Returns None if the copy is not worthwhile, exceeds the budget, or fails.
@@ -102,7 +102,7 @@ class ObjectCompaction:
             if len(data) < stop - start:
                 self._inspection.suspects[stored.number] = None
                 return None
-        _, carried = await self._upkeep.carry(contents, [*blocks, *contents.others], data, start)
+        _, carried = await self._upkeep.relocate(contents, [*blocks, *contents.others], data, start)
         return stored, stored.name.size - carried
 
     async def _delete(self, emptied: Sequence[tuple[StoredObject, int]]) -> int:
@@ -114,7 +114,9 @@ class ObjectCompaction:
             with suppress(BucketError, NoSpaceError):
                 await self._uploader.flush(self._context.disk.spooled)
         await self._lease.renew()
-        unneeded, sought = await self._context.run(Lane.DISK, self._sort, [stored.number for stored, _ in emptied])
+        unneeded, sought = await self._context.run(
+            Lane.DISK, self._classify_objects, [stored.number for stored, _ in emptied]
+        )
         await self._requests.wait_until_listed(OBJECTS)  # a new computer must find the records that were carried
         freed = 0
         for stored, gain in emptied:
@@ -125,7 +127,7 @@ class ObjectCompaction:
                 freed += gain
                 # The freed space may let this process write its marker, but also lets another process write claims.
                 if self._lease.refusal:
-                    self._lease.hurry()
+                    self._lease.relist_on_next_renewal()
                     await self._lease.renew()
             elif stored.number in sought - self._searched and await self._upkeep.spend(stored.name.size, 1):
                 async with self._inspection.noting_failure(stored.number, 0, stored.name.size):
@@ -134,7 +136,7 @@ class ObjectCompaction:
         self._uploader.wake(retry=freed > 0)
         return freed
 
-    def _sort(self, numbers: Sequence[int]) -> tuple[set[int], set[int]]:
+    def _classify_objects(self, numbers: Sequence[int]) -> tuple[set[int], set[int]]:
         """Return the objects that can be deleted, and those that may have the last copy of something damaged."""
         index, unneeded, sought = self._segments.index, set[int](), set[int]()
         self._segments.carrier.persist()

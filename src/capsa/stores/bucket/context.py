@@ -19,8 +19,8 @@ from capsa.stores.guard import FileGuard
 from capsa.stores.index import Index
 from capsa.stores.log import SegmentLog
 from capsa.stores.reader import SegmentReader
-from capsa.stores.recovery.startup import is_full, reading
-from capsa.stores.relocation import Carrier
+from capsa.stores.recovery.startup import is_disk_full, translating_store_errors
+from capsa.stores.relocation import RecordMover
 
 P = ParamSpec("P")
 R = TypeVar("R")
@@ -50,11 +50,11 @@ class BucketContext(Struct, frozen=True):
 
     async def run(self, lane: Lane, fn: Callable[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
         """Run a blocking function on a worker thread, and convert disk and database errors to `CapsaError`."""
-        with reading():
+        with translating_store_errors():
             try:
                 return await self.workers.run(lane, fn, *args, **kwargs)
             except Exception as error:
-                if is_full(error):
+                if is_disk_full(error):
                     raise NoSpaceError("The disk is full.", "Free some space on it.") from error
                 raise
 
@@ -78,10 +78,10 @@ class OpenSegments(Struct, frozen=True):
     log: SegmentLog
     index: Index
     guard: FileGuard
-    carrier: Carrier
+    carrier: RecordMover
     readers: Mapping[Lane, SegmentReader]
 
-    async def let_go(self, context: BucketContext, number: int) -> None:
+    async def close_segment(self, context: BucketContext, number: int) -> None:
         """Close a segment's file on all lanes."""
         for lane, reader in tuple(self.readers.items()):
-            await context.run(lane, reader.let_go, number)
+            await context.run(lane, reader.close_segment, number)

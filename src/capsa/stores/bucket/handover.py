@@ -12,9 +12,9 @@ from capsa.core.ids import BlockId, ClaimId, NetworkId, NodeId, OwnerId
 from capsa.core.signatures import decode_signed
 from capsa.core.store.segments import SEGMENT_HEADER_SIZE, RecordKind, decode_segment_header
 from capsa.errors import FormatError, IntegrityError
-from capsa.stores.commit import Committer, KeepSigned, PutBlocks, Request
+from capsa.stores.commit import Committer, PutBlocks, Request, StoreSigned
 from capsa.stores.disk import Disk, DiskFile, file_status
-from capsa.stores.index import value_of
+from capsa.stores.index import decode_payload
 from capsa.stores.log import segment_name, segment_numbers
 from capsa.stores.reader import SegmentReader
 from capsa.stores.recovery.startup import open_index, remove_index
@@ -26,7 +26,7 @@ _RECOVERED_SIZE_MAX: Final = 1024**3
 _BATCH_SIZE: Final = 8 * 1024 * 1024
 
 
-def keeps_files(disk: Disk, owner: OwnerId, node: NodeId) -> bool:
+def disk_store_has_files(disk: Disk, owner: OwnerId, node: NodeId) -> bool:
     """Whether the local disk store contains more than `capsa recover` leaves there.
 
     Recovery leaves only the claims and the catalog pages of the owner's computers.
@@ -44,7 +44,7 @@ def keeps_files(disk: Disk, owner: OwnerId, node: NodeId) -> bool:
     return False
 
 
-def hand_over(disk: Disk, committer: Committer) -> None:
+def migrate_disk_store(disk: Disk, committer: Committer) -> None:
     """Copy the disk store's blocks, claims and releases to another store, and delete each segment file afterwards.
 
     Calling this again continues an interrupted move.
@@ -67,5 +67,5 @@ def _requests(file: DiskFile) -> Iterator[Request]:
             yield PutBlocks(ClaimId(found.header.claim), [(BlockId(found.header.id), found.payload)])
         elif found.intact:
             with suppress(IntegrityError):
-                if isinstance(value := value_of(found.header, found.payload), ClaimPart | ReleaseNote):
-                    yield KeepSigned(value)
+                if isinstance(value := decode_payload(found.header, found.payload), ClaimPart | ReleaseNote):
+                    yield StoreSigned(value)

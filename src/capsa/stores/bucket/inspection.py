@@ -16,14 +16,14 @@ from capsa.core.store.segments import RecordKind
 from capsa.errors import CapsaError, IntegrityError
 from capsa.runtime import Lane, in_parallel, loop_time
 from capsa.stores.base import Scrubbed
-from capsa.stores.bucket.base import BucketError, ObjectInfo, UnreadableError, fresh
+from capsa.stores.bucket.base import BucketError, ObjectInfo, UnreadableError, copy_error
 from capsa.stores.bucket.context import BucketContext, OpenSegments
 from capsa.stores.bucket.lease import Lease
 from capsa.stores.bucket.listing import find_records, sector_cuts
 from capsa.stores.bucket.requests import AT_ONCE, Salvaged
 from capsa.stores.bucket.table import StoredObject
-from capsa.stores.bucket.upkeep import Contents, Upkeep
-from capsa.stores.index import Applied, SegmentState, value_of
+from capsa.stores.bucket.upkeep import LiveRecords, Upkeep
+from capsa.stores.index import DecodedRecord, SegmentState, decode_payload
 from capsa.stores.tables.queries import Place
 
 _UNREADABLE_SECONDS: Final = 2 * 86400.0
@@ -91,7 +91,7 @@ class Inspection:
         """Discard the recorded read failures. Call this when the whole bucket is down, so no object is at fault."""
         self._failed.clear()
 
-    async def vouch(self, numbers: Iterable[int]) -> None:
+    async def verify_unchanged(self, numbers: Iterable[int]) -> None:
         """Verify that objects are unchanged before a receipt relies on them, and quarantine any damaged blocks."""
         objects = await self._context.run(Lane.READ, lambda: [*filter(None, map(self._table.find, sorted(numbers)))])
         if len(objects) > _LISTING_PRICE:  # those of a large put are neighbours
@@ -125,7 +125,7 @@ class Inspection:
             if stored is None or not await self._still_fails(stored, read):
                 self._failed.pop(number, None)
             elif loop_time() >= read.since + self.patience_s:
-                await self._lose(stored, "cannot be read")
+                await self._mark_lost(stored, "cannot be read")
                 self._failed.pop(number, None)
 
     async def check_failed(self) -> None:
@@ -144,7 +144,7 @@ class Inspection:
             await self.check(stored)
         except BucketError as error:
             await self._lease.renew(marking=False)
-            read.error = fresh(error)
+            read.error = copy_error(error)
             return True
         return False
 
@@ -215,29 +215,29 @@ class Inspection:
             )
             if (found := await self._requests.salvage(str(stored.name), cuts)) is None:
                 await self._lease.renew(marking=False)
-                return await self._lose(stored, "was deleted")
+                return await self._mark_lost(stored, "was deleted")
             if lacks_records or await context.run(Lane.CARE, self._table.is_partial, stored.number):
-                await self._take_further_records(stored, records, found)
-            await context.run(Lane.DISK, self._take_back, stored, memoryview(found.data))
+                await self._add_missing_records(stored, records, found)
+            await context.run(Lane.DISK, self._reinstate_intact_blocks, stored, memoryview(found.data))
             contents = await self._upkeep.contents(stored)
             damaged = await context.run(Lane.CARE, _find_damage, contents, memoryview(found.data))
             lost = list[BlockId]()
             if must_move is not None:
                 moving = [one for one in contents.blocks if must_move(one) and one not in (damaged or ())]
-                await self._upkeep.carry(contents, moving, found.data, 0)
+                await self._upkeep.relocate(contents, moving, found.data, 0)
                 damaged = damaged or []
             if damaged is not None:
                 _log.warning("object %s in the bucket was changed: %d blocks are damaged", stored.name, len(damaged))
                 # Carrying drops the claim parts that keep nothing. A reader needs these, since a state may list them.
                 others = [one for one in contents.others if not (self._is_read_only and one.matches(one.payload))]
-                lost, _ = await self._upkeep.carry(contents, [*damaged, *others], found.data, 0)
+                lost, _ = await self._upkeep.relocate(contents, [*damaged, *others], found.data, 0)
                 context.damaged_objects.add(str(stored.name))
                 self._segments.guard.taken_out.append(stored.number)
             if (stamp := found.info.stamp) != stored.stamp:
                 await context.run(Lane.DISK, self._table.set_stamps, {stored.number: stamp})
             return lost
 
-    async def _take_further_records(self, stored: StoredObject, known: Sequence[Record], found: Salvaged) -> None:
+    async def _add_missing_records(self, stored: StoredObject, known: Sequence[Record], found: Salvaged) -> None:
         context = self._context
         records, wrong = await context.run(Lane.CARE, find_records, stored.name, found.data)
         intact, offsets = [one for one in records if one.offset not in wrong], {one.offset for one in known}
@@ -259,11 +259,11 @@ class Inspection:
 
         Records that discard blocks or move them to the bin are ignored, as in any segment that is found out of order.
         """
-        applied = list[Applied]()
+        applied = list[DecodedRecord]()
         for one in records:
             if one.header.kind not in (RecordKind.DISCARD, RecordKind.BIN):
                 with suppress(IntegrityError):
-                    applied.append((one.header, stored.place(one), value_of(one.header, one.payload)))
+                    applied.append((one.header, stored.place(one), decode_payload(one.header, one.payload)))
         segment = SegmentState(stored.number, stored.secret, stored.name.segment_size, sealed=True)
         self._segments.index.commit(applied, [segment])
 
@@ -276,7 +276,7 @@ class Inspection:
         blocks = {BlockId(one.header.id): one for one in self._table.records(stored.number) if one.is_block}
         return [blocks[block] for block in self._segments.index.damaged_among([*blocks])]
 
-    def _take_back(self, stored: StoredObject, data: memoryview) -> None:
+    def _reinstate_intact_blocks(self, stored: StoredObject, data: memoryview) -> None:
         self._reinstate(stored, [one for one in self._damaged_in(stored) if one.matches(data[one.start : one.stop])])
 
     def _reinstate(self, stored: StoredObject, intact: Sequence[Record]) -> None:
@@ -311,10 +311,10 @@ class Inspection:
                         return found[0]
         return None
 
-    async def _lose(self, stored: StoredObject, reason: str) -> list[BlockId]:
+    async def _mark_lost(self, stored: StoredObject, reason: str) -> list[BlockId]:
         contents = await self._upkeep.contents(stored)
         self._context.damaged_objects.add(str(stored.name))
-        lost, _ = await self._upkeep.carry(contents, [*contents.blocks, *contents.others], b"", 0)
+        lost, _ = await self._upkeep.relocate(contents, [*contents.blocks, *contents.others], b"", 0)
         await self._upkeep.forget(stored.number)
         if lost:
             _log.warning("object %s in the bucket %s: %d blocks count as damaged", stored.name, reason, len(lost))
@@ -323,7 +323,7 @@ class Inspection:
         return lost
 
 
-def _find_damage(contents: Contents, data: memoryview) -> list[Record] | None:
+def _find_damage(contents: LiveRecords, data: memoryview) -> list[Record] | None:
     """Return the live blocks that are damaged in an object's downloaded bytes; None if nothing is damaged.
 
     The list is empty if only the object's summary, or a record in the object table, is damaged.

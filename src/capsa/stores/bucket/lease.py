@@ -19,7 +19,7 @@ from capsa.core.ids import ID_SIZE, format_id
 from capsa.errors import CapsaError, NoSpaceError, RefusedError
 from capsa.runtime import Lane, loop_time
 from capsa.stores.bucket.alarm import LossAlarm
-from capsa.stores.bucket.base import BucketError, BucketRefusedError, ObjectInfo, fresh, silence
+from capsa.stores.bucket.base import BucketError, BucketRefusedError, ObjectInfo, copy_error, timeout_error
 from capsa.stores.bucket.context import BucketContext
 from capsa.stores.bucket.lag import LAG_SECONDS_MAX
 
@@ -70,7 +70,7 @@ class Lease:
         self._is_unmarked = False
         """Whether the last listing found no marker at all."""
         self._waiting: list[asyncio.Timeout] = []
-        self._turn = asyncio.Lock()
+        self._renewal_lock = asyncio.Lock()
         self._stopped: CapsaError | None = None
         self.alarm = LossAlarm(context)
         self.ignores_markers = False
@@ -116,7 +116,7 @@ class Lease:
     def check(self) -> None:
         """Raise the bucket's last error if it is known to be down, so that callers need not wait for a timeout."""
         if self.outage is not None:
-            raise fresh(self.outage)
+            raise copy_error(self.outage)
 
     @asynccontextmanager
     async def while_up(self) -> AsyncIterator[None]:
@@ -130,7 +130,7 @@ class Lease:
                 finally:
                     self._waiting.remove(waiting)
         except TimeoutError:
-            raise fresh(self.outage or silence()) from None
+            raise copy_error(self.outage or timeout_error()) from None
 
     async def renew_briefly(self, *, marking: bool) -> None:
         """Try for a few seconds to renew the lease, and record a failure or a timeout in `outage` without raising."""
@@ -139,7 +139,7 @@ class Lease:
                 with suppress(BucketError):
                     await self.renew(marking=marking)
         except TimeoutError:
-            self._begin_outage(silence())
+            self._begin_outage(timeout_error())
 
     async def hold(self) -> None:
         """Acquire or renew the lease before a write, and raise if this process may not write."""
@@ -147,7 +147,7 @@ class Lease:
         self._busy_at = loop_time()
         await self.renew(unless_fresh=self._watched is not None and self.refusal is None)
         if self.refusal is not None:
-            raise fresh(self.refusal)
+            raise copy_error(self.refusal)
 
     async def renew(self, *, marking: bool = True, unless_fresh: bool = False) -> None:
         """Check that this process's marker is in the bucket, and write the marker if it is not.
@@ -156,13 +156,13 @@ class Lease:
         nothing is done shortly after another renewal. Raises `BucketError` in an outage. Once another process has taken
         the prefix, every call raises `RefusedError`.
         """
-        async with self._turn:
+        async with self._renewal_lock:
             if self._stopped is not None:
-                raise fresh(self._stopped)
+                raise copy_error(self._stopped)
             if unless_fresh and self._is_fresh:
                 return
             silent_s = _SILENT_SECONDS + (2 * LAG_SECONDS_MAX if self._requests.may_lag else 0)  # a put and a deletion
-            patience = asyncio.get_running_loop().call_later(silent_s, self._begin_outage, silence())
+            patience = asyncio.get_running_loop().call_later(silent_s, self._begin_outage, timeout_error())
             try:
                 if self.ignores_markers and self._requests.may_lag:
                     await self._requests.page(WRITERS)  # a cloud drive lists a whole folder for each page
@@ -174,19 +174,19 @@ class Lease:
                 self._begin_outage(error)
                 raise
             except RefusedError as error:
-                self._stopped, self.since, self._renewed_at = fresh(error), math.inf, -math.inf
+                self._stopped, self.since, self._renewed_at = copy_error(error), math.inf, -math.inf
                 raise
             finally:
                 patience.cancel()
             self.outage, self._renewed_at = None, loop_time()
 
     def _begin_outage(self, error: BucketError) -> None:
-        self.outage, self._renewed_at = fresh(error), -math.inf
+        self.outage, self._renewed_at = copy_error(error), -math.inf
         for waiting in self._waiting:
             if not waiting.expired():
                 waiting.reschedule(loop_time())
 
-    def hurry(self) -> None:
+    def relist_on_next_renewal(self) -> None:
         """Let the next renewal try again to write a marker that was refused."""
         self._list_at = -math.inf
 
@@ -202,19 +202,19 @@ class Lease:
         if self._own is None:
             last = ruling(writers)
             if last is not None and not await self._context.is_ours(last.node):
-                raise _taken(last.node)
+                raise _prefix_taken_error(last.node)
             self._own = Writer(last.epoch + 1 if last else 1, self._context.node, self._process)
             self._former = set(writers)
         own = self._own
-        await self._yield(own, writers)
+        await self._check_rival_writers(own, writers)
         if own not in writers:
             try:
                 await self._requests.publish(str(own), [_MARKER])
             except (BucketError, NoSpaceError) as error:
-                self._watch(ruling(writers), fresh(error))
+                self._watch(ruling(writers), copy_error(error))
                 return
             self._watched, self.since = None, math.inf
-            await self._yield(own, writers := await self._list())
+            await self._check_rival_writers(own, writers := await self._list())
         self._watch(own, None)
         with suppress(BucketError):  # a key that may not delete can still store
             for other in sorted(writers - {own}):
@@ -239,13 +239,13 @@ class Lease:
         else:
             self._list_at = now + _REFUSED_SECONDS if isinstance(refusal, NoSpaceError | BucketRefusedError) else now
 
-    async def _yield(self, own: Writer, writers: Set[Writer]) -> None:
+    async def _check_rival_writers(self, own: Writer, writers: Set[Writer]) -> None:
         for other in sorted(writers - self._former - {own}):
             if self._requests.may_lag and other not in self._deleted and await self._context.is_ours(other.node):
                 continue  # this may be the marker of our earlier process, which the service has listed late
             if must_yield(own, other) and await self._requests.look_up(str(other)):  # a listing may be out of date
                 if other.node != own.node:
-                    raise _taken(other.node)
+                    raise _prefix_taken_error(other.node)
                 raise RefusedError(
                     "A copy of this data directory already writes to the same location.",
                     "Stop that node, or delete this copy.",
@@ -276,7 +276,7 @@ class Lease:
                     return
                 stranger = name.node
         if stranger:
-            raise _taken(stranger)
+            raise _prefix_taken_error(stranger)
         # The empty listing of a bucket that may lag proves nothing. The alarm has each object looked up instead.
         if not self._requests.may_lag and await self._context.run(Lane.READ, self._context.table.highest) > 0:
             raise BucketRefusedError(
@@ -291,7 +291,7 @@ class Lease:
         await self._check_unused()
 
 
-def _taken(node: str) -> RefusedError:
+def _prefix_taken_error(node: str) -> RefusedError:
     shown = format_id(bytes.fromhex(node).ljust(ID_SIZE))[:12]
     return RefusedError(
         f"The bucket's prefix belongs to node {shown}.",

@@ -38,7 +38,7 @@ from capsa.stores.scan import scan
 _SUMMARIES_SIZE: Final = 8 * 1024 * 1024
 """Bytes of summaries that are in memory at once."""
 _LAST_NAME: Final = f"{OBJECTS}/~"
-_TOLD_EVERY: Final = 10_000
+_LOG_EVERY_OBJECTS: Final = 10_000
 _SECTOR_SIZE: Final = 4096
 _UNCHECKED: Final = "unchecked"
 """The stamp of an object whose blocks were taken in despite its damage. It makes the next listing suspect it."""
@@ -48,7 +48,7 @@ _NUMBER_ADOPTED_MAX: Final = 500_000_000
 _log = logging.getLogger(__name__)
 
 
-class Found(NamedTuple):
+class DiscoveredObject(NamedTuple):
     """An object that a listing has discovered in the bucket, with its records, ready for the object table."""
 
     name: ObjectName
@@ -70,7 +70,7 @@ class Listing:
         self,
         context: BucketContext,
         lease: Lease,
-        take_in: Callable[[Sequence[Found]], None],
+        take_in: Callable[[Sequence[DiscoveredObject]], None],
         settled: int,
         old_before: float = 0.0,
     ) -> None:
@@ -128,10 +128,10 @@ class Listing:
                 await context.run(Lane.DISK, self._take_in, found)
             if len(found) < len(some):
                 await self._lease.renew(marking=False)
-        if new and before // _TOLD_EVERY < self.objects // _TOLD_EVERY:
+        if new and before // _LOG_EVERY_OBJECTS < self.objects // _LOG_EVERY_OBJECTS:
             _log.info("the index has %d objects of the bucket so far", self.objects)
 
-    async def _fetch(self, name: ObjectName) -> Found | None:
+    async def _fetch(self, name: ObjectName) -> DiscoveredObject | None:
         is_new = name.number > self._settled
         try:
             if is_new and name.summary_size:
@@ -139,7 +139,7 @@ class Listing:
                     if (found := await self._context.requests.get(str(name), name.segment_size, name.size)) is None:
                         return None
                     records = await self._context.run(Lane.CARE, decode_summary, name, found[0])
-                    return Found(name, found[1].stamp, records)
+                    return DiscoveredObject(name, found[1].stamp, records)
             async with self._reading_whole:
                 return await self._fetch_whole(name, is_new=is_new)
         except BucketError as error:
@@ -147,7 +147,7 @@ class Listing:
             self.error = error
             return None
 
-    async def _fetch_whole(self, name: ObjectName, *, is_new: bool) -> Found | None:
+    async def _fetch_whole(self, name: ObjectName, *, is_new: bool) -> DiscoveredObject | None:
         """Find the records of an object in its bytes.
 
         The damaged blocks of a new object are taken in, too, as its summary would have listed them. Inspection then
@@ -161,15 +161,15 @@ class Listing:
         if context.requests.may_lag and found.info.size < name.size:
             # This is usually an interrupted upload, which nothing relies on. If a state needs a block that is cut off,
             # that block is reported as missing.
-            return Found(name, found.info.stamp, [one for one in records if one.offset not in wrong])
+            return DiscoveredObject(name, found.info.stamp, [one for one in records if one.offset not in wrong])
         if not (found.is_whole and is_summary(name, found.data[name.segment_size :])) or wrong:
             context.damaged_objects.add(str(name))
         records = [one for one in records if is_new or one.offset not in wrong]
         is_partial = not (found.is_whole or are_all_records(name, records))
-        return Found(name, _UNCHECKED if is_new and wrong else found.info.stamp, records, is_partial)
+        return DiscoveredObject(name, _UNCHECKED if is_new and wrong else found.info.stamp, records, is_partial)
 
 
-def add_found(context: BucketContext, found: Sequence[Found]) -> None:
+def add_discovered_objects(context: BucketContext, found: Sequence[DiscoveredObject]) -> None:
     """Add objects to the object table, numbered after all existing segments. Runs on the disk lane."""
     number, objects = max((context.table.highest(), *context.disk.spooled)), []
     for name, stamp, records, _ in found:

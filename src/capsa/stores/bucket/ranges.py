@@ -79,8 +79,8 @@ class RangeReader(TaskOwner):
                 timer.cancel()
                 del self._windows[key]
         if sum(size for at, size in recent.items() if -self._size < position - at <= span) >= _DENSE_SHARE * span:
-            for one, offset in islice(self._behind(stored, start, following), _WINDOWS_AHEAD):
-                self._open(one, offset)
+            for one, offset in islice(self._windows_after(stored, start, following), _WINDOWS_AHEAD):
+                self._prefetch(one, offset)
         tasks = [window[1] for offset in offsets if (window := self._windows.get((stored.name, offset)))]
         if tasks and len(tasks) == len(offsets):
             if pending := [task for task in tasks if not task.done()]:
@@ -96,7 +96,7 @@ class RangeReader(TaskOwner):
     def _position(self, stored: StoredObject, offset: int) -> int:
         return stored.number * self._segment_size + offset
 
-    def _behind(
+    def _windows_after(
         self, stored: StoredObject, start: int, following: Sequence[StoredObject]
     ) -> Iterator[tuple[StoredObject, int]]:
         """Yield the object and offset of each read-ahead window that begins after the offset `start`."""
@@ -104,7 +104,7 @@ class RangeReader(TaskOwner):
             first = (start // self._size + 1) * self._size if one is stored else 0
             yield from ((one, offset) for offset in range(first, one.name.segment_size, self._size))
 
-    def _open(self, stored: StoredObject, offset: int) -> None:
+    def _prefetch(self, stored: StoredObject, offset: int) -> None:
         """Start to download a read-ahead window if the limit allows, or extend its lifetime if it exists."""
         key = (stored.name, offset)
         if key in self._windows:

@@ -21,7 +21,7 @@ from capsa.stores.bucket.base import (
     ObjectInfo,
     UnreadableError,
     drive_seconds_of,
-    silence,
+    timeout_error,
 )
 from capsa.stores.bucket.lag import ABSENCE_SECONDS, may_lag, poll, wait_until_shown
 
@@ -111,7 +111,7 @@ class Requests:
             self.usage.puts += 1
             return await self._bucket.put(name, pieces)
 
-        etag = await self._repeat(attempt, seconds)
+        etag = await self._with_retries(attempt, seconds)
         self.usage.uploaded_bytes += sum(map(len, pieces))
         if self.may_lag:
             self._unlisted.add(name)
@@ -171,7 +171,7 @@ class Requests:
             return await self._bucket.get(name, start, stop)
 
         seconds, drive_s = (stop - start) / _DOWNLOAD_RATE, drive_seconds_of(self._bucket)
-        found = await (_within(attempt, drive_s + seconds) if drive_s else self._repeat(attempt, seconds))
+        found = await (_with_timeout(attempt, drive_s + seconds) if drive_s else self._with_retries(attempt, seconds))
         if found:
             self._missing_since.pop(name, None)
             self.usage.downloaded_bytes += len(found[0])
@@ -232,7 +232,7 @@ class Requests:
             return await self._bucket.page(folder, after)
 
         seconds = _LAGGING_OBJECTS_SECONDS if self.may_lag and folder.endswith(OBJECTS) else _PAGE_SECONDS
-        page = [] if 0 < len(last) < self._bucket.page_size else await self._repeat(attempt, seconds)
+        page = [] if 0 < len(last) < self._bucket.page_size else await self._with_retries(attempt, seconds)
         if page and page[-1].name <= after:
             raise BucketRefusedError("The bucket does not list its objects in order.", "Use an ordinary bucket.")
         self._unlisted.difference_update(one.name for one in page)
@@ -246,7 +246,7 @@ class Requests:
             await self._bucket.delete(name)
 
         async def delete_and_check() -> bool:
-            await self._repeat(attempt, 0.0)  # each time, because a service may have several files of one name
+            await self._with_retries(attempt, 0.0)  # each time, because a service may have several files of one name
             return not self.may_lag or await self._get(name, 0, 1) is None
 
         await wait_until_shown(delete_and_check)
@@ -254,17 +254,17 @@ class Requests:
             self._unlisted.discard(name)
             self._missing_since[name] = -math.inf
 
-    async def _repeat(self, attempt: Callable[[], Awaitable[R]], seconds: float) -> R:
+    async def _with_retries(self, attempt: Callable[[], Awaitable[R]], seconds: float) -> R:
         factor = _LAGGING_FACTOR if self.may_lag else 1
         for answer_s, pause in zip(_ANSWER_SECONDS[:-1], _PAUSES, strict=True):
             try:
-                return await _within(attempt, factor * answer_s + seconds)
+                return await _with_timeout(attempt, factor * answer_s + seconds)
             except BucketRefusedError:
                 raise
             except BucketError:
                 await asyncio.sleep(pause * (0.5 + self._entropy.take(1)[0] / 512))
             seconds *= 2
-        return await _within(attempt, factor * _ANSWER_SECONDS[-1] + seconds)
+        return await _with_timeout(attempt, factor * _ANSWER_SECONDS[-1] + seconds)
 
 
 def _tail_of(pieces: Sequence[bytes]) -> bytes:
@@ -276,9 +276,9 @@ def _tail_of(pieces: Sequence[bytes]) -> bytes:
     return tail
 
 
-async def _within(attempt: Callable[[], Awaitable[R]], seconds: float) -> R:
+async def _with_timeout(attempt: Callable[[], Awaitable[R]], seconds: float) -> R:
     try:
         async with asyncio.timeout(seconds):
             return await attempt()
     except TimeoutError:
-        raise silence() from None
+        raise timeout_error() from None

@@ -54,7 +54,7 @@ _calls: Final = set[object]()
 """Weak references to the futures of obstore. Its threads belong to the process, so this set does, too."""
 
 
-def _watched(call: _Call) -> _Call:
+def _tracked(call: _Call) -> _Call:
     """Register an obstore future for `_wait_for_calls`, and return it. Keep no reference to it after awaiting it.
 
     obstore's functions return such futures, whereas the methods of its stores hide them in coroutines.
@@ -103,18 +103,18 @@ class S3Bucket:
         self._connect()
 
     async def put(self, name: str, pieces: Sequence[bytes]) -> str:
-        with self._asking(writing=True) as client:
+        with self._using_client(writing=True) as client:
             import obstore
 
-            written = await _watched(obstore.put_async(client, name, iter(pieces), use_multipart=False))
+            written = await _tracked(obstore.put_async(client, name, iter(pieces), use_multipart=False))
         return _etag(written["e_tag"])
 
     async def get(self, name: str, start: int, stop: int) -> tuple[bytes, ObjectInfo] | None:
-        with self._asking() as client:
+        with self._using_client() as client:
             import obstore
 
             try:
-                answer = await _watched(obstore.get_async(client, name, options={"range": (start, stop)}))
+                answer = await _tracked(obstore.get_async(client, name, options={"range": (start, stop)}))
             except Exception as error:
                 if _find(_CODE, str(error)) == "NoSuchKey":  # a bare 404 may be that of a proxy
                     return None
@@ -125,29 +125,29 @@ class S3Bucket:
             data = b""
             # One piece has all of an honest answer, and little more of an endless one.
             with suppress(StopAsyncIteration):
-                data = await _watched(anext(aiter(answer.stream(stop - start + 1))))
+                data = await _tracked(anext(aiter(answer.stream(stop - start + 1))))
         if len(data) != min(stop, info.size) - start:
             raise BucketError("The bucket sent an answer of the wrong length.", WAIT_HINT)
         return bytes(data), info
 
     async def page(self, folder: str, after: str) -> list[ObjectInfo]:
-        with self._asking() as client, suppress(StopAsyncIteration):
+        with self._using_client() as client, suppress(StopAsyncIteration):
             pages = client.list(folder, offset=after or None, chunk_size=self.page_size)
-            return [_info(one) for one in await _watched(anext(aiter(pages)))]
+            return [_info(one) for one in await _tracked(anext(aiter(pages)))]
         return []
 
     async def delete(self, name: str) -> None:
-        with self._asking() as client:
+        with self._using_client() as client:
             import obstore
 
             try:
-                await _watched(obstore.delete_async(client, name))
+                await _tracked(obstore.delete_async(client, name))
             except FileNotFoundError as error:
                 if _find(_CODE, str(error)) != "NoSuchKey":
                     raise
 
     @contextmanager
-    def _asking(self, *, writing: bool = False) -> Iterator[S3Store]:
+    def _using_client(self, *, writing: bool = False) -> Iterator[S3Store]:
         """Provide the obstore client for one request, and translate its errors into capsa's.
 
         The original errors are dropped because they quote the service, which may repeat the access key.

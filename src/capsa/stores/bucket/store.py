@@ -26,14 +26,14 @@ from capsa.core.ids import BlockId, Buffer, NodeId, OwnerId
 from capsa.core.store.segments import NO_CLAIM
 from capsa.errors import CapsaError, DiskError, IntegrityError, NoSpaceError, RefusedError
 from capsa.runtime import Clock, Entropy, Lane, Workers, flat_task_group, in_parallel, loop_time
-from capsa.stores.base import Scrubbed, first_of
+from capsa.stores.base import Scrubbed, take_up_to_size
 from capsa.stores.bucket.base import FOLDER, WAIT_HINT, Bucket, BucketError, ObjectInfo, UnreadableError
 from capsa.stores.bucket.compaction import ObjectCompaction
 from capsa.stores.bucket.context import BucketContext, OpenSegments
-from capsa.stores.bucket.handover import hand_over, keeps_files
+from capsa.stores.bucket.handover import disk_store_has_files, migrate_disk_store
 from capsa.stores.bucket.inspection import Inspection
 from capsa.stores.bucket.lease import RENEW_SECONDS, SETTLE_SECONDS, Lease
-from capsa.stores.bucket.listing import Found, Listing, add_found
+from capsa.stores.bucket.listing import DiscoveredObject, Listing, add_discovered_objects
 from capsa.stores.bucket.ranges import OBJECTS_AHEAD, RangeReader
 from capsa.stores.bucket.requests import AT_ONCE, Requests
 from capsa.stores.bucket.spool import SPOOL, SpoolDisk
@@ -42,16 +42,16 @@ from capsa.stores.bucket.upkeep import Upkeep
 from capsa.stores.bucket.uploader import SPOOL_SEGMENTS, Uploader
 from capsa.stores.commit import PutBlocks, Request
 from capsa.stores.disk import Disk, file_status
-from capsa.stores.reader import INDEX_NAME, stretches
+from capsa.stores.reader import INDEX_NAME, group_adjacent
 from capsa.stores.recovery.rebuild import Rebuilt
 from capsa.stores.recovery.startup import recover, remove_index
 from capsa.stores.segments import SegmentStore
 from capsa.stores.tables.queries import Place
-from capsa.stores.tables.schema import DAMAGES
+from capsa.stores.tables.schema import CORRUPTION_ERRORS
 
 _LIST_SECONDS: Final = 6 * 3600.0
 _SOON_SECONDS: Final = 3 * RENEW_SECONDS
-_AGAIN_SECONDS: Final = 1800.0
+_RECHECK_SECONDS: Final = 1800.0
 """The interval between checks of the objects that seem missing, changed or unreadable."""
 _SAVE_SECONDS: Final = 300.0
 _ALARM_PAUSE_SECONDS_MAX: Final = 300.0
@@ -114,7 +114,7 @@ class BucketStore(SegmentStore):
         self._billed_s_min = bucket.billed_days_min * 86400.0
         self._find_predecessors = predecessors
         self._predecessors: set[str] | None = None
-        self._keeps_files = partial(keeps_files, disk, owner, node)
+        self._keeps_files = partial(disk_store_has_files, disk, owner, node)
         self._serving = serving
         self._read_only = read_only
         self._rebuilding = rebuilding
@@ -228,11 +228,11 @@ class BucketStore(SegmentStore):
         A damaged table is replaced with an empty one.
         """
         self._spool.make_folder(SPOOL)
-        self.reserve.make_way()
+        self.reserve.release_if_low()
         try:
             self._table.open(self._spool)
             location = self._table.facts().get(_LOCATION)
-        except DAMAGES:
+        except CORRUPTION_ERRORS:
             self._table.close()
             remove_index(self._spool, TABLE_NAME)
             self._table.open(self._spool)
@@ -252,24 +252,24 @@ class BucketStore(SegmentStore):
         # Another service gives the same objects other ETags.
         await context.run(Lane.DISK, self._table.forget_stamps)
         for _ in range(_REBUILD_ROUNDS):
-            listing = Listing(context, self._lease, partial(add_found, context), settled=0)
+            listing = Listing(context, self._lease, partial(add_discovered_objects, context), settled=0)
             await listing.compare()
             if not listing.unreadable:
                 break
         if len(listing.unreadable) > max(1, listing.objects // _UNREADABLE_SHARE):
             raise listing.error
         await context.run(Lane.DISK, self._table.note, {_LOCATION: self._location})
-        self._listed(listing)
+        self._record_listing(listing)
         if listing.objects:
             _log.info("the index was brought up to date with the bucket's %d objects", listing.objects)
         return listing.suspects
 
     def _take_over(self) -> OpenSegments:
-        assert self._carrier is not None and self._committer is not None
+        assert self._mover is not None and self._committer is not None
         if not self._read_only:
-            self._carrier.seal()  # a power failure may have left a gap, at which an upload ends
-            hand_over(self._spool, self._committer)
-        return OpenSegments(self._log, self._writing_index, self._guarding, self._carrier, self._readers)
+            self._mover.seal()  # a power failure may have left a gap, at which an upload ends
+            migrate_disk_store(self._spool, self._committer)
+        return OpenSegments(self._log, self._writing_index, self._file_guard, self._mover, self._readers)
 
     async def _is_ours(self, node: str) -> bool:
         if node == self._context.node:
@@ -347,7 +347,7 @@ class BucketStore(SegmentStore):
         while True:
             is_list_due = loop_time() >= self._list_at and not self._lease.alarm.triggered.is_set()
             if self._lease.outage is None and (is_list_due or loop_time() >= check_at):
-                check_at = loop_time() + _AGAIN_SECONDS
+                check_at = loop_time() + _RECHECK_SECONDS
                 try:
                     await (self.compare() if is_list_due else self._inspection.check_suspects())
                 except (DiskError, NoSpaceError) as error:
@@ -355,8 +355,8 @@ class BucketStore(SegmentStore):
                     self._list_at = max(self._list_at, loop_time() + _SAVE_SECONDS)
             if self._inspection.has_forgotten:  # the service may have erred
                 self._inspection.has_forgotten = False
-                self._list_at = min(self._list_at, loop_time() + _AGAIN_SECONDS)
-            self._tell_losses()
+                self._list_at = min(self._list_at, loop_time() + _RECHECK_SECONDS)
+            self._signal_lost_files()
             await asyncio.sleep(RENEW_SECONDS)
 
     async def compare(self) -> None:
@@ -366,29 +366,31 @@ class BucketStore(SegmentStore):
             await self._lease.renew(marking=self._serving)
             is_alarmed, alarms = alarm.triggered.is_set(), alarm.count
             settled = await context.run(Lane.CARE, self._table.highest)
-            listing = Listing(context, self._lease, self._take_in, settled, self._clock.now() - self._billed_s_min)
+            listing = Listing(
+                context, self._lease, self._add_discovered, settled, self._clock.now() - self._billed_s_min
+            )
             await listing.compare()
             self._object_compaction.old = listing.old if self._billed_s_min else None
-        self._listed(listing)
+        self._record_listing(listing)
         self._inspection.suspects |= listing.suspects
         if is_alarmed:
-            await self._inspection.vouch(number for number, info in listing.suspects.items() if info is None)
-            self._tell_losses()
+            await self._inspection.verify_unchanged(number for number, info in listing.suspects.items() if info is None)
+            self._signal_lost_files()
             await alarm.clear(alarms)
         await self._inspection.check_suspects()
 
-    def _listed(self, listing: Listing) -> None:
+    def _record_listing(self, listing: Listing) -> None:
         is_whole = not (listing.unreadable or listing.postponed)
         self._list_at = loop_time() + (_LIST_SECONDS if is_whole else self._list_pause)
         self._list_pause = _SOON_SECONDS if is_whole else min(4 * self._list_pause, _LIST_SECONDS)
         if listing.unreadable:
             _log.warning("%d objects in the bucket cannot be read: %s", len(listing.unreadable), listing.error.message)
 
-    def _take_in(self, found: Sequence[Found]) -> None:
+    def _add_discovered(self, found: Sequence[DiscoveredObject]) -> None:
         """Add newly found objects to the object table, and index their records as startup recovery would."""
-        assert self._carrier is not None
-        self._carrier.seal()
-        add_found(self._context, found)
+        assert self._mover is not None
+        self._mover.seal()
+        add_discovered_objects(self._context, found)
         try:
             recover(self._spool, SPOOL, self._writing_index, self._log, self._segment_size, now=int(self._clock.now()))
         except Exception as error:
@@ -410,7 +412,7 @@ class BucketStore(SegmentStore):
             if not (segments := await self._read(self._relied_on, part) - vouched):
                 return
             await self._uploader.flush(segments)
-            await self._inspection.vouch(segments)
+            await self._inspection.verify_unchanged(segments)
             await self._lease.wait_until_may_confirm()
             vouched |= segments
 
@@ -465,7 +467,7 @@ class BucketStore(SegmentStore):
                         data = await self._ranges.read(stored, start, stop)
             except UnreadableError:
                 await self._inspection.note_unreadable(stored, block, place)
-                self._tell_losses()
+                self._signal_lost_files()
                 continue
             except BucketError:
                 if self._lease.outage is None:
@@ -474,7 +476,7 @@ class BucketStore(SegmentStore):
             if len(data) == stop - start:
                 return data, place.length
             await self._inspection.check(stored)
-            self._tell_losses()
+            self._signal_lost_files()
         raise BucketError("The bucket has an object at one moment, and not at the next.", WAIT_HINT)
 
     def _locate(self, block: BlockId) -> tuple[Place, list[StoredObject]] | None:
@@ -495,10 +497,10 @@ class BucketStore(SegmentStore):
 
         with suppress(DiskError):
             async with self._lease.while_up():
-                await in_parallel(fetch, await self._read(lambda: [*self._stretches(blocks, size_max)]), AT_ONCE)
-        return first_of(((block, found[block]) for block in blocks if block in found), size_max)
+                await in_parallel(fetch, await self._read(lambda: [*self._download_runs(blocks, size_max)]), AT_ONCE)
+        return take_up_to_size(((block, found[block]) for block in blocks if block in found), size_max)
 
-    def _stretches(
+    def _download_runs(
         self, blocks: Sequence[BlockId], size_max: int
     ) -> Iterator[tuple[StoredObject, dict[Place, BlockId]]]:
         """Group the leading blocks, up to `size_max` bytes, into runs that one ranged request can download.
@@ -511,7 +513,7 @@ class BucketStore(SegmentStore):
                 ids[places[block]] = block
         for number, some in groupby(sorted(ids, key=lambda one: (one.segment, one.offset)), lambda one: one.segment):
             if stored := self._table.find(number):
-                yield from ((stored, {place: ids[place] for place in run}) for run in stretches(some))
+                yield from ((stored, {place: ids[place] for place in run}) for run in group_adjacent(some))
 
     # --- upkeep
 

@@ -20,7 +20,7 @@ from capsa.core.store.segments import RecordHeader, RecordKind
 from capsa.errors import HomeError
 from capsa.stores.bucket.base import FOLDER, ObjectInfo
 from capsa.stores.disk import Disk
-from capsa.stores.recovery.startup import closed
+from capsa.stores.recovery.startup import closed_error
 from capsa.stores.tables.queries import Place
 
 TABLE_NAME: Final = f"{FOLDER}/objects.db"
@@ -187,7 +187,7 @@ class ObjectTable:
     @property
     def _db(self) -> apsw.Connection:
         if self._connection is None:
-            raise closed()
+            raise closed_error()
         return self._connection
 
 

@@ -14,10 +14,10 @@ from capsa.runtime import Lane
 from capsa.stores.bucket.context import BucketContext, OpenSegments
 from capsa.stores.bucket.table import StoredObject
 from capsa.stores.bucket.uploader import Uploader
-from capsa.stores.relocation import LISTS, IntactRecord, counting_list
+from capsa.stores.relocation import ID_LIST_KINDS, IntactRecord, live_list_entries
 
 
-class Contents(Struct, frozen=True):
+class LiveRecords(Struct, frozen=True):
     """The live records of an object, which must be copied elsewhere before the object is deleted."""
 
     stored: StoredObject
@@ -56,25 +56,25 @@ class Upkeep:
         await self._context.save_usage()
         return True
 
-    async def contents(self, stored: StoredObject) -> Contents:
+    async def contents(self, stored: StoredObject) -> LiveRecords:
         """Return an object's live records, according to the object table and the index."""
         return await self._context.run(Lane.CARE, self._contents, stored)
 
-    def _contents(self, stored: StoredObject) -> Contents:
+    def _contents(self, stored: StoredObject) -> LiveRecords:
         records, blocks, others, lists_size = self._table.records(stored.number), list[Record](), list[Record](), 0
         live = self._index.live(stored.number, [(one.header.kind, one.header.id, one.start) for one in records])
         for record, counts in zip(records, live, strict=True):
             if counts:
                 (blocks if record.is_block else others).append(record)
-            elif record.header.kind in LISTS:
+            elif record.header.kind in ID_LIST_KINDS:
                 place = stored.place(record)
-                if listed := counting_list(self._index, IntactRecord(record.header, record.payload, place)):
+                if listed := live_list_entries(self._index, IntactRecord(record.header, record.payload, place)):
                     others.append(record)
                     lists_size += record_size(ID_SIZE * len(listed))
-        return Contents(stored, blocks, others, lists_size)
+        return LiveRecords(stored, blocks, others, lists_size)
 
-    async def carry(
-        self, contents: Contents, records: Sequence[Record], data: bytes, start: int
+    async def relocate(
+        self, contents: LiveRecords, records: Sequence[Record], data: bytes, start: int
     ) -> tuple[list[BlockId], int]:
         """Copy records of an object to the spool, and return the blocks found damaged and the bytes written.
 
@@ -90,7 +90,7 @@ class Upkeep:
                     intact.append(IntactRecord(one.header, payload, contents.stored.place(one)))
                 else:
                     damaged.append((one.header.kind, one.header.id, contents.stored.place(one)))
-            return carrier.quarantine(damaged), carrier.carry(intact)
+            return carrier.quarantine(damaged), carrier.relocate(intact)
 
         try:
             return await self._context.run(Lane.DISK, carry) if records else ([], 0)
@@ -105,4 +105,4 @@ class Upkeep:
             self._table.remove(number)
 
         await self._context.run(Lane.DISK, forget)
-        await self._segments.let_go(self._context, number)
+        await self._segments.close_segment(self._context, number)

@@ -18,7 +18,7 @@ from capsa.core.store.segments import (
 )
 from capsa.errors import CapsaError
 from capsa.runtime import Lane, loop_time, wait_at_most
-from capsa.stores.bucket.base import ObjectInfo, fresh
+from capsa.stores.bucket.base import ObjectInfo, copy_error
 from capsa.stores.bucket.context import BucketContext, OpenSegments
 from capsa.stores.bucket.lease import Lease
 from capsa.stores.bucket.spool import SPOOL
@@ -120,7 +120,7 @@ class Uploader:
     async def _until(self, holds: Callable[[], bool]) -> None:
         while not holds():
             if (failure := self.failure) is not None:
-                raise fresh(failure)
+                raise copy_error(failure)
             await self._progress.wait()
 
     async def run(self) -> None:
@@ -131,10 +131,10 @@ class Uploader:
                 try:
                     for state in await self.look():
                         self._uploading.add(state.number)
-                        group.create_task(self._insist(state))
+                        group.create_task(self._upload_with_retries(state))
                     self._failures.pop(_SPOOL, None)
                 except CapsaError as error:
-                    self._failures[_SPOOL] = fresh(error)
+                    self._failures[_SPOOL] = copy_error(error)
                 _pulse(self._progress)
                 if not await wait_at_most(_REPAIR_IDLE_SECONDS if self._has_repairs else _IDLE_SECONDS, self._written):
                     self._wanted, self._has_repairs = max(self._disk.spooled, default=0), False
@@ -142,11 +142,13 @@ class Uploader:
     async def look(self) -> list[SegmentState]:
         """Measure the spool, and return the segments to upload now."""
         busy, unseen = frozenset(self._uploading), self._unseen
-        self.size, ready = await self._context.run(Lane.DISK, self._look, busy, self._wanted, self._limit(blocks=True))
+        self.size, ready = await self._context.run(
+            Lane.DISK, self._scan_spool, busy, self._wanted, self._limit(blocks=True)
+        )
         self._unseen -= unseen
         return ready
 
-    def _look(self, busy: frozenset[int], wanted: int, limit: float) -> tuple[int, list[SegmentState]]:
+    def _scan_spool(self, busy: frozenset[int], wanted: int, limit: float) -> tuple[int, list[SegmentState]]:
         # One extra upload is queued, so that the connection is never idle.
         segments, free = self._segments, self._at_once + 1 - len(busy)
         segments.guard.check_pins()
@@ -165,14 +167,14 @@ class Uploader:
                 ready.pop()
         return sum(abs(state.frontier) for state in states), ready
 
-    async def _insist(self, state: SegmentState) -> None:
+    async def _upload_with_retries(self, state: SegmentState) -> None:
         pause = _PAUSE_SECONDS
         while True:
             try:
                 await self._upload(state)
                 break
             except CapsaError as error:
-                self._failures[state.number] = fresh(error)
+                self._failures[state.number] = copy_error(error)
             _pulse(self._progress)
             await wait_at_most(pause, self._retry)
             pause = min(2 * pause, _PAUSE_SECONDS_MAX)
@@ -187,12 +189,12 @@ class Uploader:
         async with self._sending:
             name, pieces, summary = await context.run(Lane.CARE, self._read, state)
             if name.segment_size < abs(state.frontier) or not summary:
-                await context.run(Lane.DISK, self._cut, state, name.segment_size if summary else 0)
+                await context.run(Lane.DISK, self._drop_damaged_tail, state, name.segment_size if summary else 0)
                 return
             stamp = await self._send(name, pieces)
             del pieces
         await context.run(Lane.DISK, self._record, StoredObject(state.number, name, stamp, state.secret), summary)
-        await self._segments.let_go(context, state.number)
+        await self._segments.close_segment(context, state.number)
 
     async def upload_blocks(self, blocks: Sequence[PendingBlock]) -> None:
         """Write blocks from memory as one object, behind all that is spooled. A failure is raised, and not retried.
@@ -248,7 +250,7 @@ class Uploader:
                 offset += record_size(header.length)
         return *encode_object(state.number, self._context.node, records), [one.summarised() for one in records]
 
-    def _cut(self, state: SegmentState, size: int) -> None:
+    def _drop_damaged_tail(self, state: SegmentState, size: int) -> None:
         """Drop the records from offset `size` on of a damaged segment in the spool.
 
         Any of them that were already confirmed are still stored in an older object.

@@ -17,7 +17,7 @@ from capsa.core.ids import BlockId
 from capsa.core.store.segments import RECORD_HEADER_SIZE, RecordKind, SegmentHeader, decode_record_header
 from capsa.errors import IntegrityError
 from capsa.stores.disk import Disk, DiskFile
-from capsa.stores.index import Applied, Index, SegmentState, value_of
+from capsa.stores.index import DecodedRecord, Index, SegmentState, decode_payload
 from capsa.stores.log import segment_name
 from capsa.stores.tables.queries import Place
 
@@ -25,22 +25,22 @@ _RECORDS_MAX: Final = 1_000_000
 """The maximum number of deletion records that one recovery defers. Any further ones are ignored."""
 
 
-class _InSegment(Struct):
+class _SegmentDiscards(Struct):
     header: SegmentHeader
     first: int
     offsets: list[int] = field(default_factory=list)
     state: SegmentState | None = None
 
 
-class Discards(Struct):
+class DeferredDiscards(Struct):
     """The locations of the deletion records that recovery has deferred. Their content is read again at the end."""
 
-    _segments: dict[int, _InSegment] = field(default_factory=dict)
+    _segments: dict[int, _SegmentDiscards] = field(default_factory=dict)
     _count: int = 0
 
     def add(self, segment: SegmentHeader, offset: int) -> None:
         """Defer the deletion record whose header is at `offset` in a segment."""
-        here = self._segments.setdefault(segment.number, _InSegment(segment, offset))
+        here = self._segments.setdefault(segment.number, _SegmentDiscards(segment, offset))
         if self._count < _RECORDS_MAX:
             here.offsets.append(offset)
             self._count += 1
@@ -64,14 +64,14 @@ class Discards(Struct):
                 try:
                     for offset in here.offsets:
                         if (record := _read(file, here.header, offset)) is not None:
-                            _count(index, record)
+                            _apply_discard(index, record)
                 finally:
                     file.close()
             index.commit([], states)
         self._segments.clear()
 
 
-def _read(file: DiskFile, segment: SegmentHeader, offset: int) -> Applied | None:
+def _read(file: DiskFile, segment: SegmentHeader, offset: int) -> DecodedRecord | None:
     header = decode_record_header(segment, offset, file.read(offset, RECORD_HEADER_SIZE))
     if header is None or header.kind is not RecordKind.DISCARD:
         return None
@@ -79,11 +79,15 @@ def _read(file: DiskFile, segment: SegmentHeader, offset: int) -> Applied | None
     if blake3(payload).digest() != header.id:
         return None
     with suppress(IntegrityError):
-        return header, Place(segment.number, offset + RECORD_HEADER_SIZE, header.length), value_of(header, payload)
+        return (
+            header,
+            Place(segment.number, offset + RECORD_HEADER_SIZE, header.length),
+            decode_payload(header, payload),
+        )
     return None
 
 
-def _count(index: Index, record: Applied) -> None:
+def _apply_discard(index: Index, record: DecodedRecord) -> None:
     """Apply a deletion record, but only to blocks that precede it in the log and were unprotected at its timestamp."""
     header, place, value = record
     blocks: Sequence[BlockId] = value if isinstance(value, tuple) else ()

@@ -7,7 +7,7 @@ from msgspec import Struct
 from capsa.runtime import Entropy
 from capsa.stores.disk import Disk
 from capsa.stores.log import SEGMENT_SIZE, SegmentLog, segment_name, segment_numbers
-from capsa.stores.recovery.startup import Progress, not_opened, open_index, open_store, remove_index
+from capsa.stores.recovery.startup import Progress, open_error, open_index, open_store, remove_index
 from capsa.stores.tables.schema import ERRORS
 
 
@@ -54,4 +54,4 @@ def rebuild(disk: Disk, entropy: Entropy, progress: Progress = lambda size: None
             log.close()
             index.close()
     except (OSError, *ERRORS) as error:
-        raise not_opened(error) from error
+        raise open_error(error) from error

@@ -34,7 +34,7 @@ them. If it comes back, it is read in full.
 
 **Claims that are lost without a trace.** An index that is rebuilt or out of date cannot know the claims in a missing or
 damaged segment. Wherever that is possible, recovery sets a flag. At its end, it then restarts the grace periods of all
-blocks that seem unclaimed or are in the bin (`capsa.stores.tables.doubts`).
+blocks that seem unclaimed or are in the bin (`capsa.stores.tables.lost_claims`).
 """
 
 from __future__ import annotations
@@ -62,12 +62,12 @@ from capsa.stores.disk import Disk, DiskFile, closed_on_failure, hint_of
 from capsa.stores.index import Index, SegmentState
 from capsa.stores.log import OpenSegment, SegmentLog, segment_name, segment_numbers
 from capsa.stores.preallocation import FULL_ERRORS
-from capsa.stores.recovery.discards import Discards
-from capsa.stores.recovery.tails import Batch, Tail, applied_of
-from capsa.stores.scan import SummarisedFile, Unreadable, headers, scan
-from capsa.stores.tables.schema import DAMAGES, ERRORS
+from capsa.stores.recovery.discards import DeferredDiscards
+from capsa.stores.recovery.tails import Batch, Tail, decode_found_record
+from capsa.stores.scan import SummarisedFile, UnreadableBytes, headers, scan
+from capsa.stores.tables.schema import CORRUPTION_ERRORS, ERRORS
 
-_OUT: Final = (
+_UNREADABLE_FILE_ERRORS: Final = (
     errno.EACCES,
     errno.EPERM,
     errno.EIO,
@@ -92,7 +92,7 @@ def open_index(disk: Disk, name: str) -> Index:
     try:
         with closed_on_failure(disk.database(name, durable=False)) as connection:
             return Index(connection)
-    except (*DAMAGES, FormatError):
+    except (*CORRUPTION_ERRORS, FormatError):
         remove_index(disk, name)
         return Index(disk.database(name, durable=False))
 
@@ -115,7 +115,7 @@ def open_store(
     try:
         try:
             recover(disk, folder, index, log, size_max, progress, now)
-        except DAMAGES:
+        except CORRUPTION_ERRORS:
             index.close()
             remove_index(disk, index_name)
             index = open_index(disk, index_name)
@@ -126,14 +126,14 @@ def open_store(
     return index
 
 
-def closed() -> DiskError:
+def closed_error() -> DiskError:
     """Return the error for a call to a store that is closed."""
     return DiskError("The store is closed.")
 
 
-def index_failed(error: Exception) -> DiskError:
+def index_error(error: Exception) -> DiskError:
     """Convert an exception from the index into a `DiskError` with advice for the user."""
-    if isinstance(error, DAMAGES):
+    if isinstance(error, CORRUPTION_ERRORS):
         return DiskError(
             "The store's index is damaged.", at_terminal("Stop the node, then run `capsa doctor --rebuild`.")
         )
@@ -141,19 +141,19 @@ def index_failed(error: Exception) -> DiskError:
 
 
 @contextmanager
-def reading() -> Iterator[None]:
+def translating_store_errors() -> Iterator[None]:
     """Convert the database errors and OS errors of the body into capsa's errors, with advice for the user."""
     try:
         yield
     except ERRORS as error:
-        raise index_failed(error) from error
+        raise index_error(error) from error
     except OSError as error:
         raise OverstrainedError(f"The store cannot be read at the moment ({error}).", hint_of(error)) from error
 
 
-def not_opened(error: Exception) -> CapsaError:
+def open_error(error: Exception) -> CapsaError:
     """Convert an exception from opening a store into an error with advice for the user."""
-    if is_full(error):
+    if is_disk_full(error):
         return NoSpaceError("The disk is full, and the store cannot be opened.", "Free some space on it.")
     if isinstance(error, OSError) and error.errno == errno.EROFS:
         return DiskError(
@@ -166,7 +166,7 @@ def not_opened(error: Exception) -> CapsaError:
     return DiskError(f"The store cannot be opened: {said}.", "Check the data directory's disk.")
 
 
-def is_full(error: Exception) -> bool:
+def is_disk_full(error: Exception) -> bool:
     """Whether an SQLite error or OS error means that the disk is full."""
     return isinstance(error, apsw.FullError) or (isinstance(error, OSError) and error.errno in FULL_ERRORS)
 
@@ -196,7 +196,7 @@ def recover(
     newer = [number for number in numbers if number > last]
     if newer and len(newer) != newer[-1] - last:
         # Compaction never removes a segment that is newer than the index, so a gap in the numbers is a loss.
-        index.doubt()
+        index.suspect_lost_claims()
     # The number of a missing segment is not reused, because its file may come back.
     next_number = max([0, *numbers, *known]) + 1
     for number in known.keys() - set(numbers):
@@ -208,7 +208,7 @@ def recover(
         current = recovery.segment(number)
     recovery.discards.apply(disk, folder, index)
     if now is not None:
-        index.begin_anew(now)
+        index.restart_grace_periods(now)
     for ask_first in (partial(index.stats, None), index.damaged, index.loads):
         # These queries reveal damage in the index while it can still be rebuilt.
         ask_first()
@@ -226,7 +226,7 @@ class _Recovery:
     numbers: Sequence[int]
     size_max: int
     progress: Progress
-    discards: Discards = field(default_factory=Discards)
+    discards: DeferredDiscards = field(default_factory=DeferredDiscards)
     from_nothing: bool = field(init=False)
     """Whether the index knows no segment at all. Rewriting all unindexed data would then take too long."""
 
@@ -239,21 +239,21 @@ class _Recovery:
         current: OpenSegment | None = None
         try:
             file = self.disk.open(segment_name(self.folder, number))
-            current = self._opened(number, file)
+            current = self._recover_file(number, file)
         except OSError as error:
-            if error.errno not in _OUT:
+            if error.errno not in _UNREADABLE_FILE_ERRORS:
                 raise
             state = self.known.get(number)
             if state is None:
-                self.index.doubt()
-            elif not _is_out(state):
-                self.index.take_out(number)
+                self.index.suspect_lost_claims()
+            elif not _is_marked_unreadable(state):
+                self.index.mark_unreadable(number)
         finally:
             if current is None and file is not None:
                 file.close()
         return current
 
-    def _opened(self, number: int, file: DiskFile) -> OpenSegment | None:
+    def _recover_file(self, number: int, file: DiskFile) -> OpenSegment | None:
         is_here = not isinstance(file, SummarisedFile)
         known, size, newest = self.known.get(number), file.size(), is_here and number == self.numbers[-1]
         header = _header(file, number, known)
@@ -269,11 +269,11 @@ class _Recovery:
             if _is_blank(file):
                 self.disk.remove(segment_name(self.folder, number))
                 return None
-            self.index.doubt()
+            self.index.suspect_lost_claims()
             _set_aside(self.disk, self.folder, number)
             return None
-        if known is not None and _is_out(known):
-            known = self._take_back(header, file, known)
+        if known is not None and _is_marked_unreadable(known):
+            known = self._reinstate_segment(header, file, known)
         segment = OpenSegment(header, file, SEGMENT_HEADER_SIZE, SEGMENT_HEADER_SIZE, length=size)
         if known is not None:
             segment.frontier = segment.end = known.frontier
@@ -290,7 +290,7 @@ class _Recovery:
                 late=next(reversed(self.known), 0) > number,
                 doubtful=is_here and (newest or not self.from_nothing),
             )
-            if not tail.take_in(self.index, self.discards, self.progress):
+            if not tail.index_records(self.index, self.discards, self.progress):
                 return None
         if newest and not segment.sealed and segment.end < self.size_max:
             return segment
@@ -299,7 +299,7 @@ class _Recovery:
             self.index.commit([], [segment.state(segment.end)])
         return None
 
-    def _take_back(self, header: SegmentHeader, file: DiskFile, out: SegmentState) -> SegmentState:
+    def _reinstate_segment(self, header: SegmentHeader, file: DiskFile, out: SegmentState) -> SegmentState:
         """Return the blocks of a segment that is readable again to service, and return the segment's restored state.
 
         Blocks that were put again meanwhile keep their new location. The index still knows the segment's other
@@ -307,11 +307,11 @@ class _Recovery:
         """
         back = replace(out, frontier=-out.frontier)
         batch, reached = Batch(self.index), 0
-        for found in scan(file, header, SEGMENT_HEADER_SIZE, Unreadable()):
+        for found in scan(file, header, SEGMENT_HEADER_SIZE, UnreadableBytes()):
             if found.offset >= back.frontier:
                 break
             if found.intact and found.header.kind is RecordKind.BLOCK:
-                batch.add(applied_of(header, found), found)
+                batch.add(decode_found_record(header, found), found)
             if batch.full:
                 self._commit_damaged(batch, out)
                 self.progress(found.end - reached)
@@ -325,7 +325,7 @@ class _Recovery:
         batch.commit([state])
 
 
-def _is_out(state: SegmentState) -> bool:
+def _is_marked_unreadable(state: SegmentState) -> bool:
     """Whether a segment was marked as unreadable when the store was last opened."""
     return state.frontier < 0
 

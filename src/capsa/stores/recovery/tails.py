@@ -14,10 +14,10 @@ from capsa.core.ids import BlockId
 from capsa.core.store.segments import RECORD_HEADER_SIZE, SEGMENT_HEADER_SIZE, RecordKind, SegmentHeader
 from capsa.errors import IntegrityError
 from capsa.stores.disk import DiskFile
-from capsa.stores.index import Applied, Index, SegmentState, value_of
+from capsa.stores.index import DecodedRecord, Index, SegmentState, decode_payload
 from capsa.stores.log import OpenSegment
-from capsa.stores.recovery.discards import Discards
-from capsa.stores.scan import FoundRecord, Unreadable, scan
+from capsa.stores.recovery.discards import DeferredDiscards
+from capsa.stores.scan import FoundRecord, UnreadableBytes, scan
 from capsa.stores.tables.queries import Place
 
 _log = logging.getLogger(__name__)
@@ -26,7 +26,7 @@ _SIZE_MAX: Final = 4 * 1024 * 1024
 """The maximum bytes of claim parts, releases and id lists that are held in memory before they are indexed."""
 _TORN_MAX: Final = 65_536
 _PIECE_SIZE: Final = 1024 * 1024
-_NOT_OURS: Final = (errno.EACCES, errno.EPERM, errno.EROFS)
+_READ_ONLY_ERRORS: Final = (errno.EACCES, errno.EPERM, errno.EROFS)
 
 
 def place_of(segment: SegmentHeader, found: FoundRecord) -> Place:
@@ -34,19 +34,19 @@ def place_of(segment: SegmentHeader, found: FoundRecord) -> Place:
     return Place(segment.number, found.offset + RECORD_HEADER_SIZE, found.header.length)
 
 
-def applied_of(segment: SegmentHeader, found: FoundRecord) -> Applied:
+def decode_found_record(segment: SegmentHeader, found: FoundRecord) -> DecodedRecord:
     """Decode a scanned record into the form that `Index.commit` takes. Raises `IntegrityError` if it is invalid."""
-    return found.header, place_of(segment, found), value_of(found.header, found.payload)
+    return found.header, place_of(segment, found), decode_payload(found.header, found.payload)
 
 
 class Batch(Struct):
     """Records that wait to be taken into the index together."""
 
     index: Index
-    records: list[Applied] = field(default_factory=list)
+    records: list[DecodedRecord] = field(default_factory=list)
     size: int = 0
 
-    def add(self, record: Applied, found: FoundRecord) -> None:
+    def add(self, record: DecodedRecord, found: FoundRecord) -> None:
         """Add a decoded record to the batch. `found` is the same record as the scan returned it."""
         self.records.append(record)
         if found.header.kind is not RecordKind.BLOCK:
@@ -79,14 +79,14 @@ class Tail(Struct):
     torn: set[BlockId] = field(default_factory=set)
     """The blocks with a valid header but a wrong payload. They were either never acknowledged, or are damaged."""
 
-    def take_in(self, index: Index, discards: Discards, progress: Callable[[int], None]) -> bool:
+    def index_records(self, index: Index, discards: DeferredDiscards, progress: Callable[[int], None]) -> bool:
         """Index the tail's intact records, and return whether the whole tail was readable and is now durable.
 
         On success, the newest segment is truncated after its last record, and any other segment is sealed. Otherwise,
         the segment must not be written to, and is examined again when the store is next opened.
         """
         segment = self.segment
-        start, unreadable = segment.frontier, Unreadable()
+        start, unreadable = segment.frontier, UnreadableBytes()
         try:
             durable = self._make_durable(unreadable)
         except OSError as error:
@@ -96,42 +96,42 @@ class Tail(Struct):
         batch = Batch(index)
         for found in scan(segment.file, segment.header, start, unreadable):
             if found.intact:
-                self._take(found, batch, discards)
+                self._index_record(found, batch, discards)
             elif self.whole and found.header.kind is RecordKind.BLOCK:
                 batch.commit([self._state(discards)])
-                index.rotten(BlockId(found.header.id), place_of(segment.header, found))
+                index.mark_damaged_at(BlockId(found.header.id), place_of(segment.header, found))
             else:
                 self._note_torn(found)
                 if not self.newest:
-                    index.doubt()
+                    index.suspect_lost_claims()
             if batch.full:
                 batch.commit([self._state(discards)])
                 progress(segment.end - start)
                 start = segment.end
         if self.torn:
             batch.commit([self._state(discards)])
-            index.miss(self.torn)
+            index.mark_missing(self.torn)
         # The segment is only sealed once all its records are indexed, because a sealed tail is never read again.
         segment.sealed = durable and not self.newest and not unreadable.size
         batch.commit([self._state(discards)])
         progress(segment.end - start)
         if unreadable.size:
-            index.doubt()
+            index.suspect_lost_claims()
         segment.frontier = segment.end
         discards.close(segment.state(segment.end))
         return durable and not unreadable.size
 
-    def _take(self, found: FoundRecord, batch: Batch, discards: Discards) -> None:
+    def _index_record(self, found: FoundRecord, batch: Batch, discards: DeferredDiscards) -> None:
         """Add one intact record to the batch. Deletions are deferred, and invalid or outdated records are skipped."""
         segment = self.segment
         with suppress(IntegrityError):
-            record = applied_of(segment.header, found)
+            record = decode_found_record(segment.header, found)
             match found.header.kind, record[2]:
                 case ((RecordKind.DISCARD | RecordKind.BIN), _) if self.late:
                     pass
                 case RecordKind.DISCARD, tuple() as blocks:
                     batch.commit([self._state(discards)])
-                    batch.index.lapse(blocks, found.header.came)
+                    batch.index.expire(blocks, found.header.came)
                     discards.add(segment.header, found.offset)
                 case RecordKind.BIN, tuple() as blocks:
                     batch.commit([self._state(discards)])
@@ -146,7 +146,7 @@ class Tail(Struct):
         if found.header.kind is RecordKind.BLOCK and len(self.torn) < _TORN_MAX:
             self.torn.add(BlockId(found.header.id))
 
-    def _state(self, discards: Discards) -> SegmentState:
+    def _state(self, discards: DeferredDiscards) -> SegmentState:
         """Return the segment's state for the index, with its frontier held back at the first deferred deletion."""
         segment = self.segment
         first = discards.first(segment.header.number)
@@ -157,7 +157,7 @@ class Tail(Struct):
             segment.sealed and first is None,
         )
 
-    def _make_durable(self, unreadable: Unreadable) -> bool:
+    def _make_durable(self, unreadable: UnreadableBytes) -> bool:
         """Rewrite and sync the tail, and cut off a torn end. Returns False if the file is not writable."""
         segment, file = self.segment, self.segment.file
         try:
@@ -180,7 +180,7 @@ class Tail(Struct):
                         )
             file.sync()  # A killed process may have left records in the kernel only; what is indexed must be durable.
         except OSError as error:
-            if error.errno not in _NOT_OURS:
+            if error.errno not in _READ_ONLY_ERRORS:
                 raise
             return False
         return True

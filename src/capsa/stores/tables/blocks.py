@@ -19,8 +19,8 @@ from capsa.stores.base import PENDING_SECONDS
 from capsa.stores.tables.candidates import Candidates
 from capsa.stores.tables.id_map import WritableIdMap
 from capsa.stores.tables.queries import Place
-from capsa.stores.tables.records import Applied
-from capsa.stores.tables.tallies import Tallies
+from capsa.stores.tables.records import DecodedRecord
+from capsa.stores.tables.totals import RunningTotals
 
 _ASKED: Final = "carray(?1) AS asked"
 _PUT_PENDING: Final = f"""
@@ -31,7 +31,7 @@ ON CONFLICT DO UPDATE SET came = excluded.came WHERE excluded.came > pending.cam
 """
 _PLACES: Final = f"SELECT number, segment, offset, length FROM {_ASKED} CROSS JOIN blocks ON number = asked.value"
 _HERE: Final = f"{_PLACES} WHERE segment <> 0"
-_LEAVE: Final = f"""
+_MARK_ABSENT: Final = f"""
 UPDATE blocks SET segment = 0, offset = 0, length = 0 WHERE number IN (SELECT value FROM {_ASKED})
 """
 _BINNED: Final = f"""
@@ -41,7 +41,7 @@ _PUT_BINNED: Final = f"""
 INSERT OR IGNORE INTO bin SELECT number, ?2 FROM {_ASKED} CROSS JOIN blocks ON number = asked.value WHERE segment <> 0
 RETURNING (SELECT length FROM blocks WHERE blocks.number = bin.number)
 """
-_THEIRS: Final = """
+_TOTALS_BY_OWNER: Final = """
 SELECT owner, count(*), sum(length) FROM (
     SELECT DISTINCT cover.number AS number, items.owner AS owner FROM carray(?) AS asked
         CROSS JOIN cover ON cover.number = asked.value CROSS JOIN items USING (item)
@@ -53,7 +53,7 @@ SELECT id, number FROM {_ASKED} CROSS JOIN blocks ON number = asked.value WHERE 
     AND NOT EXISTS (SELECT 1 FROM pending WHERE pending.number = blocks.number)
     AND NOT EXISTS (SELECT 1 FROM rot WHERE rot.number = blocks.number)
 """
-_MISS: Final = f"""
+_MARK_MISSING_AS_DAMAGED: Final = f"""
 INSERT OR IGNORE INTO rot SELECT number FROM {_ASKED} CROSS JOIN blocks ON number = asked.value
     WHERE segment = 0 AND EXISTS (SELECT 1 FROM cover WHERE cover.number = blocks.number)
 """
@@ -65,7 +65,7 @@ SELECT value FROM {_ASKED} WHERE NOT EXISTS (SELECT 1 FROM pending WHERE pending
                          OR claim NOT IN (SELECT value FROM carray(?3))))
 """
 # No claim has this id, whatever peers send.
-_NOBODYS: Final = b""
+_ORPHAN_CLAIM: Final = b""
 _ORPHANS: Final = f"""
 INSERT INTO pending SELECT number, ?2, 0 FROM {_ASKED} CROSS JOIN blocks ON number = asked.value WHERE segment <> 0
     AND NOT EXISTS (SELECT 1 FROM cover WHERE cover.number = blocks.number)
@@ -99,11 +99,11 @@ class BlockRows:
     """Updates the index rows of blocks, within the transactions of `Index`."""
 
     def __init__(
-        self, connection: apsw.Connection, ids: WritableIdMap, tallies: Tallies, candidates: Candidates
+        self, connection: apsw.Connection, ids: WritableIdMap, totals: RunningTotals, candidates: Candidates
     ) -> None:
         self._db = connection
         self._ids = ids
-        self._tallies = tallies
+        self._totals = totals
         self._candidates = candidates
         self._next: int | None = None
 
@@ -131,11 +131,11 @@ class BlockRows:
         self._ids.add(fresh)
         return fresh
 
-    def put(self, run: Sequence[Applied]) -> None:
+    def put(self, run: Sequence[DecodedRecord]) -> None:
         """Index block records that were durably written to the log."""
         known = self._ids.find([header.id for header, _, _ in run])
-        fresh: dict[bytes, Applied] = {}
-        again: list[Applied] = []
+        fresh: dict[bytes, DecodedRecord] = {}
+        again: list[DecodedRecord] = []
         for record in run:
             identifier = record[0].id
             if identifier in known or identifier in fresh:
@@ -145,7 +145,7 @@ class BlockRows:
         self._put_fresh(fresh)
         self._put_again(again)
 
-    def _put_fresh(self, fresh: dict[bytes, Applied]) -> None:
+    def _put_fresh(self, fresh: dict[bytes, DecodedRecord]) -> None:
         if not fresh:
             return
         numbers = self._number(list(fresh))
@@ -155,13 +155,13 @@ class BlockRows:
             number = numbers[identifier]
             rows.append((number, identifier, place.segment, place.offset, place.length))
             pending.append((number, header.claim, header.came))
-            self._tallies.landed(place, number)
-            self._tallies.size_bytes += place.length
-        self._tallies.blocks += len(rows)
+            self._totals.add_record(place, number)
+            self._totals.size_bytes += place.length
+        self._totals.blocks += len(rows)
         self._db.executemany("INSERT INTO blocks VALUES (?, ?, ?, ?, ?)", rows)
         self._db.executemany("INSERT INTO pending VALUES (?, ?, ?)", pending)
 
-    def _put_again(self, again: Sequence[Applied]) -> None:
+    def _put_again(self, again: Sequence[DecodedRecord]) -> None:
         """Index records of blocks that already have a row. Of several copies, the one that is last in the log wins."""
         if not again:
             return
@@ -175,8 +175,8 @@ class BlockRows:
             old = after[number]
             if (place.segment, place.offset) > (old.segment, old.offset):
                 if old.segment:
-                    self._tallies.left(old)
-                self._tallies.landed(place, number)
+                    self._totals.remove_record(old)
+                self._totals.add_record(place, number)
                 after[number] = place
             held[header.claim, header.came].add(number)
         self._update_places(before, after)
@@ -195,8 +195,8 @@ class BlockRows:
             ],
         )
         came = array("q", [number for number, place in after.items() if place.segment and not before[number].segment])
-        self._tallies.blocks += len(came)
-        self._tallies.size_bytes += sum(after[number].length for number in came)
+        self._totals.blocks += len(came)
+        self._totals.size_bytes += sum(after[number].length for number in came)
         self._tally_owners(came, 1)
         self._candidates.add_covering(came)
 
@@ -216,21 +216,21 @@ class BlockRows:
         numbers = array("q", self._ids.find(blocks).values())
         if numbers:
             for (length,) in self._db.execute(_PUT_BINNED, (apsw.carray(numbers), since)):
-                self._tallies.binned += 1
-                self._tallies.binned_size_bytes += length
+                self._totals.binned += 1
+                self._totals.binned_size_bytes += length
             self._candidates.affected(numbers)
 
     def keep(self, numbers: array[int]) -> array[int]:
         """Take newly claimed or pending blocks out of the bin, and return the row numbers of those that were in it."""
         if numbers:
-            self._db.execute(_NO_ORPHANS, (apsw.carray(numbers), _NOBODYS))
+            self._db.execute(_NO_ORPHANS, (apsw.carray(numbers), _ORPHAN_CLAIM))
         return self._unbin(numbers)
 
     def _unbin(self, numbers: array[int]) -> array[int]:
         rows: list[tuple[int, int]] = []
         if numbers and (rows := list(self._db.execute(_BINNED, (apsw.carray(numbers),)))):
-            self._tallies.binned -= len(rows)
-            self._tallies.binned_size_bytes -= sum(length for _, length in rows)
+            self._totals.binned -= len(rows)
+            self._totals.binned_size_bytes -= sum(length for _, length in rows)
         binned = array("q", [number for number, _ in rows])
         self._delete("bin", binned)
         return binned
@@ -243,7 +243,7 @@ class BlockRows:
     def discard(self, blocks: Sequence[BlockId]) -> None:
         """Delete blocks from the index, together with their pending and damaged marks."""
         numbers = array("q", self._ids.find(blocks).values())
-        self._leave(numbers)
+        self._mark_absent(numbers)
         self._delete("rot", numbers)
         self._delete("pending", numbers)
         self._prune(numbers)
@@ -259,7 +259,7 @@ class BlockRows:
             return {}
         self._db.execute(_ABANDON, (apsw.carray(numbers), apsw.carray(tuple(claims))))
         self.uncovered(numbers)
-        rows = self._db.execute(_ORPHANED, (apsw.carray(numbers), _NOBODYS))
+        rows = self._db.execute(_ORPHANED, (apsw.carray(numbers), _ORPHAN_CLAIM))
         return {BlockId(block): length for block, length in rows}
 
     def superseded(self, first: int, limit: int) -> list[tuple[int, bytes]]:
@@ -275,7 +275,7 @@ class BlockRows:
         self._db.executemany("DELETE FROM pending WHERE number = ? AND claim = ?", rows)
         self.uncovered(array("q", sorted({number for number, _ in rows})))
 
-    def lapse(self, numbers: array[int], now: int) -> None:
+    def expire(self, numbers: array[int], now: int) -> None:
         """Take blocks out of the bin, and remove their pending entries that have expired by the Unix time `now`."""
         self._unbin(numbers)
         self._db.executemany(
@@ -283,30 +283,30 @@ class BlockRows:
         )
         self.uncovered(numbers)
 
-    def rot(self, numbers: array[int]) -> None:
+    def mark_damaged(self, numbers: array[int]) -> None:
         """Mark blocks as damaged until they are put again.
 
         A block that is not stored is only marked if it is claimed.
         """
-        gone = self._leave(numbers)
+        gone = self._mark_absent(numbers)
         self._db.executemany("INSERT OR IGNORE INTO rot VALUES (?)", [(number,) for number in gone])
         if len(gone) < len(numbers):
-            self._db.execute(_MISS, (apsw.carray(numbers),))
+            self._db.execute(_MARK_MISSING_AS_DAMAGED, (apsw.carray(numbers),))
 
     def give_up(self, numbers: array[int], owner: OwnerId, claims: Sequence[ClaimId]) -> None:
         """Mark offloaded blocks as not stored, unless anything but the owner's given claims protects them."""
         if numbers:
             rows = self._db.execute(_CLAIMED_ONLY_BY, (apsw.carray(numbers), owner, apsw.carray(tuple(claims))))
             given_up = array("q", [number for (number,) in rows])
-            self._leave(given_up)
+            self._mark_absent(given_up)
             self._delete("rot", given_up)
 
-    def rot_at(self, block: BlockId, place: Place) -> None:
+    def mark_damaged_at(self, block: BlockId, place: Place) -> None:
         """Mark a block as damaged whose bytes at `place` are wrong, unless the index points to another copy."""
         number = self.numbers([block])[block]
         here = self._db.execute(_HERE, (apsw.carray(array("q", [number])),)).fetchone()
         if here is None or Place(*here[1:]) == place:
-            self._leave(array("q", [number]))
+            self._mark_absent(array("q", [number]))
             self._db.execute("INSERT OR IGNORE INTO rot VALUES (?)", (number,))
 
     def move(self, moves: Sequence[tuple[BlockId, Place, Place]]) -> None:
@@ -323,8 +323,8 @@ class BlockRows:
                     "UPDATE blocks SET segment = ?, offset = ? WHERE number = ?", (new.segment, new.offset, number)
                 )
                 places[number] = new
-                self._tallies.left(old)
-                self._tallies.landed(new, number)
+                self._totals.remove_record(old)
+                self._totals.add_record(new, number)
 
     def uncovered(self, numbers: array[int]) -> None:
         """Make sure that garbage collection finds blocks that have just lost a claim or a pending entry.
@@ -332,7 +332,7 @@ class BlockRows:
         A stored block to which nothing refers any more gets a pending entry that has already expired.
         """
         if numbers:
-            self._db.execute(_ORPHANS, (apsw.carray(numbers), _NOBODYS))
+            self._db.execute(_ORPHANS, (apsw.carray(numbers), _ORPHAN_CLAIM))
             self._candidates.add_covering(numbers)
             self._prune(numbers)
 
@@ -342,26 +342,26 @@ class BlockRows:
             self._delete("blocks", array("q", sorted(idle.values())))
             self._ids.remove(idle)
 
-    def _leave(self, numbers: array[int]) -> array[int]:
+    def _mark_absent(self, numbers: array[int]) -> array[int]:
         """Mark blocks as no longer stored, update the totals, and return the row numbers of those that were stored."""
         if not numbers:
             return numbers
         gone = array("q")
         for number, segment, offset, length in self._db.execute(_HERE, (apsw.carray(numbers),)):
             gone.append(number)
-            self._tallies.blocks -= 1
-            self._tallies.size_bytes -= length
-            self._tallies.left(Place(segment, offset, length))
+            self._totals.blocks -= 1
+            self._totals.size_bytes -= length
+            self._totals.remove_record(Place(segment, offset, length))
         self._unbin(gone)
         self._tally_owners(gone, -1)
         self._candidates.affected(gone)
         if gone:
-            self._db.execute(_LEAVE, (apsw.carray(gone),))
+            self._db.execute(_MARK_ABSENT, (apsw.carray(gone),))
         return gone
 
     def _tally_owners(self, numbers: array[int], sign: int) -> None:
         if numbers:
-            for owner, blocks, size in self._db.execute(_THEIRS, (apsw.carray(numbers),)):
-                change = self._tallies.owner(owner)
+            for owner, blocks, size in self._db.execute(_TOTALS_BY_OWNER, (apsw.carray(numbers),)):
+                change = self._totals.owner(owner)
                 change.blocks += sign * blocks
                 change.size += sign * size

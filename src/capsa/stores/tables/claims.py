@@ -23,9 +23,9 @@ from capsa.core.store.segments import RecordKind
 from capsa.stores.tables.blocks import BlockRows
 from capsa.stores.tables.candidates import Candidates
 from capsa.stores.tables.queries import Place
-from capsa.stores.tables.tallies import Tallies
+from capsa.stores.tables.totals import RunningTotals
 
-_POINTING: Final = {RecordKind.CLAIM: "parts", RecordKind.RELEASE: "notes"}
+_TABLE_OF_KIND: Final = {RecordKind.CLAIM: "parts", RecordKind.RELEASE: "notes"}
 _UNKNOWN: Final = """
 SELECT count(*) FROM carray(?1) AS asked WHERE NOT EXISTS (SELECT 1 FROM items WHERE owner = ?2 AND claim = asked.value)
     AND NOT EXISTS (SELECT 1 FROM releases WHERE owner = ?2 AND claim = asked.value)
@@ -43,7 +43,7 @@ DELETE FROM pending WHERE number IN (SELECT value FROM carray(?1)) AND EXISTS (
     SELECT 1 FROM items CROSS JOIN cover USING (item)
     WHERE owner = ?2 AND items.claim = pending.claim AND items.item >= ?3 AND cover.number = pending.number)
 """
-_NOT_THEIRS: Final = """
+_UNCOVERED_TOTALS: Final = """
 SELECT count(*), coalesce(sum(length), 0) FROM carray(?1) AS asked CROSS JOIN blocks ON number = asked.value
     WHERE segment <> 0 AND NOT EXISTS (SELECT 1 FROM cover CROSS JOIN items USING (item)
                                        WHERE cover.number = blocks.number AND items.owner = ?2)
@@ -72,11 +72,11 @@ class ClaimRows:
     """Updates the index rows of claim parts and releases, within the transactions of `Index`."""
 
     def __init__(
-        self, connection: apsw.Connection, blocks: BlockRows, tallies: Tallies, candidates: Candidates
+        self, connection: apsw.Connection, blocks: BlockRows, totals: RunningTotals, candidates: Candidates
     ) -> None:
         self._db = connection
         self._blocks = blocks
-        self._tallies = tallies
+        self._totals = totals
         self._candidates = candidates
         self._owners: dict[OwnerId, int] = {}
 
@@ -91,8 +91,8 @@ class ClaimRows:
             self._put_new(part, place)
         for number, owner, segment in known:
             if not segment:
-                self._point("parts", "part", number, place)
-                self._tallies.owner(owner).parts_size += place.length
+                self._restore_place("parts", "part", number, place)
+                self._totals.owner(owner).parts_size += place.length
                 blocks = self._blocks.numbers(part.ids)
                 self._candidates.add_covering(self._blocks.keep(array("q", blocks.values())))
 
@@ -100,7 +100,7 @@ class ClaimRows:
         owner = self._owner(part.owner)
         numbers = self._blocks.numbers(part.ids)
         distinct = array("q", numbers.values())
-        new_blocks, new_size = self._not_theirs(distinct, owner)
+        new_blocks, new_size = self._uncovered_totals(distinct, owner)
         new_claims = self._count_unknown([item.claim for item in part.items], owner)
         first = self._next("item", "items")
         self._db.execute(
@@ -124,18 +124,18 @@ class ClaimRows:
         self._blocks.keep(distinct)
         released = self._db.execute("SELECT item FROM items WHERE item >= ? AND released = 1", (first,))
         self._candidates.add(item for (item,) in released)
-        change = self._tallies.owner(owner)
+        change = self._totals.owner(owner)
         change.blocks += new_blocks
         change.size += new_size
         change.claims += new_claims
         change.parts_size += place.length
-        self._tallies.landed(place)
+        self._totals.add_record(place)
 
     def release(self, note: ReleaseNote, place: Place) -> None:
         """Index a release that was durably written to the log at `place`, and mark its claims as released."""
         if known := list(self._db.execute("SELECT note, segment FROM notes WHERE digest = ?", (note.digest,))):
             for lost in (number for number, segment in known if not segment):
-                self._point("notes", "note", lost, place)
+                self._restore_place("notes", "note", lost, place)
             return
         owner = self._owner(note.owner)
         number = self._next("note", "notes")
@@ -147,7 +147,7 @@ class ClaimRows:
             "INSERT OR IGNORE INTO releases VALUES (?, ?, ?)", [(owner, claim, number) for claim in note.claims]
         )
         self._end(owner, note.claims)
-        self._tallies.landed(place)
+        self._totals.add_record(place)
 
     def end(self, owner: OwnerId, claims: Sequence[ClaimId]) -> None:
         """Mark an owner's claims as released, although no signed release is stored."""
@@ -156,14 +156,14 @@ class ClaimRows:
     def _end(self, owner: int, claims: Sequence[ClaimId]) -> None:
         released = list(self._db.execute(_RELEASE, (apsw.carray(tuple(claims)), owner)))
         self._candidates.add(item for item, _ in released)
-        self._tallies.owner(owner).claims -= len({claim for _, claim in released})
+        self._totals.owner(owner).claims -= len({claim for _, claim in released})
 
     def revive(self, owner: OwnerId, claims: Sequence[ClaimId]) -> None:
         """Reactivate the given claims that have no signed release, and take their blocks out of the bin."""
         number = self._owner(owner)
         revived = list(self._db.execute(_REVIVE, (apsw.carray(tuple(claims)), number)))
         self._candidates.remove(item for item, _ in revived)
-        self._tallies.owner(number).claims += len({claim for _, claim in revived})
+        self._totals.owner(number).claims += len({claim for _, claim in revived})
         covered = (
             self._db.execute(_COVERED, (apsw.carray(array("q", [item for item, _ in revived])),)) if revived else ()
         )
@@ -172,13 +172,13 @@ class ClaimRows:
     def move(self, kind: RecordKind, digest: bytes, old: Place, new: Place) -> None:
         """Update the location of a claim part or a release, if it is still at the old location."""
         self._db.execute(
-            f"""UPDATE {_POINTING[kind]} SET segment = ?, offset = ?
+            f"""UPDATE {_TABLE_OF_KIND[kind]} SET segment = ?, offset = ?
                 WHERE digest = ? AND segment = ? AND offset = ?""",
             (new.segment, new.offset, digest, old.segment, old.offset),
         )
         if self._db.changes():
-            self._tallies.left(old)
-            self._tallies.landed(new)
+            self._totals.remove_record(old)
+            self._totals.add_record(new)
 
     def drop(self, condition: str, values: tuple[apsw.SQLiteValue, ...]) -> None:
         """Delete the claim parts that match an SQL condition, together with their references to blocks."""
@@ -195,14 +195,14 @@ class ClaimRows:
             for table in ("cover", "items", "candidates"):
                 self._db.execute(f"DELETE FROM {table} WHERE item >= ? AND item < ?", among)
             self._db.execute("DELETE FROM parts WHERE part = ?", (part,))
-            blocks, size = self._not_theirs(numbers, owner)
-            change = self._tallies.owner(owner)
+            blocks, size = self._uncovered_totals(numbers, owner)
+            change = self._totals.owner(owner)
             change.blocks -= blocks
             change.size -= size
             change.claims -= self._count_unknown([row[0] for row in claims], owner)
             if segment:
                 change.parts_size -= length
-                self._tallies.left(Place(segment, offset, length))
+                self._totals.remove_record(Place(segment, offset, length))
             self._blocks.uncovered(numbers)
 
     def lose(self, condition: str, values: tuple[apsw.SQLiteValue, ...]) -> None:
@@ -212,12 +212,12 @@ class ClaimRows:
         """
         rows = self._db.execute(f"SELECT part, owner, segment, offset, length FROM parts WHERE {condition}", values)
         for part, owner, *place in [row for row in rows if row[2]]:
-            self._tallies.left(Place(*place))
-            self._tallies.owner(owner).parts_size -= place[-1]
+            self._totals.remove_record(Place(*place))
+            self._totals.owner(owner).parts_size -= place[-1]
             self._db.execute("UPDATE parts SET segment = 0, offset = 0, length = 0 WHERE part = ?", (part,))
         rows = self._db.execute(f"SELECT note, segment, offset, length FROM notes WHERE {condition}", values)
         for note, *place in [row for row in rows if row[1]]:
-            self._tallies.left(Place(*place))
+            self._totals.remove_record(Place(*place))
             self._db.execute("UPDATE notes SET segment = 0, offset = 0, length = 0 WHERE note = ?", (note,))
         self.drop_spent()
 
@@ -227,17 +227,17 @@ class ClaimRows:
         """
         self.drop(_LOST_AND_SPENT, ())
 
-    def _point(self, table: str, column: str, number: int, place: Place) -> None:
+    def _restore_place(self, table: str, column: str, number: int, place: Place) -> None:
         """Store the new location of a lost claim part or release that was written again."""
         self._db.execute(
             f"UPDATE {table} SET segment = ?, offset = ?, length = ? WHERE {column} = ?",
             (place.segment, place.offset, place.length, number),
         )
-        self._tallies.landed(place)
+        self._totals.add_record(place)
 
-    def _not_theirs(self, numbers: array[int], owner: int) -> tuple[int, int]:
+    def _uncovered_totals(self, numbers: array[int], owner: int) -> tuple[int, int]:
         """Return the number and total bytes of the given stored blocks that no claim part of the owner covers."""
-        ((blocks, size),) = list(self._db.execute(_NOT_THEIRS, (apsw.carray(numbers), owner)))
+        ((blocks, size),) = list(self._db.execute(_UNCOVERED_TOTALS, (apsw.carray(numbers), owner)))
         return blocks, size
 
     def _count_unknown(self, claims: Sequence[bytes], owner: int) -> int:

@@ -168,7 +168,7 @@ class WritableIdMap(IdMap):
         for identifier in numbers:
             self._known.pop(identifier, None)
 
-    def fold(self) -> None:
+    def merge_tiers(self) -> None:
         """Merge a key range of each tier into the next larger tier, in proportion to the rows added since last time."""
         if not self._added:
             return

@@ -47,7 +47,7 @@ SELECT blocks.id FROM (SELECT DISTINCT number FROM (
 )) AS candidate CROSS JOIN blocks USING (number)
 WHERE blocks.segment <> 0 AND NOT {_BINNED} AND NOT {_KEPT} AND (:retained OR NOT {_RETAINED}) LIMIT :limit
 """
-_LYING: Final = """
+_BLOCKS_IN_SEGMENT: Final = """
 SELECT blocks.number, offset, length FROM loads
     CROSS JOIN blocks ON blocks.number BETWEEN max(loads.first, ?2 + 1) AND loads.last
     WHERE loads.segment = ?1 AND blocks.segment = ?1 ORDER BY blocks.number LIMIT ?3
@@ -76,7 +76,7 @@ class Place(Struct, frozen=True):
     length: int
 
 
-class SegmentLoad(Struct, frozen=True):
+class SegmentUsage(Struct, frozen=True):
     """How much of a segment is still in use, by which compaction chooses its segments."""
 
     number: int
@@ -88,7 +88,7 @@ class SegmentLoad(Struct, frozen=True):
     """Whether the segment is complete, so that nothing is appended to it any more."""
 
 
-class Listed(Struct, frozen=True):
+class ListedRecord(Struct, frozen=True):
     """A block, claim part or release in a listing of all indexed records."""
 
     position: int
@@ -147,12 +147,12 @@ class Queries:
                 CROSS JOIN blocks ON blocks.number = asked.value WHERE segment <> 0 GROUP BY segment"""
             return dict(self._db.execute(sql, (apsw.carray(numbers),))) if numbers else {}
 
-    def lying(self, segment: int, behind: int, limit: int) -> list[tuple[int, int, int]]:
+    def blocks_in_segment(self, segment: int, behind: int, limit: int) -> list[tuple[int, int, int]]:
         """Return (row number, payload offset, length) for up to `limit` blocks in a segment, ordered by row number.
 
         `behind` is the row number after which to continue, or 0 to start.
         """
-        return list(self._db.execute(_LYING, (segment, behind, limit)))
+        return list(self._db.execute(_BLOCKS_IN_SEGMENT, (segment, behind, limit)))
 
     def part_place(self, digest: bytes) -> Place | None:
         """Return the location of a claim part; None if it is unknown or lost."""
@@ -171,16 +171,16 @@ class Queries:
 
     def missing(self, blocks: Sequence[BlockId]) -> list[BlockId]:
         """Return the given blocks that are not stored."""
-        here = self._those(blocks, "segment <> 0")
+        here = self._filter_blocks(blocks, "segment <> 0")
         return [block for block in blocks if block not in here]
 
-    def unheld(self, claim: ClaimId, blocks: Sequence[BlockId], now: int) -> list[BlockId]:
+    def needing_hold(self, claim: ClaimId, blocks: Sequence[BlockId], now: int) -> list[BlockId]:
         """Return the given blocks that a put must mark as pending for `claim` at the Unix time `now`.
 
         A block needs no new mark if it is outside the bin, and either a part of the claim covers it or its mark for the
         claim is younger than `PENDING_RENEWED_SECONDS`.
         """
-        held = self._those(
+        held = self._filter_blocks(
             blocks,
             f"""NOT {_BINNED} AND ({_COVERED_BY_CLAIM} OR EXISTS (
                 SELECT 1 FROM pending WHERE pending.number = blocks.number AND pending.claim = :claim
@@ -192,7 +192,7 @@ class Queries:
 
     def claimed(self, blocks: Sequence[BlockId]) -> list[BlockId]:
         """Return the given blocks that are stored and covered by an unreleased claim."""
-        claimed = self._those(blocks, f"segment <> 0 AND {is_covered('released = 0')}")
+        claimed = self._filter_blocks(blocks, f"segment <> 0 AND {is_covered('released = 0')}")
         return [block for block in blocks if block in claimed]
 
     def parts(self, owner: OwnerId | None) -> list[bytes]:
@@ -275,10 +275,10 @@ class Queries:
         """Return the given blocks that are stored, and protected by a claim or a grace period at the Unix time
         `now`.
         """
-        kept = self._those(blocks, f"segment <> 0 AND {_KEPT}", now=now)
+        kept = self._filter_blocks(blocks, f"segment <> 0 AND {_KEPT}", now=now)
         return [block for block in blocks if block in kept]
 
-    def arranged(self, blocks: Sequence[BlockId]) -> list[BlockId]:
+    def in_row_order(self, blocks: Sequence[BlockId]) -> list[BlockId]:
         """Sort blocks by their row numbers, with unknown blocks last, so that a batch touches few database pages."""
         with self._snapshot():
             numbers = self._ids.find(blocks)
@@ -327,16 +327,16 @@ class Queries:
 
     def damaged_among(self, blocks: Sequence[BlockId]) -> list[BlockId]:
         """Return the given blocks that are marked as damaged."""
-        damaged = self._those(blocks, "EXISTS (SELECT 1 FROM rot WHERE rot.number = blocks.number)")
+        damaged = self._filter_blocks(blocks, "EXISTS (SELECT 1 FROM rot WHERE rot.number = blocks.number)")
         return [block for block in blocks if block in damaged]
 
-    def loads(self) -> list[SegmentLoad]:
+    def loads(self) -> list[SegmentUsage]:
         """Return the total and the live size of each segment, ordered by number. Unreadable segments are left out."""
         rows = self._db.execute(
             """SELECT number, frontier, coalesce(live, 0), sealed FROM segments
                LEFT JOIN loads ON loads.segment = segments.number WHERE frontier > 0 ORDER BY number"""
         )
-        return [SegmentLoad(number, size, live, bool(sealed)) for number, size, live, sealed in rows]
+        return [SegmentUsage(number, size, live, bool(sealed)) for number, size, live, sealed in rows]
 
     def segments_size(self) -> int:
         """Return the total committed size of all segments in bytes."""
@@ -384,17 +384,17 @@ class Queries:
         spent = {row[0] for row in rows}
         return [digest for digest in digests if digest in spent]
 
-    def listed(self, position: int, limit: int) -> list[Listed]:
+    def listed(self, position: int, limit: int) -> list[ListedRecord]:
         """Return up to `limit` stored blocks, claim parts and releases after the cursor `position`, which starts at 0.
 
         The order is stable, and close to the order on the disk. A full pass returns every record that exists
         throughout. A record that is added meanwhile appears in this pass or the next.
         """
-        found: list[Listed] = []
+        found: list[ListedRecord] = []
         with self._snapshot():
             for kind, base, sql in _LISTINGS:
                 rows = self._db.execute(f"{sql} > ? ORDER BY 1 LIMIT ?", (position - base, limit - len(found)))
-                found += [Listed(base + at, kind, identifier, Place(*place)) for at, identifier, *place in rows]
+                found += [ListedRecord(base + at, kind, identifier, Place(*place)) for at, identifier, *place in rows]
         return found
 
     @contextmanager
@@ -410,7 +410,7 @@ class Queries:
             if not self._db.get_autocommit():  # SQLite itself rolls back where the disk fails
                 self._db.execute("ROLLBACK")
 
-    def _those(self, blocks: Collection[_Id], condition: str, **values: bytes | float) -> set[bytes]:
+    def _filter_blocks(self, blocks: Collection[_Id], condition: str, **values: bytes | float) -> set[bytes]:
         """Return the given blocks whose row in the table `blocks` matches an SQL condition."""
         if not blocks:
             return set()

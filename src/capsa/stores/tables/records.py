@@ -13,14 +13,14 @@ from capsa.core.store.segments import RecordHeader, RecordKind
 from capsa.errors import FormatError
 from capsa.stores.tables.queries import Place
 
-Value: TypeAlias = ClaimPart | ReleaseNote | tuple[BlockId, ...] | None
+DecodedPayload: TypeAlias = ClaimPart | ReleaseNote | tuple[BlockId, ...] | None
 """A decoded payload: a claim part, a release, the ids of a hold, discard or bin record, or None for a block."""
 
-Applied: TypeAlias = tuple[RecordHeader, Place, Value]
+DecodedRecord: TypeAlias = tuple[RecordHeader, Place, DecodedPayload]
 """A log record in the form that `Index.commit` takes: its header, its location and its decoded payload."""
 
 
-def value_of(header: RecordHeader, payload: bytes) -> Value:
+def decode_payload(header: RecordHeader, payload: bytes) -> DecodedPayload:
     """Decode an intact record's payload according to its kind. Raises `IntegrityError` if the payload is invalid."""
     match header.kind:
         case RecordKind.BLOCK:
@@ -40,7 +40,7 @@ def _network_of(signed: bytes) -> NetworkId:
     return NetworkId(decode_signed(signed).network)
 
 
-def runs_of_blocks(records: Sequence[Applied]) -> Iterator[Sequence[Applied]]:
+def runs_of_blocks(records: Sequence[DecodedRecord]) -> Iterator[Sequence[DecodedRecord]]:
     """Yield the records in order and in groups: consecutive blocks together, and every other record alone."""
     for is_block, run in groupby(records, lambda record: record[0].kind is RecordKind.BLOCK):
         if is_block:

@@ -2,7 +2,7 @@
 
 Blocks get sequential row numbers in the order in which the index learns of them. The rows of blocks that arrive
 together are therefore adjacent, and tables grow at their ends. Only the map from ids to row numbers is in random order
-(`capsa.stores.tables.id_map`). Totals are updated with each change (`capsa.stores.tables.tallies`).
+(`capsa.stores.tables.id_map`). Totals are updated with each change (`capsa.stores.tables.totals`).
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ import apsw
 
 from capsa.errors import FormatError, HomeError
 
-DAMAGES: Final = (apsw.CorruptError, apsw.NotADBError, LookupError, OverflowError, TypeError, ValueError)
+CORRUPTION_ERRORS: Final = (apsw.CorruptError, apsw.NotADBError, LookupError, OverflowError, TypeError, ValueError)
 """Errors of a damaged index: SQLite notices some damage; the rest shows as rows that capsa never writes."""
 ERRORS: Final = (apsw.Error, LookupError, OverflowError, TypeError, ValueError)
 """All exception types that using the index can raise, whether or not the index is damaged."""

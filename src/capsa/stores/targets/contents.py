@@ -23,14 +23,14 @@ from capsa.core.targets.layout import (
     prefix_of,
 )
 from capsa.errors import CapsaError, FormatError, HomeError
-from capsa.stores.bucket.base import Bucket, BucketError, ObjectInfo, UnreadableError, drive_seconds_of, silence
+from capsa.stores.bucket.base import Bucket, BucketError, ObjectInfo, UnreadableError, drive_seconds_of, timeout_error
 from capsa.stores.bucket.lag import may_lag
 from capsa.stores.bucket.requests import Requests
 from capsa.stores.disk import Disk
 from capsa.stores.targets.connections import LoginError
 from capsa.stores.targets.directory import DriveError, OutOfReachError
 
-_LOOK_SECONDS: Final = 20.0
+_DESCRIPTOR_SECONDS: Final = 20.0
 """The timeout for reading a target's descriptor. It allows for a sleeping disk to spin up."""
 _COPY_SECONDS: Final = 50.0
 """The timeout for reading the descriptor's spare copy, while the drive may still be busy with a bad sector."""
@@ -38,7 +38,7 @@ _OPTIONS: Final = {"'capsa up --store-credentials FILE'": "--credentials", "--st
 """Replacements that turn the option names in a bucket store's error hints into those of a target."""
 
 
-class Borrowed(Struct, frozen=True):
+class BorrowedDisk(Struct, frozen=True):
     """A temporary view of another node's data directory, through which its store can be opened without changing it."""
 
     disk: Disk
@@ -57,7 +57,7 @@ class Places(Protocol):
         """Return the other addresses that a target would have if its disk were mounted at another place."""
         ...
 
-    def borrow(self, address: TargetAddress) -> AbstractAsyncContextManager[Borrowed]:
+    def borrow(self, address: TargetAddress) -> AbstractAsyncContextManager[BorrowedDisk]:
         """Return a view of the data directory at an address, which stays unchanged; for a bucket, an empty disk."""
         ...
 
@@ -118,8 +118,8 @@ async def _read_descriptor(bucket: Bucket, *, is_glance: bool) -> Descriptor | N
     failure: CapsaError | None = None
     is_patient = bool(drive_seconds_of(bucket) or may_lag(bucket)) and not is_glance
     for name, seconds in (
-        (DESCRIPTOR, _LOOK_SECONDS),
-        (DESCRIPTOR_COPY, _COPY_SECONDS if is_patient else _LOOK_SECONDS),
+        (DESCRIPTOR, _DESCRIPTOR_SECONDS),
+        (DESCRIPTOR_COPY, _COPY_SECONDS if is_patient else _DESCRIPTOR_SECONDS),
     ):
         try:
             async with asyncio.timeout(seconds):
@@ -128,8 +128,8 @@ async def _read_descriptor(bucket: Bucket, *, is_glance: bool) -> Descriptor | N
                     return Descriptor.parse(found[0])
         except TimeoutError:
             if not is_patient:
-                raise silence() from None
-            failure = silence()
+                raise timeout_error() from None
+            failure = timeout_error()
         except DriveError as error:
             failure = error
         except (FormatError, HomeError, UnreadableError) as error:  # the damage may be in the version

@@ -20,7 +20,7 @@ from capsa.core.targets.layout import parity_path
 from capsa.core.targets.sidecars import PARITIES, SHARD_SIZE, Geometry, ShardIndex, decode_object, shards_in
 from capsa.errors import CapsaError, FormatError
 from capsa.runtime import Lane, Workers, loop_time
-from capsa.stores.bucket.base import BucketError, ObjectInfo, UnreadableError, fresh, silence
+from capsa.stores.bucket.base import BucketError, ObjectInfo, UnreadableError, copy_error, timeout_error
 from capsa.stores.bucket.requests import Requests
 from capsa.stores.targets.directory import AbsentError
 
@@ -42,7 +42,7 @@ _CACHE_SECONDS: Final = 600.0
 _log = logging.getLogger(__name__)
 
 
-class _Knowledge(Struct, frozen=True):
+class _ParityInfo(Struct, frozen=True):
     """The cached parity information of one object: its shard checksums, and its repaired and lost shards."""
 
     index: ShardIndex | None
@@ -59,10 +59,10 @@ class _Knowledge(Struct, frozen=True):
         return _ENTRY_SIZE + checksums + SHARD_SIZE * len(self.patches) + _LOST_SHARD_SIZE * len(self.lost)
 
 
-class Examined(Struct, frozen=True):
+class ExaminedObject(Struct, frozen=True):
     """The result of reading a whole object, and repairing it in memory with its parity."""
 
-    knowledge: _Knowledge
+    knowledge: _ParityInfo
     data: bytes | None
     """The object's verified content; None if the object is gone, or too damaged for its parity."""
     info: ObjectInfo
@@ -75,9 +75,9 @@ class CorrectingReader:
         self._requests = requests
         self._workers = workers
         self._note_corrected = note_corrected
-        self._cache = _KnowledgeCache()
-        self._index_reads = _SharedJobs[_Knowledge](spawn)
-        self._examinations = _SharedJobs[Examined](spawn)
+        self._cache = _ParityCache()
+        self._index_reads = _SharedJobs[_ParityInfo](spawn)
+        self._examinations = _SharedJobs[ExaminedObject](spawn)
         self._examining = asyncio.Lock()
         """Only one object is examined at a time, because that takes three times its size in memory."""
 
@@ -104,7 +104,7 @@ class CorrectingReader:
             if known and not known.lost.isdisjoint(shards):
                 raise
             found = None
-        latest = await self._learn(path, name)
+        latest = await self._load_parity_info(path, name)
         if latest.index is None:
             return _cut(found, start, stop) or await self._requests.get(path, start, stop)
         if found and latest.lost.issuperset(latest.index.mismatches(shards, found[0])):
@@ -116,7 +116,7 @@ class CorrectingReader:
             return examined.data[start:stop], examined.info
         return _cut(await self._read_patched(path, name, shards, examined.knowledge), start, stop)
 
-    async def _read_patched(self, path: str, name: ObjectName, shards: range, known: _Knowledge | None) -> _Found:
+    async def _read_patched(self, path: str, name: ObjectName, shards: range, known: _ParityInfo | None) -> _Found:
         """Return whole shards: the recovered ones from memory, and the others from the disk."""
         if known is None or not known.patches:
             return await self._requests.get(path, shards.start * SHARD_SIZE, min(name.size, shards.stop * SHARD_SIZE))
@@ -135,9 +135,9 @@ class CorrectingReader:
                 break
         return b"".join(pieces), behind[1]
 
-    async def _learn(self, path: str, name: ObjectName) -> _Knowledge:
-        async def read() -> _Knowledge:
-            return self._cache.keep(path, _Knowledge(await self._read_index(path, name)))
+    async def _load_parity_info(self, path: str, name: ObjectName) -> _ParityInfo:
+        async def read() -> _ParityInfo:
+            return self._cache.keep(path, _ParityInfo(await self._read_index(path, name)))
 
         return self._cache.find(path) or await self._index_reads.run(path, read)
 
@@ -156,24 +156,24 @@ class CorrectingReader:
                 break
         return None
 
-    async def examine(self, path: str, name: ObjectName) -> Examined:
+    async def examine(self, path: str, name: ObjectName) -> ExaminedObject:
         """Read and decode a whole object, and report its corrections. This goes on if the caller is cancelled."""
         return await self._examinations.run(path, lambda: self._examine(path, name))
 
-    async def _examine(self, path: str, name: ObjectName) -> Examined:
+    async def _examine(self, path: str, name: ObjectName) -> ExaminedObject:
         async with self._examining:
-            index = (await self._learn(path, name)).index
-            survey = _Survey(self._requests, path, name, index)
+            index = (await self._load_parity_info(path, name)).index
+            survey = _ShardReader(self._requests, path, name, index)
             await survey.read()
             if survey.is_gone:
-                return Examined(_Knowledge(index), None, survey.info)
+                return ExaminedObject(_ParityInfo(index), None, survey.info)
             decoded = await self._workers.run(Lane.PARALLEL, decode_object, name, survey.intact, survey.wrong)
         lost = frozenset(shards_in(0, name.size)).difference(survey.intact, decoded.patches)
         if decoded.patches:
             _log.warning("parity has corrected damage in %s", path)
             await self._note_corrected(path, survey.bad_sectors(decoded.patches))
-        knowledge = self._cache.keep(path, _Knowledge(index, decoded.patches, lost))
-        return Examined(knowledge, decoded.data, survey.info)
+        knowledge = self._cache.keep(path, _ParityInfo(index, decoded.patches, lost))
+        return ExaminedObject(knowledge, decoded.data, survey.info)
 
     def has_met_mismatch(self, path: str) -> bool:
         """Whether a recent read has found that an object and its sidecar disagree."""
@@ -187,7 +187,7 @@ def _cut(found: _Found, start: int, stop: int) -> _Found:
     return found and (found[0][skipped : skipped + stop - start], found[1])
 
 
-class _Survey:
+class _ShardReader:
     """Reads the data and parity shards that repairing one object needs, and touches bad sectors as rarely as it can."""
 
     def __init__(self, requests: Requests, path: str, name: ObjectName, index: ShardIndex | None) -> None:
@@ -263,21 +263,21 @@ class _Survey:
         return bad
 
 
-class _KnowledgeCache:
+class _ParityCache:
     """A size-limited LRU cache of the parity information of objects, by their paths."""
 
     def __init__(self) -> None:
-        self._entries = OrderedDict[str, tuple[_Knowledge, float]]()
+        self._entries = OrderedDict[str, tuple[_ParityInfo, float]]()
         """Each entry has the time of the loop at which it expires."""
         self._size = 0
 
-    def find(self, path: str) -> _Knowledge | None:
+    def find(self, path: str) -> _ParityInfo | None:
         if (entry := self._entries.get(path)) is None or entry[1] < loop_time():
             return None
         self._entries.move_to_end(path)
         return entry[0]
 
-    def keep(self, path: str, knowledge: _Knowledge) -> _Knowledge:
+    def keep(self, path: str, knowledge: _ParityInfo) -> _ParityInfo:
         self.drop(path)
         while self._entries and self._size + knowledge.size > _CACHE_SIZE:
             self.drop(next(iter(self._entries)))
@@ -306,9 +306,9 @@ class _SharedJobs(Generic[V]):
             self._running[path] = self._spawn(self._complete(path, job, outcomes)), outcomes
         task, outcomes = self._running[path]
         await asyncio.wait([task])
-        outcome = outcomes[0] if outcomes else silence()  # without one, the node is stopping
+        outcome = outcomes[0] if outcomes else timeout_error()  # without one, the node is stopping
         if isinstance(outcome, CapsaError):
-            raise fresh(outcome)
+            raise copy_error(outcome)
         return outcome
 
     async def _complete(self, path: str, job: Callable[[], Awaitable[V]], outcomes: list[V | CapsaError]) -> None:

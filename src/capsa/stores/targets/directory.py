@@ -40,8 +40,8 @@ from capsa.platform.folders import Entry, list_folder, make_folder, remove
 from capsa.platform.machine.drives import is_drive_missing, is_on_fat, may_be_media_error
 from capsa.platform.space import disk_space
 from capsa.platform.status import read_status
-from capsa.stores.bucket.base import BucketRefusedError, ObjectInfo, UnreadableError, silence
-from capsa.stores.disk import HELD_HINT
+from capsa.stores.bucket.base import BucketRefusedError, ObjectInfo, UnreadableError, timeout_error
+from capsa.stores.disk import FILE_IN_USE_HINT
 
 R = TypeVar("R")
 
@@ -176,7 +176,7 @@ class DirectoryBucket:
                 with suppress(OSError):
                     remove(unfinished, folder=folder)
                 if error.errno == errno.EISDIR:
-                    raise in_the_way(path, "a folder, where capsa needs a file") from None
+                    raise wrong_entry_error(path, "a folder, where capsa needs a file") from None
                 raise
             sync_open_folder(folder)
 
@@ -186,7 +186,7 @@ class DirectoryBucket:
             name = f"{path[-1]}.{os.getpid()}-{number}{UNFINISHED}"
             with suppress(FileExistsError):
                 return name, open_file(name, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o666, follow=False, folder=folder)
-        raise in_the_way([*path[:-1], name], "one of many unfinished files")
+        raise wrong_entry_error([*path[:-1], name], "one of many unfinished files")
 
     async def get(self, name: str, start: int, stop: int) -> tuple[bytes, ObjectInfo] | None:
         path, time = self._path(name), asyncio.get_running_loop().time
@@ -245,13 +245,13 @@ class DirectoryBucket:
             return False
         has_failed = False
         for path, offset in self._good_sectors:
-            if answer := self._delivers(path, offset) if path != failed else None:
+            if answer := self._can_read_sector(path, offset) if path != failed else None:
                 return True
             has_failed |= answer is not None
         small = (self._path(README_NAME), DESCRIPTOR_COPY.split("/"), DESCRIPTOR.split("/"))
-        return not has_failed and any(self._delivers(path, 0) for path in small if path != failed)
+        return not has_failed and any(self._can_read_sector(path, 0) for path in small if path != failed)
 
-    def _delivers(self, path: Sequence[str], offset: int) -> bool | None:
+    def _can_read_sector(self, path: Sequence[str], offset: int) -> bool | None:
         """Whether the drive itself delivers a sector of a file; None if the file has no such sector, or is gone."""
         try:
             with self._opened_file(path) as descriptor:
@@ -303,7 +303,7 @@ class DirectoryBucket:
 
     async def _run(self, job: Callable[[], R]) -> R:
         if not self._threads.acquire(blocking=False):
-            raise silence()
+            raise timeout_error()
 
         def explained() -> R:
             try:
@@ -329,7 +329,7 @@ def _open_subfolder(path: Sequence[str], parent: int, *, create: bool) -> int:
         return open_folder(path[-1], follow=False, folder=parent)
     except OSError as error:
         if error.errno in (errno.ELOOP, errno.ENOTDIR):
-            raise in_the_way(path, "a link or a file, where capsa needs a folder") from None
+            raise wrong_entry_error(path, "a link or a file, where capsa needs a folder") from None
         if error.errno != errno.ENOENT or not create:
             raise
     with suppress(FileExistsError):
@@ -338,7 +338,7 @@ def _open_subfolder(path: Sequence[str], parent: int, *, create: bool) -> int:
     return _open_subfolder(path, parent, create=False)
 
 
-def in_the_way(path: Sequence[str], what: str) -> BucketRefusedError:
+def wrong_entry_error(path: Sequence[str], what: str) -> BucketRefusedError:
     """Return the error for an entry of the wrong type inside a target, such as a link where a folder is needed."""
     return BucketRefusedError(
         f"The target cannot be used: {'/'.join(path)} is {what}.",
@@ -386,7 +386,7 @@ def _explain(error: OSError) -> CapsaError:
                 f"This user may not use the target's files{reason}.", "Check their owner and permissions."
             )
         case errno.EBUSY:
-            return BucketRefusedError("Another program is using a file of the target.", HELD_HINT)
+            return BucketRefusedError("Another program is using a file of the target.", FILE_IN_USE_HINT)
         case errno.ENOENT | errno.ENOTDIR | errno.ENODEV | errno.ENXIO | errno.ENOTCONN | errno.ESTALE:
             return AbsentError()
     kind = DriveError if may_be_media_error(error) else BucketRefusedError

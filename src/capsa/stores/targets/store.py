@@ -20,7 +20,7 @@ from capsa.core.claims import ClaimPart
 from capsa.core.ids import BlockId, Buffer, NodeId, OwnerId
 from capsa.errors import NotFoundError
 from capsa.runtime import Clock, Entropy, Lane, Workers, flat_task_group
-from capsa.stores.bucket.base import FOLDER, Bucket, BucketError, fresh
+from capsa.stores.bucket.base import FOLDER, Bucket, BucketError, copy_error
 from capsa.stores.bucket.listing import Listing
 from capsa.stores.bucket.ranges import RangeReader
 from capsa.stores.bucket.spool import SPOOL
@@ -97,7 +97,7 @@ class TargetStore(BucketStore):
     - `predecessors` are the lost nodes whose prefix this node may take over. If it is None, the store is read-only, and
       may be that of any computer.
     - `doubted_at` is the `StoreStats.recovered` of the previous index, if that was intact. It keeps a rebuild of the
-      index from restarting the bin's period (`capsa.stores.tables.doubts`).
+      index from restarting the bin's period (`capsa.stores.tables.lost_claims`).
     - `checks_format` makes a read-only store list the writers' markers, and refuse those of a newer capsa. Use it where
       no target descriptor gives the format version.
     - `has_slow_requests` comes from the target's `TargetKind`, and gives read-ahead more memory.
@@ -168,8 +168,8 @@ class TargetStore(BucketStore):
         await super().open()
         self._inspection.patience_s = math.inf
 
-    def _listed(self, listing: Listing) -> None:
-        super()._listed(listing)
+    def _record_listing(self, listing: Listing) -> None:
+        super()._record_listing(listing)
         self._unlisted_objects, self._listing_error = listing.unreadable, listing.error
 
     async def compare(self) -> None:
@@ -184,7 +184,7 @@ class TargetStore(BucketStore):
     def check_fully_listed(self) -> None:
         """Raise `BucketError` if the last listing left out an object because a request for it failed."""
         if self._unlisted_objects:
-            raise fresh(self._listing_error)
+            raise copy_error(self._listing_error)
 
     async def get(self, block: BlockId) -> Buffer:
         """Return a block's bytes. A block that is marked as damaged is tried again, since this may be its only copy."""
@@ -232,7 +232,7 @@ class TargetStore(BucketStore):
 
     async def hold(self) -> None:
         """Raise unless this process may write to the prefix."""
-        self._lease.hurry()
+        self._lease.relist_on_next_renewal()
         await self._lease.renew()
         await self._lease.hold()
 

@@ -15,7 +15,7 @@ from capsa.core.ids import BlockId, Buffer, OwnerId
 from capsa.errors import NoSpaceError, NotFoundError
 from capsa.runtime import Lane, Workers
 from capsa.stores.disk import Disk, file_status
-from capsa.stores.recovery.startup import reading
+from capsa.stores.recovery.startup import translating_store_errors
 from capsa.stores.segments import SegmentStore
 from capsa.stores.wrappers.base import StoreWrapper
 
@@ -126,7 +126,7 @@ class PlaceTable:
             await self._run(change)
 
     async def _run(self, job: Callable[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
-        with reading():
+        with translating_store_errors():
             return await self._workers.run(Lane.READ, job, *args, **kwargs)
 
 

@@ -20,9 +20,9 @@ from capsa.runtime import Lane, Workers
 from capsa.stores.base import BlockStore
 from capsa.stores.wrappers.base import StoreWrapper
 
-_LOOK_AGAIN_SECONDS: Final = 5.0
-_LOOK_AGAIN_SIZE: Final = 64 * 1024 * 1024
-_LOOK_AGAIN_SHARE: Final = 64
+_REMEASURE_SECONDS: Final = 5.0
+_REMEASURE_SIZE: Final = 64 * 1024 * 1024
+_REMEASURE_SHARE: Final = 64
 """Free space is measured again after writing the disk's size divided by this, as database growth is not counted."""
 
 
@@ -104,8 +104,8 @@ class SpaceGuard(StoreWrapper):
     async def _take(self, size: int, margin: Margin) -> None:
         """Account for a write of `size` bytes, or raise `NoSpaceError` if no more than `margin` would stay free."""
         now = asyncio.get_running_loop().time()
-        look_again = min(_LOOK_AGAIN_SIZE, self._total // _LOOK_AGAIN_SHARE)
-        if self._looked is None or now - self._looked > _LOOK_AGAIN_SECONDS or self._taken > look_again:
+        look_again = min(_REMEASURE_SIZE, self._total // _REMEASURE_SHARE)
+        if self._looked is None or now - self._looked > _REMEASURE_SECONDS or self._taken > look_again:
             await self.look()
         if not self._fits(size, margin):
             await self.look()  # not all that was counted came to be written, or the disk has got something back

@@ -9,7 +9,7 @@ from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from capsa.core.control.targets import TargetAddress
 from capsa.errors import NoSpaceError, NotFoundError
 from capsa.stores.bucket.base import Bucket, BucketRefusedError, ObjectInfo
-from capsa.stores.targets.contents import Borrowed, Subfolder
+from capsa.stores.targets.contents import BorrowedDisk, Subfolder
 from capsa.stores.targets.directory import UNFINISHED, AbsentError
 from capsa.testing.world.bucket import SimBucket
 
@@ -94,7 +94,7 @@ class SimPlaces:
     async def aclose(self) -> None:
         """Do nothing, as in `close_idle`."""
 
-    def borrow(self, address: TargetAddress) -> AbstractAsyncContextManager[Borrowed]:
+    def borrow(self, address: TargetAddress) -> AbstractAsyncContextManager[BorrowedDisk]:
         raise NotFoundError("A simulated drive has no data directory.")
 
 

@@ -24,7 +24,7 @@ from capsa.core.keystore.key_file import SealedKeystore
 from capsa.errors import CapsaError, HomeError, RefusedError, UsageError
 from capsa.net.tls import TlsFiles
 from capsa.net.transports.table import find_unusable, try_listening
-from capsa.net.transports.tcp import why_not
+from capsa.net.transports.tcp import socket_error_reason
 from capsa.node.state.tables import VERSION as STATE_VERSION
 from capsa.platform.folders import open_files_max
 from capsa.platform.machine.mounts import read_mounts
@@ -217,7 +217,7 @@ async def check_port(address: str, tls: TlsFiles) -> Finding:
     try:
         await try_listening(address, tls)
     except RefusedError as error:
-        return network.check_port(address, problem=why_not(error.__cause__ or error))
+        return network.check_port(address, problem=socket_error_reason(error.__cause__ or error))
     except UsageError as error:
         return Finding("port", Level.ERROR, error.message, error.advice)
     return network.check_port(address, problem="")

@@ -16,7 +16,7 @@ from typing import Final
 import msgspec
 
 from capsa.errors import CapsaError, NoSpaceError
-from capsa.stores.bucket.base import WAIT_HINT, BucketError, BucketRefusedError, fresh
+from capsa.stores.bucket.base import WAIT_HINT, BucketError, BucketRefusedError, copy_error
 from capsa.stores.targets.directory import OutOfReachError
 
 NOT_FOUND: Final = "object not found"
@@ -82,7 +82,7 @@ def explain(cause: str, *, is_upload: bool = False) -> CapsaError | None:
     """Return the error for a cause that rclone has logged; None if the cause is not a known one."""
     if is_upload and _FULL.search(cause):
         return NoSpaceError("The target is full.", "Free some space on the remote, and empty the service's trash.")
-    return next((fresh(error) for sign, error in _CAUSES.items() if re.search(sign, cause, re.IGNORECASE)), None)
+    return next((copy_error(error) for sign, error in _CAUSES.items() if re.search(sign, cause, re.IGNORECASE)), None)
 
 
 class _Line(msgspec.Struct):

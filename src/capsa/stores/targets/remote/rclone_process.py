@@ -21,7 +21,7 @@ from urllib.parse import quote
 from capsa.core.targets.rclone_location import RcloneLocation
 from capsa.errors import CapsaError, reason_of
 from capsa.runtime import loop_time, wait_at_most
-from capsa.stores.bucket.base import WAIT_HINT, BucketError, BucketRefusedError, fresh
+from capsa.stores.bucket.base import WAIT_HINT, BucketError, BucketRefusedError, copy_error
 from capsa.stores.targets.remote.child import Child
 from capsa.stores.targets.remote.http2 import Exchange, Http2Client
 from capsa.stores.targets.remote.rclone_log import CHECK_HINT, NOT_FOUND, RcloneLog, explain
@@ -155,7 +155,7 @@ class RcloneProcess:
             exchange = await self._exchange(request)
             if self.has_ended and not exchange.is_complete:
                 await self.close()
-                raise fresh(self._failure) if self._failure else self._log.explain_exit()
+                raise copy_error(self._failure) if self._failure else self._log.explain_exit()
             if not (is_success := exchange.status in (HTTPStatus.OK, HTTPStatus.PARTIAL_CONTENT)):
                 await asyncio.wait([logged], timeout=_LOG_SECONDS)
             cause = logged.result() if logged.done() else ""

@@ -19,7 +19,7 @@ from capsa.core.targets.sftp_location import SftpLocation
 from capsa.errors import CapsaError, NoSpaceError
 from capsa.runtime import Entropy, in_parallel
 from capsa.stores.bucket.base import BucketError, BucketRefusedError, ObjectInfo
-from capsa.stores.targets.directory import RemoteAbsentError, in_the_way
+from capsa.stores.targets.directory import RemoteAbsentError, wrong_entry_error
 from capsa.stores.targets.remote.sftp.files import (
     Upload,
     WriteError,
@@ -169,7 +169,7 @@ class SftpBucket:
         path = join(self._root, name)
         old = await attributes_of(session, session.send(Kind.LSTAT, text(path)))
         if old and old.is_folder:
-            raise in_the_way([join(self._folder, name)], "a folder, where capsa needs a file")
+            raise wrong_entry_error([join(self._folder, name)], "a folder, where capsa needs a file")
         if not old or session.offers(POSIX_RENAME):
             await session.expect(Status, upload.rename(path))
             return
@@ -210,7 +210,9 @@ class SftpBucket:
                     raise RemoteAbsentError
                 return paths[depth:]
             if file_size(found) is not None or not found.is_folder:
-                raise in_the_way(names[:depth] or ["its location"], "a link or a file, where capsa needs a folder")
+                raise wrong_entry_error(
+                    names[:depth] or ["its location"], "a link or a file, where capsa needs a folder"
+                )
         return []
 
     async def _ask_for_space(self, session: Session) -> Space | None:

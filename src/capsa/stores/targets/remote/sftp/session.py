@@ -10,7 +10,7 @@ from typing import Final, TypeAlias, TypeVar
 from capsa.core.targets.sftp_location import SftpLocation
 from capsa.errors import ProtocolError
 from capsa.runtime import loop_time, shielded
-from capsa.stores.bucket.base import BucketError, BucketRefusedError, fresh
+from capsa.stores.bucket.base import BucketError, BucketRefusedError, copy_error
 from capsa.stores.targets.remote.child import Child
 from capsa.stores.targets.remote.sftp.packets import (
     CHUNK_SIZE,
@@ -103,7 +103,7 @@ class Session:
     async def reply(self, pending: Pending) -> Reply:
         """Wait for a request's reply, even an error status. Raises `BucketError` if the session ends first."""
         if (reply := await shielded(pending)) is None:
-            raise fresh(self._failure)
+            raise copy_error(self._failure)
         return reply
 
     async def expect(self, kind: type[R], pending: Pending) -> R:

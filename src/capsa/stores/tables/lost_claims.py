@@ -11,7 +11,7 @@ from typing import Final
 
 import apsw
 
-_DOUBTED: Final = b"\0"
+_UNKNOWN_CLAIM: Final = b"\0"
 """The placeholder claim id under which blocks are pending whose real claim may be lost. No real claim has this id."""
 _RENEW: Final = (
     "UPDATE pending SET came = :now WHERE came < :now",
@@ -26,7 +26,7 @@ _RENEW: Final = (
 )
 
 
-class Doubts:
+class LostClaimsFlag:
     """The index's flag that says that unknown claims may have been lost. Change it only within a transaction."""
 
     def __init__(self, connection: apsw.Connection) -> None:
@@ -46,6 +46,6 @@ class Doubts:
         """Restart the grace periods of all unclaimed and binned blocks at the Unix time `now`, and clear the flag."""
         ((segments,),) = list(self._db.execute("SELECT count(*) FROM segments"))
         for statement in _RENEW:
-            self._db.execute(statement, {"now": now, "claim": _DOUBTED})
+            self._db.execute(statement, {"now": now, "claim": _UNKNOWN_CLAIM})
         # Where there is no segment, nothing was ever kept here, or all of it is lost.
         self._db.execute("UPDATE doubts SET open = 0, recovered = ?", (now if segments else 0,))

@@ -36,7 +36,7 @@ class _OwnerChange(Struct):
     parts_size: int = 0
 
 
-class Tallies:
+class RunningTotals:
     """Accumulates one transaction's changes to the index's running totals.
 
     Call `write` before the commit, or `forget` after a rollback.
@@ -57,7 +57,7 @@ class Tallies:
         """Return the accumulated changes to an owner's totals, for the caller to update in place."""
         return self._owners[owner]
 
-    def landed(self, place: Place, number: int | None = None) -> None:
+    def add_record(self, place: Place, number: int | None = None) -> None:
         """Add a newly indexed record to its segment's live bytes. For a block, `number` is its row number."""
         segment = place.segment
         self._live[segment] += record_size(place.length)
@@ -65,7 +65,7 @@ class Tallies:
             first, last = self._spans.get(segment, (number, number))
             self._spans[segment] = (min(first, number), max(last, number))
 
-    def left(self, place: Place) -> None:
+    def remove_record(self, place: Place) -> None:
         """Subtract a record that the index no longer points to from its segment's live bytes."""
         self._live[place.segment] -= record_size(place.length)
 
