@@ -82,12 +82,13 @@ TARGETS: Final[tuple[Mutant, ...]] = (
         {Invariant.NAMED_PLACES_RECOVER},
         Edit(
             "stores/targets/states.py",
-            '''
-        """Set `newest`. `list_states` has done this."""
+            """
         for name in reversed(self._names):
-''',
+            if cached and name == cached.name:
+""",
             """
         for name in self._names[-1:]:
+            if cached and name == cached.name:
 """,
         ),
         needs=lambda plan: in_order(plan, Does.STRAY, Does.BACKUP),
