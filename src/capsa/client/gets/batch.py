@@ -333,7 +333,7 @@ def _decrypt(file: PendingFile) -> None:
 def finish_all(files: Sequence[OpenTarget], threads: Executor) -> list[CapsaError | None]:
     """Sync written files, and then give them their final names; return each file's error, or None.
 
-    The files are synced concurrently, so many cost little more than one. The caller syncs their folders.
+    The files are synced concurrently, which costs little more than syncing one file. The caller syncs their folders.
     """
     for file in files:
         file.start_writing()

@@ -95,7 +95,9 @@ class Order:
                 yield version
 
     def place(self, version: VersionEntry) -> RestorePath:
-        """Return where one of the `versions` goes, by the names on the disk, which keys may spell differently."""
+        """Return a version's destination on disk, with its original names, which the stored path may have
+        normalised.
+        """
         key = full_path(version)
         folder, _, part = key.rpartition(SEPARATOR)
         if key == version.key and (neighbour := self._places.get(folder)):

@@ -336,7 +336,7 @@ class Restorer:
 class _Passes:
     """Supplies a restore's versions in separate passes for files, links and folders.
 
-    The catalog is read only once, unless there are too many links and folders to keep in memory.
+    The catalog is read only once, unless the links and folders do not fit into memory.
     """
 
     def __init__(self, versions: Callable[[], AsyncIterator[VersionEntry]]) -> None:

@@ -1,7 +1,8 @@
-"""Copy and move stored files: write new root pages, claim the other blocks once more, and record both with one head.
+"""Copy and move stored files without uploading them again: write new root pages, and claim the existing blocks.
 
-Every new version has a claim of its own. Had it the old one, another device that removes the old key at the same time
-would release the blocks of the new key. A file is added and taken away by one head, so that it always has a name.
+Every new version gets a claim of its own. If it used the old claim, another device that removes the old path at the
+same time would release the blocks of the new path. One commit adds the new path and removes the old path, so that a
+file always has a name.
 """
 
 from __future__ import annotations
@@ -70,35 +71,36 @@ from capsa.errors import (
 from capsa.runtime import Entropy, Lane, Workers
 
 VERSIONS_MAX: Final = 1000
-"""Versions that are recorded together; a key that has more takes several heads."""
+"""The maximum number of versions in one commit. A path with more versions is moved in several commits."""
 _TRIES: Final = 3
 _NOT_NOW: Final = "Nothing can be moved now"
 
 MakeWay: TypeAlias = Callable[[CatalogTransaction], Awaitable[None]]
-"""Adds to the first head of a route the entries that take something away, such as what its target holds."""
+"""A callback that adds removals to the first commit of a copy or move, such as of the files at its destination."""
 
 
 class Moved(Struct, frozen=True):
-    """A key that was copied or moved: its newest version is `stored` at the target, with so many `versions` in all."""
+    """The outcome of copying or moving one stored file."""
 
     source: str
     stored: Stored
+    """The outcome for the file's newest version at the destination."""
     versions: int = 1
+    """The number of versions that were copied or moved."""
 
 
 class _Carried(Struct):
-    """A version on its way: as it was, as it will be, and its new claim.
-
-    `roots` has the sizes of its root page, and of those `formers` that still exist. The cap of a `shared` one was
-    handed out.
-    """
+    """A version that is being copied or moved, with its old and new catalog entries and its new claim."""
 
     old: VersionEntry
     new: VersionEntry
     claim: OpenClaim
     formers: Sequence[BlockId] = ()
+    """The root blocks that the file had before this and earlier moves. They are claimed too, so old caps still work."""
     roots: dict[BlockId, int] = field(default_factory=dict)
+    """The sizes of the new root block and of the former root blocks that still exist."""
     shared: bool = False
+    """Whether the version's cap was handed out."""
 
 
 class Mover:
@@ -124,7 +126,7 @@ class Mover:
         self._shape = shape
 
     async def check(self, route: Route) -> None:
-        """Raise why any file of a route cannot be copied or moved, as far as the catalog tells; change nothing."""
+        """Raise an error if the catalog shows that any file of a copy or move would fail. Nothing is changed."""
         route.check()
         contents = await self._recorder.contents()
         if route.move:
@@ -156,11 +158,12 @@ class Mover:
     async def carry(
         self, route: Route, expected: Expected | None = None, make_way: MakeWay | None = None
     ) -> AsyncIterator[Moved]:
-        """Copy or move all files of a route; yield each once it is durable and recorded, in the order of keys.
+        """Copy or move the files that `route` describes, and yield each in path order once it is committed.
 
-        Raises as `check` before anything is changed, and `SurpriseError` unless the target key holds what is
-        `expected`. After a later error, or a crash, each file is under one of its two names. A route that `replaces`
-        its target needs `make_way`. Raises `DiskError` at the end if the files depend on another computer's backup.
+        Before anything is changed, this raises the errors of `check`, and `SurpriseError` if the destination does not
+        satisfy `expected`. After a later error or a crash, each file is under one of its two names. `make_way` is
+        required if the route replaces its destination. Raises `DiskError` at the end if the files depend on another
+        computer's backup.
         """
         await self.check(route)
         done, rest, begun, claims = False, _ranges(route), 0, set[ClaimId]()
@@ -186,10 +189,10 @@ class Mover:
     async def duplicate(
         self, version: VersionEntry, key: str, mtime_ns: int, retain_until: int, formers: Iterable[BlockId] = ()
     ) -> Arrival:
-        """Claim the bytes of a version for a new one with another key, time or retention; the caller records it.
+        """Prepare a copy of a version with another path, time or retention, and claim its blocks.
 
-        The claim also keeps these `formers`, the root pages that it had before it was moved. Once it is
-        recorded, `require_separate_copies` must follow.
+        The claim also keeps `formers`, the root pages that the file had before it was moved. The caller commits the
+        copy, and must then call `require_separate_copies`.
         """
         route, claim = Route(version.key, key, move=False), self._recorder.new_claim()
         await self._journal.note_open([claim])
@@ -216,10 +219,10 @@ class Mover:
         *,
         begun: bool,
     ) -> tuple[list[Step], list[_Carried], int | None, bool] | None:
-        """Carry the first keys of some ranges with one head; None if they have none.
+        """Copy or move as many files from the path ranges as fit into one commit; return None if none are left.
 
-        Return also how many nodes know of them, and whether they are whole: else older versions of one key have moved,
-        which is then `begun`.
+        Returns the steps, the versions, the number of nodes that have the commit, and whether the paths are finished.
+        If they are not, only the older versions of one path have moved, and the next call must pass `begun`.
         """
         if begun:
             route, expected = replace(route, new_version=True), None
@@ -277,7 +280,7 @@ class Mover:
         return steps
 
     async def _find_less_private(self, pairs: Sequence[tuple[VersionEntry, VersionEntry]]) -> set[str]:
-        """Return the keys of the second versions that are not private, where the first ones are."""
+        """Given pairs of source and destination, return the destinations that are not private though the source is."""
         pairs = [(source, there) for source, there in pairs if source.kind is Kind.FILE and source.cap != there.cap]
         private = await self._roots.find_private([source for source, _ in pairs]) if pairs else set()
         targets = [there for source, there in pairs if source.key in private]
@@ -286,7 +289,7 @@ class Mover:
     # --- root pages
 
     async def _write_roots(self, route: Route, carried: Sequence[_Carried]) -> None:
-        """Bring the new root pages home and, for a move, the earlier ones."""
+        """Store the versions' new root pages on the local node. For a move, also fetch their former root pages."""
         for some in batched(carried, size_max=ROOTS_SIZE, size=_root_size):
             await self._bring_home(route, [(one, BlockId(one.old.root)) for one in some])
             found = await self._roots.read([one.old for one in some])
@@ -327,7 +330,10 @@ class Mover:
         return [Block(pack.id, memoryview(data)) for pack, data in packer.take_sealed()]
 
     async def _find_kept(self, route: Route, kept: Sequence[tuple[_Carried, BlockId]]) -> None:
-        """Note the sizes of root pages that stay, without earlier ones that are gone, as after a stay in the bin."""
+        """Fetch the existing root blocks that the new claims keep, and record their sizes.
+
+        Former root pages that no longer exist, as after the file was in the bin, are skipped.
+        """
         for some in batched(kept, LIST_MAX):
             gone = await self._bring_home(route, some, optional=True)
             sizes = {one.old.root: one.old.packing.pack_size for one, _ in some if one.old.packing}
@@ -344,7 +350,10 @@ class Mover:
     async def _bring_home(
         self, route: Route, pages: Sequence[tuple[_Carried, BlockId]], *, optional: bool = False
     ) -> set[BlockId]:
-        """Have the home keep pages. Return the `optional` ones that are gone; raise for others."""
+        """Fetch pages to the local node, and raise an error if any is missing.
+
+        With `optional`, former root pages that are gone are returned instead.
+        """
         gone: set[BlockId] = set()
         claim = pages[0][0].new.claim
         wanted = await self._link.ask(Offer(claim, tuple(block for _, block in pages), may_borrow=True), Wanted)
@@ -362,7 +371,10 @@ class Mover:
     # --- claims
 
     async def _claim(self, route: Route, carried: Sequence[_Carried]) -> None:
-        """Claim all blocks of the new versions. Nodes that have them give receipts; only root pages travel."""
+        """Claim all blocks of the new versions.
+
+        Holders confirm the blocks that they have, so only root pages are sent.
+        """
         known = await ask_copies(self._link, [one.old for one in carried], home=self._owner.device, prove=False)
         parts = self._recorder.signer.adopting(listed=True)
         for one, copies in zip(carried, known, strict=True):
@@ -392,7 +404,7 @@ class Mover:
             )
 
     async def _lacks_chunks(self, route: Route, one: _Carried) -> bool:
-        """Whether the home lacks blocks of a version that another device stored."""
+        """Whether the local node lacks blocks of a version that another device stored."""
         if one.old.blocks > 1:
             chunks = (info.block async for info in self._blocks(route, one) if info.block not in one.roots)
             async for ids in abatched(chunks, LIST_MAX):
@@ -428,7 +440,10 @@ class Mover:
         expected: Expected | None,
         make_way: MakeWay | None,
     ) -> int | None:
-        """Publish the steps; return how many nodes know of them. `ChangedError` if their keys changed meanwhile."""
+        """Commit the planned copies or moves, and return how many nodes have the commit; None if that is unknown.
+
+        Raises `ChangedError` if the paths have changed since the steps were planned.
+        """
         if not any(step.carried or step.ended for step in steps):
             return None
 
@@ -498,12 +513,12 @@ class Mover:
 
 
 def _ranges(route: Route) -> list[PathRange]:
-    """Return the keys of a route's source; a version is one of a single file."""
+    """Return the path ranges of a copy's or move's source; only the file's own path if a version is selected."""
     return PathRange.of_folder(route.source)[: 1 if route.version else None]
 
 
 async def _first_views(contents: CatalogView, ranges: Sequence[PathRange], limit: int, route: Route) -> list[PathView]:
-    """Return the first keys of some ranges that have something to carry, up to about `limit` versions."""
+    """Return the entries of the first paths in the ranges that can be copied or moved, up to about `limit` versions."""
     views: list[PathView] = []
     count = 0
     for keys in ranges:
@@ -516,17 +531,20 @@ async def _first_views(contents: CatalogView, ranges: Sequence[PathRange], limit
 
 
 def _has_something(route: Route, view: PathView) -> bool:
-    """Whether a key has something to carry. A hidden one stays where it is, unless a version of it is asked for."""
+    """Whether a path has anything to copy or move. A file behind a delete marker counts only if a version is named."""
     return bool(view.current or view.metadata or (route.version and view.versions))
 
 
 def _needs_target(route: Route, carried: Sequence[_Carried]) -> bool:
-    """Whether a route needs a holder, and no other node has taken the claim of one of its versions."""
+    """Whether a copy or move needs a backup target: it requires a remote copy, and no other node took some version."""
     return route.needs_holder and any(is_alone(one.new.copies, one.claim.durable) for one in carried)
 
 
 def _fitting(steps: Sequence[Step]) -> tuple[list[Step], bool]:
-    """Return the first steps, as many as one head takes, and whether they are whole: else it is a part of the first."""
+    """Return the leading steps of a move that fit into one commit, and whether they are complete.
+
+    If the first step alone has too many versions, only its oldest versions are returned, with False.
+    """
     first = next(batched(steps, size_max=VERSIONS_MAX, size=lambda step: len(step.carried)), [])
     if first and len(first[0].carried) > VERSIONS_MAX:
         oldest = first[0].carried[:VERSIONS_MAX]
@@ -535,7 +553,7 @@ def _fitting(steps: Sequence[Step]) -> tuple[list[Step], bool]:
 
 
 def _root_size(one: _Carried) -> int:
-    """Return about the bytes of a version's root page: it holds a small file, or some 80 for each block."""
+    """Estimate the size of a version's root page, which holds either a small file or about 80 bytes per block."""
     return one.old.size if one.old.blocks == 1 else min(80 * one.old.blocks, INLINE_SIZE_MAX)
 
 

@@ -1,4 +1,4 @@
-"""One put, batch by batch: find the changes, encode them, claim their blocks, and commit them with one head.
+"""The pipeline of a put: for each batch of files, detect changes, encrypt them, claim the blocks, and commit.
 
 While one batch is claimed and committed, the next one is compared and encoded.
 """
@@ -43,14 +43,14 @@ from capsa.runtime import flat_task_group, loop_time
 
 _TRIES = 3
 _BLOCK_COST = 256
-"""About the bytes that a block of its own takes beside a file's content."""
+"""The approximate overhead, in bytes, of storing a file as a separate block instead of in a pack."""
 
 _Sent: TypeAlias = Sequence[Draft | Stored]
 """Files that were sent, to be recorded, and those that failed."""
 
 
 class Stages(Struct, frozen=True):
-    """What does the work of a put."""
+    """The objects that carry out the stages of a put, from change detection to the catalog commit."""
 
     detector: ChangeDetector
     roots: RootReader
@@ -66,13 +66,13 @@ class _Batch(Struct):
 
     plan: BatchPlan
     due: Sequence[Planned] = ()
-    """The files to commit with it, which may include some of earlier batches."""
+    """The files to upload and commit with this batch, which may include deferred files of earlier batches."""
     sent: _Sent | None = None
-    """Their outcomes, once they are encoded and sent."""
+    """The draft or error of each file to commit; None until the files are encrypted and sent."""
 
 
 class PutPipeline:
-    """One put with its options."""
+    """Runs one put: compares, encrypts, claims and commits files in overlapping batches."""
 
     def __init__(self, stages: Stages, options: PutOptions, progress: Progress) -> None:
         self._stages = stages
@@ -83,7 +83,7 @@ class PutPipeline:
         self._rules = PutRules(options, self._recorder.owner)
 
     async def put(self, jobs: Iterable[Job]) -> AsyncIterator[Stored]:
-        """Store files as `Files.put` describes."""
+        """Store files, and yield the outcome of each once it is committed. See `FileWriter.put`."""
         await self._catalog.release_stale()
         batches, backlog = Batches(jobs), Backlog()
         batch, following = await self._compare(await batches.next()), await batches.next()
@@ -130,7 +130,10 @@ class PutPipeline:
     async def _report_and_compare(
         self, plan: BatchPlan, following: Sequence[Job], batches: Batches
     ) -> tuple[list[Stored], _Batch, list[Job]]:
-        """Report a batch that commits nothing, compare the next one and find a third at once: all wait for the node."""
+        """Concurrently report a batch without changes to commit, compare the next batch, and list a third batch.
+
+        The steps mostly wait for the node, so they overlap well.
+        """
         async with flat_task_group() as group:
             reporting = group.create_task(self._report(plan))
             comparing = group.create_task(self._compare(following))
@@ -140,10 +143,11 @@ class PutPipeline:
     async def _commit_and_begin(
         self, batch: _Batch, following: Sequence[Job]
     ) -> tuple[list[Stored], _Batch | BaseException | None]:
-        """Commit a batch, if possible while the next one is sent: on a slow connection both wait for many answers.
+        """Commit a batch and, if possible, upload the next batch meanwhile; return the results of both.
 
-        That is so for small files, which do not delay others for long, with other keys. A failure of one batch does not
-        end the other, but if there was no space to commit this one, the next one is given up, too.
+        On a slow connection, both wait for many replies. They overlap only if the next batch has other paths and only
+        small files, which do not delay the commit for long. A failure of one batch does not cancel the other, but if
+        the disk is too full for the commit, the next batch is abandoned too.
         """
         sent = await self._encode(batch.due) if batch.sent is None else batch.sent
         keys, small = (
@@ -191,7 +195,10 @@ class PutPipeline:
         ] + plan.refused
 
     async def _with_policies(self, statuses: Sequence[FileStatus]) -> list[Planned]:
-        """Return how to keep each file. One that follows a private version is private, unless the options say no."""
+        """Pair each file with its storage policy.
+
+        By default, a file whose previous version is private stays private.
+        """
         before = [status.version for status in statuses if status.version and self._options.private is None]
         private = await self._stages.roots.find_private(before)
         return [
@@ -206,7 +213,7 @@ class PutPipeline:
                 describe(one.version, one.job.attributes), one.metadata, self._rules.policy(one), one.job.place
             )
             for one in plan.to_redate
-            # The updater brings all blocks home at once. If they may not fit, the file is read again instead.
+            # The updater fetches all blocks to the local node at once. If they may not fit, the file is read again.
             if one.version and one.metadata and (self._options.local_copy or one.version.blocks == 1)
         ]
         stored = await self._stages.metadata.store(changes)
@@ -224,10 +231,10 @@ class PutPipeline:
         return await self._commit(jobs, await self._encode(jobs)) if jobs else []
 
     async def _encode(self, jobs: Sequence[Planned], *, is_repeat: bool = False) -> _Sent:
-        """Encrypt and send files; once more if the home lost their blocks before they were claimed."""
+        """Encrypt and send files. Retry once if the local node loses their blocks before they are claimed."""
         pack = self._stages.packs.send if await self._packs_them([job for job, _ in jobs]) else None
         send, options = partial(self._stages.sender.send, jobs, pack=pack), self._options
-        # Blocks that bypass the home are lost if a disk is pulled, which only a second reading can make up for.
+        # Blocks that go directly to a target are lost if its disk is unplugged, and the file must then be read again.
         safe = replace(options, route=Route.HOME) if options.route is Route.TARGETS else options
         if is_repeat or not _are_repeatable(jobs):
             options = safe
@@ -239,20 +246,24 @@ class PutPipeline:
             return await send(safe, ignore_progress)
 
     async def _packs_them(self, jobs: Sequence[Job]) -> bool:
-        """Whether files are packed. The caps of a put go to anybody, and what is less than a pack is not worth one."""
+        """Whether to store these files in packs.
+
+        A backup uses packs if the owner's computers can read them. The caps of a put may go to any member, so all
+        members must be able to, and the files must be large enough together to be worth a pack.
+        """
         if self._options.movable:
             return (await self._recorder.forms()).for_owner
         size = sum(_BLOCK_COST + (self._stages.shape.pack_size if job.size is None else job.size) for job in jobs)
         return size > self._stages.shape.pack_size_min and (await self._recorder.forms()).for_members
 
     async def _claim(self, drafts: Sequence[Draft]) -> None:
-        """Claim the blocks that no part claims yet."""
+        """Sign and commit the claims on the files' blocks that are not claimed yet."""
         has_old_holders = any(one.entry.packing for one in drafts) and not (await self._recorder.forms()).for_members
         commit = self._recorder.signer.commit_leads_first if has_old_holders else self._recorder.signer.commit_all
         await commit([draft.claim for draft in drafts], wait=self._options.wait)
 
     async def _commit(self, jobs: Sequence[Planned], sent: _Sent) -> list[Stored]:
-        """Claim and commit what was sent; send it again if another command of this home gave it up meanwhile.
+        """Claim and commit uploaded files. Upload them again if another local command has released them meanwhile.
 
         Encryption gives the same blocks, and the index finds packs, so nothing is sent twice.
         """
@@ -288,7 +299,9 @@ class PutPipeline:
         return failed + [_outcome(draft, stored, noted) for draft, (stored, _) in added]
 
     async def _announce_origins(self, jobs: Sequence[Planned], drafts: Sequence[Draft]) -> set[str]:
-        """Note where files were found, before the catalog lists them; return the keys that need no further note."""
+        """Record the files' locations on disk before the commit; return the paths that need no confirmation after
+        it.
+        """
         places = {job.key: job.place for job, _ in jobs if not job.folder_metadata}
         origins = [Origin(one.key, version_id(one.entry), place) for one in drafts if (place := places.get(one.key))]
         current = {job.key: version_id(policy.follows) for job, policy in jobs if policy.follows}
@@ -304,7 +317,7 @@ class PutPipeline:
 
 
 def _outcome(draft: Draft, stored: Stored, noted_origins: set[str]) -> Stored:
-    """Add to the outcome of a file what only its reading has shown."""
+    """Add to a file's outcome the facts from reading it, such as that it was growing or had an invalid time."""
     if stored.error is not None:
         return stored
     before, is_new = draft.policy.follows, not stored.unchanged

@@ -1,7 +1,7 @@
 """The first stage of a backup: find the files of a folder.
 
-`walk` lists them as `jobs`, within the `mounts` and without the `exclusions`. `scanner` keeps those whose statuses have
-changed since the last backup. `sources` opens and reads them.
+`walk` lists the files, `jobs` defines the items of a put, and `mounts` and `exclusions` decide what is left out.
+`scanner` selects the files whose metadata has changed since the last backup. `sources` opens and reads them.
 
 May use, of the packages beside it: `copies`, `files`.
 """

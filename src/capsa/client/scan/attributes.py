@@ -29,7 +29,10 @@ _HOLE_SIZE_MIN: Final = 4096
 
 
 class AttributeReader:
-    """Reads attributes; those that many files have alike are encoded once. `warn` hears of those that are lost."""
+    """Reads and encodes the owners, permissions and extended attributes of files, and caches common combinations.
+
+    `warn` is called with a message for each file whose attributes cannot all be stored.
+    """
 
     def __init__(self, warn: Callable[[str], None] = lambda sentence: None) -> None:
         self._warn = warn
@@ -37,7 +40,7 @@ class AttributeReader:
         self._plain: dict[tuple[int, int, int], bytes] = {}
 
     def read(self, path: str, found: Status) -> tuple[Fingerprint, bytes]:
-        """Return the fingerprint and the encoded attributes of what has this status; a link is not followed."""
+        """Return a file's fingerprint and encoded attributes, given its `stat` result. Links are not followed."""
         extras = self._extras(path, found)
         if extras != NO_EXTRAS:
             encoded = self._encode(found, extras)

@@ -46,10 +46,11 @@ class ExcludeFiles:
     def patterns_for(
         self, paths: Sequence[str], source: str, warn: Callable[[str], None], *, for_node: bool = False
     ) -> tuple[str, ...]:
-        """Return the patterns for the absolute path `source`, and `warn` of lines that cannot mean what they seem to.
+        """Read exclude files, and return their patterns for a backup of the absolute path `source`.
 
-        Raises `CapsaError` if a file cannot be read, has an invalid pattern, or would exclude the whole source. With
-        `for_node`, it also raises if the patterns depend on this shell.
+        `warn` is called for lines that are probably mistakes. Raises `CapsaError` if a file cannot be read, has an
+        invalid pattern, or would exclude the whole source. With `for_node`, for a scheduled backup, it also raises if
+        the patterns depend on this shell.
         """
         patterns = [one for path in paths for one in _parse(self._read(path), path, warn, for_node=for_node)]
         if not patterns:
@@ -100,7 +101,10 @@ def _check_patterns(patterns: Sequence[str], source: str) -> None:
 
 
 def _by_way_of(variable: str, folder: str) -> str:
-    """Return a folder's path as a variable spells it: `/home/ann/docs` for `/var/home/ann/docs` and `HOME`."""
+    """Rewrite a folder's path to pass through the symbolic links in an environment variable's path.
+
+    For example, `/var/home/ann/docs` becomes `/home/ann/docs` if `HOME` is `/home/ann`.
+    """
     start = Path(os.environ.get(variable, ""))
     for base in (start, *start.parents[:-1]) if start.is_absolute() else ():
         for path in (Path(folder), Path(os.path.realpath(folder))):

@@ -32,23 +32,25 @@ _SPECIAL: Final = re.compile(r"[\\*?\[\]]| \Z")
 """Characters with a meaning in patterns, to be escaped in the name of an existing file."""
 IGNORE_FILE: Final = ".capsaignore"
 IGNORE_SIZE_MAX: Final = 1024 * 1024
-"""Bytes of one `.capsaignore`."""
+"""The maximum size of a `.capsaignore` or other exclude file, in bytes."""
 
 _LONE_CR: Final = re.compile(rb"\r(?!\])")
-"""The end of a line in a file without line feeds; `Icon[\\r]` is one pattern there, too."""
+r"""Matches a carriage return that ends a line in a file without line feeds, except in a pattern like `Icon[\r]`."""
 
 
 class _Level(Struct, frozen=True):
-    """The patterns of one folder; paths below it begin at `start` of a full path.
+    """The exclude patterns of one `.capsaignore` file or of the command line, indexed for fast matching.
 
-    Generated lists name thousands of files, so patterns without wildcards are looked up: `plain` has the place of the
-    last one for each text, `by_name` and `only_folders`. `wild` has the other places, the last first.
+    Generated lists name thousands of files, so patterns without wildcards are looked up in a dictionary.
     """
 
     start: int
+    """The offset in a full path at which the part relative to this folder begins."""
     patterns: tuple[IgnorePattern, ...]
     plain: Mapping[tuple[bytes, bool, bool], int]
+    """The index of the last pattern without wildcards, by its text, `by_name` and `only_folders`."""
     wild: tuple[tuple[int, re.Pattern[bytes], bool, bool], ...]
+    """The index, regular expression and flags of each pattern with wildcards, last pattern first."""
 
     @classmethod
     def of(cls, start: int, parsed: Iterable[IgnorePattern | None]) -> _Level:
@@ -89,13 +91,16 @@ class Rules(Struct, frozen=True):
     """
 
     levels: tuple[_Level, ...] = ()
-    """In the order of precedence."""
+    """The sets of patterns in order of precedence: the command line, then `.capsaignore` files, innermost first."""
     given: int = 0
-    """How many levels come from the command line."""
+    """How many of the leading sets of patterns in `levels` come from the command line."""
     notice: Callable[[str, bool], None] | None = None
     """Called with each path that is examined, and whether it is a folder."""
     listed: Callable[[str], bool] | None = None
-    """Whether exclude files exclude a path. They count where no other pattern fits."""
+    """A function that tests a path against the `--exclude-file` patterns.
+
+    It applies only if no other pattern matches.
+    """
     warn: Callable[[str], None] = lambda text: None
     """Called with a sentence for each line of a `.capsaignore` that cannot match what it seems to mean."""
 
@@ -126,12 +131,12 @@ class Rules(Struct, frozen=True):
         return replace(self, levels=(*self.levels[: self.given], level, *self.levels[self.given :]))
 
     def fits(self, path: str, *, is_folder: bool) -> bool:
-        """Whether any pattern fits this path."""
+        """Whether any pattern matches this path, including negated patterns."""
         encoded = _encoded(path)
         return any(level.decide(encoded, is_folder=is_folder) is not None for level in self.levels)
 
     def exclude(self, path: str, *, is_folder: bool) -> bool:
-        """Whether this path is excluded. It lies in the innermost folder of these rules, and no folder above it is."""
+        """Whether a path is excluded. It must be in the rules' innermost folder, with no excluded folder above it."""
         if self.notice is not None:
             self.notice(path, is_folder)
         encoded = _encoded(path)
@@ -158,7 +163,7 @@ NO_RULES: Final = Rules()
 
 
 class Exclusions:
-    """The patterns given for some folders, and which of them have matched nothing so far."""
+    """The exclude patterns that a command got for its folders. It also tracks which patterns have matched nothing."""
 
     def __init__(self, patterns: Sequence[str], folders: Sequence[str]) -> None:
         """Parse patterns for `folders`, as they were typed; `UsageError` if one is invalid."""
@@ -168,7 +173,7 @@ class Exclusions:
         """The patterns of exclude files."""
         self.reads_ignore_files = True
         self.warnings: list[str] = []
-        """The first few sentences about lines that cannot match what they seem to mean."""
+        """The first few warnings about patterns that are probably mistakes."""
         self._tops = {folder: _tops(folder) for folder in folders} if patterns else {}
         for folder in self._tops:  # an invalid one is refused before anything is stored
             self.of(folder)
@@ -179,7 +184,7 @@ class Exclusions:
         return list(self._left)
 
     def of(self, folder: str) -> Rules:
-        """Return the rules for what lies in one of the folders."""
+        """Return the exclusion rules for the contents of one of the command's folders."""
         resolved = [(given, pattern) for given in self._patterns for pattern in self._within(given, folder)]
         watched = [(given, Rules.of([pattern])) for given, pattern in resolved]
         rules = Rules.of([pattern for _, pattern in resolved]).with_listed(self.listed, str(Path(folder).absolute()))
@@ -210,7 +215,9 @@ class Exclusions:
                     del self._left[given]
 
     def _within(self, given: str, folder: str) -> Iterator[str]:
-        """Yield the patterns that one stands for in a folder: a path becomes relative to the folder it leads into."""
+        """Translate an `--exclude` argument into gitignore patterns for a folder, making paths relative to that
+        folder.
+        """
         sign, path = (_NOT, given[1:]) if given.startswith(_NOT) else ("", given)
         if (path := with_slashes(path)).startswith("~/"):
             path = with_slashes(os.path.expanduser(path))  # noqa: PTH111 - the rest is a pattern
@@ -234,18 +241,18 @@ def matches_source(patterns: Sequence[str], source: Path) -> bool:
 
 
 def with_slashes(pattern: str) -> str:
-    """Return a path or pattern with `/` for the separator of Windows, if that is this system."""
+    """On Windows, replace the backslashes in a path or pattern by slashes. Elsewhere, return it unchanged."""
     return pattern.replace("\\", "/") if HAS_WINDOWS_NAMES else pattern
 
 
 def rooted(path: str) -> str:
-    """Return the same with a slash before a drive letter, by which patterns know an absolute path."""
+    r"""Convert a Windows path such as `C:\x` to `/C:/x`, so that patterns see it as absolute. Elsewhere, do nothing."""
     has_drive = HAS_WINDOWS_NAMES and path[1:2] == ":"
     return "/" * has_drive + with_slashes(path)
 
 
 def folded(text: str) -> str:
-    """Return a path or pattern in the form in which it is compared."""
+    """Case-fold a path or pattern for matching on Windows. Elsewhere, return it unchanged."""
     return text.casefold() if HAS_WINDOWS_NAMES else text
 
 
@@ -255,10 +262,10 @@ def _is_relative(given: str, folder: str) -> bool:
 
 
 def _readings(folder: str, pattern: str) -> list[str]:
-    """Return what a pattern with brackets or a question mark stands for: a name that is in the folder wins.
+    """Return the interpretations of a pattern whose brackets or question marks may be part of a literal file name.
 
-    Else it also stands for that name further down. Stars alone always make a pattern: a file called `*.key` must not
-    let all keys be stored.
+    If the folder has a file of that name, the pattern means only that name. Otherwise it means both the wildcard and
+    the literal name. Stars alone are always wildcards: a file called `*.key` must not cause all key files to be stored.
     """
     if "[" not in pattern and "?" not in pattern:
         return [pattern]
@@ -268,7 +275,7 @@ def _readings(folder: str, pattern: str) -> list[str]:
 
 
 def _escape_existing(folder: str, pattern: str) -> str:
-    """Return a pattern in which the first parts, as far as they exist in a folder, mean only themselves."""
+    """Escape the wildcards in the leading components of a pattern, as far as they name existing files in `folder`."""
     parts = pattern.split("/")
     there = 0
     while there < len(parts) and os.path.lexists(Path(folder, *parts[: there + 1])):
@@ -283,13 +290,16 @@ def _escape(name: str) -> str:
 
 
 def _goes_on(folder: str, path: str) -> bool:
-    """Whether a path begins with the folder as it was typed, and cannot mean anything inside it."""
+    """Whether a path starts with the folder as the user typed it, and cannot be read as relative to that folder."""
     first, typed = path.partition("/")[0], with_slashes(os.path.normpath(folder))
     return folded(path).startswith(f"{folded(typed)}/") and not (Path(folder) / first).exists()
 
 
 def _below(tops: Collection[str], places: Collection[str]) -> str | None:
-    """Return where a path leads in a folder, empty for the folder itself; None if it leads elsewhere."""
+    """Return a path relative to a folder: empty for the folder itself, and None if the path is outside it.
+
+    `tops` has the absolute spellings of the folder, and `places` has those of the path.
+    """
     inside = (place[len(top) :] for place in places for top in tops if folded(f"{place}/"[: len(top)]) == folded(top))
     return next(inside, None)
 
@@ -301,7 +311,7 @@ def _tops(folder: str) -> frozenset[str]:
 
 
 def _places(path: str) -> frozenset[str]:
-    """Return an absolute path, as typed and with the links on its way followed."""
+    """Return a path's absolute spellings: as typed, and with the symbolic links among its parents resolved."""
     typed = Path(os.path.abspath(path))  # noqa: PTH100 - '..' is to go
     return frozenset((typed.as_posix(), (typed.parent.resolve() / typed.name).as_posix()))
 
@@ -319,7 +329,10 @@ def _parse_given(pattern: str) -> IgnorePattern | None:
 
 
 def decode_patterns(content: bytes, where: str) -> str:
-    """Return the text of a file. Git ends a line at a zero byte: `*.log` in UTF-16 would be `*`, and exclude all."""
+    """Decode an exclude file, detecting UTF-16 and UTF-32. `where` names the file in errors.
+
+    Git ends a line at a zero byte, so an undetected `*.log` in UTF-16 would become `*`, and exclude everything.
+    """
     if len(content) > IGNORE_SIZE_MAX:
         raise UsageError(f"{where} has more than {IGNORE_SIZE_MAX} bytes.", "Write fewer, broader patterns.")
     is_marked = content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE, codecs.BOM_UTF32_BE))
@@ -364,7 +377,7 @@ def _parse_file(content: bytes, where: str, warn: Callable[[str], None]) -> Iter
 
 
 def _why_futile(line: str, folder: Path) -> str:
-    """Say why a line in a folder's `.capsaignore` cannot match what it seems to mean; nothing if it can."""
+    """Return why a line of a `.capsaignore` file cannot match what its author probably intended; empty if it can."""
     top = "/".join(folder.parts[1:3])  # such as home/ann
     is_absolute = bool(top) and line.startswith(f"/{top}/") and not os.path.lexists(folder / top)
     if is_absolute or line.startswith(("~/", "$HOME", "${")):

@@ -1,4 +1,4 @@
-"""The files of a put: options, outcomes, and batches that are recorded together."""
+"""The types of a put: the files to store, the options, the outcomes, and the batches that are committed together."""
 
 from __future__ import annotations
 
@@ -26,13 +26,13 @@ from capsa.core.messages import LIST_MAX
 from capsa.errors import CapsaError, FormatError, UsageError
 
 BATCH_FILES: Final = LIST_MAX
-"""Files that are recorded together: one head, one set of catalog pages."""
+"""The maximum number of files in one catalog commit."""
 BATCH_BYTES: Final = 256 * 1024 * 1024
-"""Plaintext bytes after which a batch is recorded."""
+"""The total file size, in bytes, at which a batch of files is closed and committed."""
 _FOUND_AT_ONCE: Final = 64
 
 Progress: TypeAlias = Callable[[int], None]
-"""Called with a number of further plaintext bytes that are done."""
+"""A progress callback. It gets the number of plaintext bytes that were processed since its last call."""
 
 
 def ignore_progress(size: int) -> None:
@@ -40,85 +40,81 @@ def ignore_progress(size: int) -> None:
 
 
 class Job(Struct, frozen=True):
-    """One file to put: its key, how to open it, and its size if known.
-
-    `repeatable`: opened again, it gives the same bytes, so that an interrupted put can continue. `fingerprint` is the
-    file's when it was listed: if it is remembered for the version under the key, the file is not opened.
-    `folder_metadata`: it is a folder that has files, and only its time and permissions are stored. `place` is where it
-    was found in a folder that is put (`FolderPlace.text_of`). `attributes` are encoded, and empty if unknown. A walk
-    gives its `path`, and whether it `is_folder`.
-    """
+    """One file, link or folder to store: its stored path, how to open it, and its size if that is known."""
 
     key: str
     open: Callable[[], Source]
     size: int | None = None
     repeatable: bool = True
+    """Whether the source can be opened again with the same content, so that an interrupted put can resume."""
     fingerprint: Fingerprint | None = None
+    """The file's size, times and inode when it was listed. If the journal has the same, the file is not opened."""
     folder_metadata: bool = False
+    """Whether this is a non-empty folder, of which only the time and permissions are stored."""
     place: str = ""
+    """The file system and path at which a folder's walk found the file (`FolderPlace.text_of`)."""
     attributes: bytes = b""
+    """The file's encoded owner, permissions and extended attributes; empty if unknown."""
     path: str = ""
     is_folder: bool = False
 
 
 class PutOptions(Struct, frozen=True):
-    """The options of a put.
-
-    `copies` are wanted on other nodes (default: the network's); `private` encrypts each file with a secret of its own;
-    where these two are None, a file is protected no worse than the version that its key holds;
-    `new_version` adds a version if a key holds other bytes; without `wait` a file is done once it is durable at home;
-    `reread` reads files whatever their fingerprints are. Nobody can remove the files until `retain_until` (Unix
-    seconds, 0: at any time); a stored file that is retained to within `retain_slack` seconds of that stays as it is.
-    Without `local_copy`, content leaves the home's store once its `copies` are proven, and the put waits for them
-    (`capsa.client.encode.local_copy_dropper`).
-    What is `movable` is packed once the owner's computers can read that, and may be
-    packed anew unasked, which ends its caps. A file that `needs_holder` is refused unless another node takes it. An
-    `upload` may be cut off and is never continued, so none of its blocks is claimed before the last one has arrived.
-    """
+    """The options of a put."""
 
     copies: int | None = None
+    """The number of remote copies. None means the default, or the previous version's number if that is higher."""
     private: bool | None = None
+    """Whether each file is encrypted with a random secret of its own. None keeps the previous version's privacy."""
     new_version: bool = False
+    """Whether a path that has other content gets a new version. Otherwise the file is refused."""
     wait: bool = True
+    """Whether to wait for the remote copies. Otherwise a file is finished once it is durable on the local node."""
     reread: bool = False
+    """Whether to read all files, even those whose fingerprints are unchanged."""
     retain_until: int = 0
+    """The Unix time until which nobody can remove the files; 0 for no retention."""
     retain_slack: int = 0
+    """How many seconds an unchanged file's retention may fall short of `retain_until` without being renewed."""
     local_copy: bool = True
+    """Whether to keep a local copy. If not, the put waits for the remote copies, and then deletes the local copy."""
     movable: bool = False
+    """Whether compaction may later repack the files unasked, which invalidates their caps.
+
+    Such files are packed as soon as the owner's computers can read packs.
+    """
     needs_holder: bool = False
+    """Whether a file is refused unless another node accepts a copy."""
     upload: bool = False
+    """Whether the source may be cut off and is never resumed.
+
+    Its blocks are then claimed only when all have arrived.
+    """
     route: Route = Route.HOME
     reread_devices: frozenset[int] = frozenset()
     """The device numbers of the file systems whose files are read whatever their fingerprints are."""
 
 
 class StoragePolicy(Struct, frozen=True):
-    """How to keep a version: copies on other nodes, the end of its retention (Unix seconds, 0: none), privacy.
-
-    It is added even if its bytes have the digest `beside`: that of the current version, which is not private; with
-    `new_metadata`, even if only its time or permission bits differ. It may share chunks with the version it `follows`.
-    """
+    """How to store one new version: its number of remote copies, its retention and its privacy."""
 
     copies: int
     retain_until: int = 0
+    """The Unix time until which the version cannot be removed; 0 for no retention."""
     private: bool = False
     beside: bytes | None = None
+    """The digest of the current, non-private version. The new private version is added even if it has this digest."""
     follows: VersionEntry | None = None
+    """The file's previous version, with which the new version may share chunks."""
     new_metadata: bool = False
+    """Whether the version is added even if only its time or permission bits differ."""
 
 
 Planned: TypeAlias = tuple[Job, StoragePolicy]
 
 
 class Stored(Struct, frozen=True):
-    """The outcome for one file; `durable` and `wanted` copies include the home's, `error` is set if it failed.
-
-    `offline` of the durable copies are on nodes that do not answer, which are among those of `away`. Until
-    `retain_until` (Unix seconds) it cannot be removed. `redated`: its time was out of range, and the nearest one is
-    stored. `growing`: it is stored up to the size that it had when it was opened. `metadata_changed`: its time or
-    permission bits differ from those stored before with the same bytes; if it is `unchanged`, the old ones are still
-    stored. Unless it is `local`, only other nodes have its content.
-    """
+    """The outcome of storing one file. `error` is set if it failed."""
 
     key: str
     cap: Cap | None = None
@@ -127,21 +123,33 @@ class Stored(Struct, frozen=True):
     new_bytes: int = 0
     unchanged: bool = False
     durable: int = 0
+    """The number of existing copies, including the local copy."""
     wanted: int = 0
+    """The number of copies that the file should have, including the local copy."""
     retain_until: int = 0
+    """The Unix time until which the file cannot be removed."""
     error: CapsaError | None = None
     offline: int = 0
+    """How many of the existing copies are on nodes that do not answer."""
     away: tuple[AwayLine, ...] = ()
+    """The nodes that do not answer, which include the holders of the offline copies."""
     redated: bool = False
+    """Whether the file's modification time was out of range, so that the nearest valid time was stored."""
     growing: bool = False
+    """Whether the file grew while it was read. It is stored up to the size that it had when it was opened."""
     metadata_changed: bool = False
+    """Whether the content is the same as before, but the time or permission bits differ.
+
+    If `unchanged` is also true, the new metadata was not stored.
+    """
     first_claim: bytes = b""
     """The permanent id of the version (`VersionEntry.id`)."""
     local: bool = True
+    """Whether the file has a local copy."""
     is_counted: bool = True
-    """Whether the home's node counts the copies of the version, and makes those that are missing."""
+    """Whether the local node tracks the copies of the version, and makes any missing copies."""
     is_origin_noted: bool = False
-    """Whether the origin of this version is already recorded in the home's journal."""
+    """Whether the journal already records where on disk this version was read."""
 
     @property
     def version(self) -> str:
@@ -150,12 +158,12 @@ class Stored(Struct, frozen=True):
 
     @property
     def is_left_short(self) -> bool:
-        """Whether copies are missing that the home's node will not make by itself."""
+        """Whether copies are missing that the local node will not make by itself."""
         return self.durable < self.wanted and not (self.is_counted and self.durable)
 
     @classmethod
     def of(cls, version: VersionEntry, durable: int, known_by: int | None = None, *, new_bytes: int = 0) -> Stored:
-        """Return the outcome for a new version; no more copies count than nodes that its head is `known_by`."""
+        """Return the outcome for a new version. Its copies are capped at `known_by`, the nodes that have the commit."""
         wanted = Redundancy(version.copies).wanted
         return cls(
             version.key,
@@ -170,13 +178,16 @@ class Stored(Struct, frozen=True):
         )
 
     def with_goal(self, goal: Callable[[int], int]) -> Stored:
-        """Return the outcome for a new version, judged by the `goal` for the number of copies that it claims."""
+        """Return this outcome with its wanted copies adjusted.
+
+        `goal` maps the claimed remote copies to those needed.
+        """
         wanted = Redundancy(goal(self.wanted - 1)).wanted
         return replace(self, durable=min(self.durable, wanted), wanted=wanted)
 
     @classmethod
     def kept(cls, version: VersionEntry, copies: VersionCopies) -> Stored:
-        """Return the outcome for a key that has the same bytes already."""
+        """Return the outcome for an unchanged file, whose content is already stored under its path."""
         stored = replace(
             cls.of(version, 0), durable=copies.durable, local=not copies.offloaded, is_counted=copies.counted
         )
@@ -184,20 +195,20 @@ class Stored(Struct, frozen=True):
 
 
 class Preview(Struct, frozen=True):
-    """What a put would do with one file: `what` is new, unchanged or changed; `error` is set if it would fail.
-
-    `size` in bytes, 0 if unknown. `metadata_changed` as in `Stored`.
-    """
+    """What a put would do with one file. `error` is set if it would fail."""
 
     key: str
     size: int = 0
+    """The size of the file in bytes; 0 if unknown."""
     what: str | None = None
+    """How the file compares with its stored version: "new", "unchanged" or "changed"."""
     error: CapsaError | None = None
     metadata_changed: bool = False
+    """Whether the content is the same as before, but the time or permission bits differ."""
 
 
 def check_put_path(key: str) -> None:
-    """Raise `UsageError` unless a file can be stored under this key: its last part becomes the file's name."""
+    """Raise `UsageError` unless a file can be stored under this path, whose last component must be a valid name."""
     check_new_path(key)
     name = last_part(key)
     try:
@@ -211,7 +222,7 @@ def check_put_path(key: str) -> None:
 
 
 class Batches:
-    """Splits jobs into batches that are recorded together; a repeated key begins a new batch."""
+    """Splits the files of a put into batches that are committed together. A repeated path starts a new batch."""
 
     def __init__(self, jobs: Iterable[Job], size_max: int | None = None) -> None:
         self._size_max = size_max

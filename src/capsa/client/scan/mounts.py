@@ -1,6 +1,7 @@
-"""The file systems in a folder that is put: which are not entered, and what each is called.
+"""Identify the file systems in a folder that is being stored, and decide which of them are not entered.
 
-The names last: device numbers may change with each start of a computer, and one stick may get the number of another.
+File systems are identified by stable names, because device numbers may change at each boot, and one USB stick may get
+the number of another.
 """
 
 from __future__ import annotations
@@ -31,31 +32,35 @@ _MADE_UP: Final = frozenset(
 
 
 class ScanLimits(Struct, frozen=True):
-    """The folders of a tree that are not entered.
-
-    `homes` grow while they are read. `made_up` are device numbers of the kernel's file systems, `mounted` those of
-    capsa's own mounts; `device` is the only one that is entered, unless it is None. With `specials`, as in a backup,
-    fifos, sockets, devices, each `.capsaignore` and folders of any mode are stored.
-    """
+    """The settings, other than exclude patterns, that decide which folders and files a directory walk skips."""
 
     homes: Collection[FolderId] = frozenset()
+    """The data directories of capsa, which are skipped because they grow while they are read."""
     made_up: Collection[int] = frozenset()
+    """The device numbers of the kernel's virtual file systems, such as /proc, which are skipped."""
     mounted: Collection[int] = frozenset()
+    """The device numbers of capsa's own mounts, which are skipped."""
     device: int | None = None
+    """The device number of the only file system to enter; None enters all."""
     specials: bool = False
+    """Whether FIFOs, sockets, devices, every `.capsaignore` and folders of any mode are stored, as in a backup."""
     tags: Sequence[str] = ()
     """The marker files that exclude the other contents of their folder, each as `PATH` or `PATH:FIRST BYTES`."""
     size_max: int | None = None
-    """Files with more bytes are skipped."""
+    """The size in bytes above which files are skipped; None for no limit."""
     downloads: bool = False
     """Whether cloud placeholders are read, which downloads them."""
 
     def spares(self, status: Status) -> bool:
-        """Whether a file or folder must not be opened, since that would download it."""
+        """Whether a file or folder is a cloud placeholder that must not be opened, because that would download it."""
         return not self.downloads and is_placeholder(status)
 
     def reason(self, folder: Status) -> str | None:
-        """Return why a folder is not entered: a `home`, the `kernel`'s, `stored` already, or a `mount`; else None."""
+        """Return why a folder is skipped, or None if it is entered.
+
+        The reason is `home` for a data directory, `kernel` for a virtual file system, `stored` for a mount of capsa,
+        and `mount` for another file system.
+        """
         if (folder.st_dev, folder.st_ino) in self.homes:
             return "home"
         if folder.st_dev in self.made_up:
@@ -71,11 +76,11 @@ class ScanLimits(Struct, frozen=True):
 
 NO_BORDERS: Final = ScanLimits()
 CACHE_TAG: Final = "CACHEDIR.TAG:Signature: 8a477f597d28d172789f06886806bc55"
-"""By the Cache Directory Tagging Specification."""
+"""The name and first bytes of the file that marks a cache folder, by the Cache Directory Tagging Specification."""
 
 
 def made_up_devices(folders: Sequence[str] = ()) -> frozenset[int]:
-    """Return the device numbers of the file systems that the kernel makes up, at least of those in the folders."""
+    """Return the device numbers of virtual file systems such as /proc, at least of those within the folders."""
     return devices_of(_MADE_UP, folders)
 
 
@@ -85,18 +90,18 @@ def own_devices(folders: Sequence[str]) -> frozenset[int]:
 
 
 class FolderPlace(Struct, frozen=True, gc=False):
-    """A folder at home: the name of its file system, and its real path as keys spell it."""
+    """The location of a local folder: the name of its file system, and its real path, spelled like a stored path."""
 
     system: str
     path: str
 
     def text_of(self, part: str) -> str:
-        """Return what stands for a file in the folder, or further below on the same file system."""
+        """Return a string that identifies the location of a file below this folder, by file system and path."""
         return f"{self.system}\0{self.path}/{part}"
 
 
 class Mounts:
-    """The file systems in a folder: `top` is its own place, and others may be mounted below it."""
+    """The file system of a local folder, and the file systems that are mounted below it."""
 
     def __init__(self, folder: str) -> None:
         mounted = name_file_systems()
@@ -109,20 +114,23 @@ class Mounts:
         path = "".join(f"/{part_of(part)}" for part in Path(self._real).parts[1:])
         found = None if above else status_of(real)
         self.top = FolderPlace(mounted[max(above, key=len)] if above else _numbered(found.st_dev if found else 0), path)
+        """The location of the folder itself: its file system and its real path."""
 
     @property
     def disks(self) -> dict[str, str]:
-        """Return the names of the file systems that are mounted below the folder, by their keys within it."""
+        """The names of the file systems that are mounted below the folder, by their relative paths."""
         start = len(self._real) + 1
         return {"/".join(map(part_of, Path(point[start:]).parts)): name for point, name in self._below.items()}
 
     def have_changed(self) -> bool:
-        """Whether the folder lies on another file system by now, or others are mounted in it."""
+        """Whether the folder's file system, or the mounts below it, have changed since this object was created."""
         now = Mounts(self._folder)
         return (now.top, now._below) != (self.top, self._below)
 
     def place(self, above: FolderPlace, part: str, path: str, device: int) -> FolderPlace:
-        """Return the place of a folder in another one, given its part of the key, its path and its device number."""
+        """Return a subfolder's location, given its parent's location, its stored name, its path and its device
+        number.
+        """
         system = above.system
         if not self._tells:
             system = _numbered(device)
@@ -131,7 +139,7 @@ class Mounts:
         return FolderPlace(system, f"{above.path}/{part}")
 
     def place_below(self, names: Sequence[str]) -> FolderPlace:
-        """Return the place of the folder that these names lead to from the top."""
+        """Return the location (file system and path) of the subfolder with these relative path components."""
         place, path = self.top, self._folder.rstrip(os.sep)
         for name in names:
             path += os.sep + name

@@ -1,8 +1,8 @@
-"""Find the files that changed since the last backup, by their statuses alone. Synchronous.
+"""Find the files that have changed since the last backup, using only one `stat` call for each file.
 
-A scan costs one `stat` for each file. It reduces the status to a *stamp*, and compares the stamps of each folder with
-the *row* that the last scan left for it. A file with the same stamp is not looked at again, unless it is *doubtful*:
-the last backup could not store it properly, or the catalog has changed under its key.
+A scan hashes each result to a *stamp*, and compares the stamps of each folder with the *row* that the last scan cached
+for that folder. A file with the same stamp is not examined further, unless it is *doubtful*: the last backup could not
+store it properly, or its entries in the catalog have changed. This code blocks.
 """
 
 from __future__ import annotations
@@ -22,23 +22,27 @@ from capsa.core.files.names import SEPARATOR
 from capsa.platform.status import Status
 
 CHANGES_MAX: Final = 30_000
-"""How many changed or doubtful keys are held in memory. Beyond that, a backup compares every file."""
+"""The maximum number of changed paths that a scan holds in memory. Beyond it, the backup compares every file."""
 _SUBFOLDER: Final = 0
-"""In place of the stamp of a subfolder, which has a row of its own."""
+"""The dummy metadata hash of a subfolder in its parent's cache row. The subfolder has a row of its own."""
 _LONG_PATH: Final = 240
-"""A key with fewer characters has fewer bytes than a deep one, whatever the characters are."""
+"""The length in characters below which a path never needs shortening, however many bytes its characters take."""
 
 Rows: TypeAlias = dict[str, bytes]
-"""By the key of each folder, its encoded stamps: its own under `ITSELF`, and those of its entries by their parts."""
+"""The scan cache: for each folder's path, the encoded metadata hashes of its entries by name, and of `ITSELF`."""
 _Stamps: TypeAlias = dict[str, int]
 _DECODER: Final = msgpack.Decoder(_Stamps)
 
 
 class Scan:
-    """One pass over a folder, and how the folder differs from the last pass."""
+    """An incremental scan of a folder, which finds changed files by comparing their metadata with the last scan."""
 
     def __init__(self, began_ns: int, cached: Rows | None = None, doubtful: Collection[str] = ()) -> None:
-        """Prepare a scan at a time in nanoseconds since 1970. Without `cached` rows, every file is to be compared."""
+        """Prepare a scan that starts at the Unix time `began_ns`.
+
+        `cached` has the rows of the last scan; without them, every file counts as changed. The paths in `doubtful`
+        count as changed in any case.
+        """
         self._began_ns = began_ns
         self._cached = dict(cached or {})
         self._doubted = defaultdict[str, set[str]](set)
@@ -49,24 +53,26 @@ class Scan:
         self._stamps_in = lru_cache(64)(lambda folder: _decode(self.rows.get(folder)))
         self.rows: Rows = {}
         self.is_incremental = cached is not None
-        """Whether all that is not among the `changed_paths` is as the last backup left it."""
+        """Whether all files that this scan does not report as changed can be assumed unchanged since the last
+        backup.
+        """
         self.changes: list[Found] | None = []
-        """The new, changed and doubtful files and folders, and all that is skipped or cannot be read.
+        """The files and folders that must be compared with the catalog, and those that were skipped or unreadable.
 
-        None if they are too many, or if all files are doubted after all. The backup then walks the folder again.
+        None if there are too many, or if all files must be compared. The backup then walks the folder again.
         """
         self.changed_paths = set(doubtful)
-        """The keys of the files and folders among the `changes`, and of those that are gone."""
+        """The paths of the files and folders that may have changed, including deleted files."""
         self.doubtful = set[str]()
-        """The keys that the next scan must not take for unchanged."""
+        """The paths that the next scan must treat as changed, whatever their metadata is."""
         self.size = 0
-        """The bytes of all files."""
+        """The total size of all scanned files, in bytes."""
         self.newest_ns = 0
-        """The time of the latest change."""
+        """The latest modification or change time among the changed files, in Unix nanoseconds."""
         self.unchanged_files = self.unchanged_size = 0
 
     def run(self, walk: Callable[[Select], Iterable[Found]]) -> None:
-        """Scan the folder by a walk that yields only what is selected."""
+        """Scan the folder by calling `walk` with a filter that selects only the changed entries."""
         for found in walk(self._select):
             if self.changes is not None:
                 self.changes.append(found)
@@ -76,12 +82,12 @@ class Scan:
         self._cached = {}
 
     def compare_all(self) -> None:
-        """Take no file for unchanged."""
+        """Abandon the incremental scan, so that the backup compares every file with the catalog."""
         self.is_incremental, self.changes, self.changed_paths = False, None, set()
         self.unchanged_files = self.unchanged_size = 0
 
     def doubt(self, key: str) -> None:
-        """Have the next backup compare a file or folder, whatever its status is."""
+        """Make the next backup compare a file or folder with the catalog, even if its metadata is unchanged."""
         if len(self.doubtful) <= CHANGES_MAX:
             self.doubtful.add(key)
 
@@ -99,7 +105,7 @@ class Scan:
         return self.is_incremental and key not in self.changed_paths and self.has(key)
 
     def paths_to_compare(self) -> Iterator[str]:
-        """Yield the keys of all that was found, except what is unchanged."""
+        """Yield the paths of all scanned files and folders that are not known to be unchanged."""
         if self.is_incremental:
             yield from filter(self.has, self.changed_paths)
             return
@@ -107,7 +113,7 @@ class Scan:
             yield from (_path_of(folder, part) for part, stamp in _decode(row).items() if stamp != _SUBFOLDER)
 
     def _select(self, folder: str, status: Status, entries: Mapping[str, Status]) -> Container[str]:
-        """Make the row of a folder, and return the parts of those of its files that must be compared."""
+        """Cache the metadata hashes of a folder's entries, and return the names of those that may have changed."""
         statuses = {part: one for part, one in entries.items() if not stat.S_ISDIR(one.st_mode)} | {ITSELF: status}
         stamps = dict.fromkeys(entries, _SUBFOLDER) | {part: _stamp(one) for part, one in statuses.items()}
         before, self.rows[folder] = _decode(self._cached.pop(folder, None)), msgpack.encode(stamps)
@@ -147,7 +153,7 @@ class Scan:
 
 
 def _stamp(status: Status) -> int:
-    """Return 64 bits that differ after any change. The change time stands for owners and extended attributes."""
+    """Hash a `stat` result to 64 bits, to detect changes. The change time covers owners and extended attributes."""
     fields = status.st_mode, status.st_size, status.st_ino, status.st_dev, status.st_mtime_ns, status.st_ctime_ns
     return hash(fields) | 1
 

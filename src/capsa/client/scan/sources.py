@@ -25,13 +25,13 @@ from capsa.platform.source_files import find_data, is_locked, read_link_target
 from capsa.platform.status import Status, read_status
 
 STEP_SIZE: Final = 16 * 1024 * 1024
-"""Bytes that are read for a digest in one job; a command can be interrupted between two jobs."""
+"""The number of bytes that one job in a worker thread hashes. A command can be interrupted only between jobs."""
 READ_SIZE: Final = 1024 * 1024
 BLOCK_SIZE: Final = 512
 """The unit of `st_blocks`."""
 _SECOND_NS: Final = 1_000_000_000
 RACY_NS: Final = 60 * _SECOND_NS
-"""How long a file may go on changing without new times.
+"""How long after a file's last timestamp its content may still change without a new timestamp.
 
 Writes to mapped memory set the times once, then not again until the kernel has written the page to the disk: after 35 s
 at the latest, unless somebody set it otherwise. Times that tick by whole seconds are covered as well.
@@ -41,26 +41,24 @@ _COARSE_NS: Final = 2 * _SECOND_NS
 
 
 class Fingerprint(Struct, frozen=True, gc=False):
-    """The metadata by which an unchanged file is recognised: bytes, nanoseconds since 1970, inode number.
-
-    An inode number is unique only within a file system, hence the device number: on two sticks, files of one name may
-    have the same. Programs can set `mtime_ns` back, but not the change time (`ctime_ns`). `mode` has the permission
-    bits.
-    """
+    """The file metadata by which an unchanged file is recognised without reading it."""
 
     size: int
     mtime_ns: int
     inode: int
     device: int
+    """The device number of the file system. It is needed because inode numbers are unique only within a file system."""
     ctime_ns: int = 0
+    """The inode's change time in Unix nanoseconds. Unlike the modification time, programs cannot set it back."""
     mode: int = 0
+    """The permission bits to store."""
 
     @classmethod
     def of(cls, found: Status, acl: bytes | None = None) -> Fingerprint:
-        """Return the fingerprint of what `stat` found, with the permission bits that are to be stored.
+        """Return the fingerprint for a `stat` result, with permission bits that are safe to restore on their own.
 
-        These must not open it to more users where they alone are restored, without its `acl` and the sticky bit. In a
-        sticky folder, such as /tmp, many may write, but users can remove only their own files.
+        Restored without the ACL and the sticky bit, the bits must not give more users access. In a sticky folder such
+        as /tmp, many users may write, but each can remove only their own files.
         """
         mode = without_acl(stat.S_IMODE(found.st_mode), acl) if acl else stat.S_IMODE(found.st_mode)
         if mode & stat.S_ISVTX and stat.S_ISDIR(found.st_mode):
@@ -82,20 +80,20 @@ class Fingerprint(Struct, frozen=True, gc=False):
 
 
 class Source:
-    """Something to put: bytes, read once from the beginning to the end; a link; or an empty folder."""
+    """The base class of the inputs of a put: a stream of bytes that is read once, a link, or an empty folder."""
 
     kind = Kind.FILE
     link_target = ""
-    """As it is written in the link."""
+    """The unresolved target of a symbolic link; empty for other sources."""
     size: int | None = 0
-    """The number of bytes to come, if known."""
+    """The number of bytes that the source will deliver; None if unknown."""
     mtime_ns: int | None = None
     """The nearest time of modification that can be stored, in nanoseconds since 1970, if known."""
     mode = 0o644
     fingerprint: Fingerprint | None = None
-    """As it was opened; None if there is none by which a later reading could be recognised."""
+    """The file's size, times and inode when it was opened; None if these cannot show later that it is unchanged."""
     growing = False
-    """Whether more than `size` bytes were there at the end: then a second reading must give the same."""
+    """Whether the file grew while it was read. It must then be read again, to verify that its start is unchanged."""
     is_mostly_holes = False
     on_change: Callable[[], None] | None = None
     """If set, a change during the reading is no error: this is called, and the bytes count as they were read."""
@@ -108,7 +106,7 @@ class Source:
         self.on_change()
 
     def skip_hole(self, size: int) -> bool:
-        """Pass over the next `size` bytes if they all lie in a hole, and so are zeros; return whether they did."""
+        """Skip the next `size` bytes if they are all in a hole of a sparse file; return whether they were skipped."""
         return False
 
     def read_into(self, buffer: memoryview) -> int:
@@ -124,20 +122,20 @@ class Source:
         return 0
 
     def close(self) -> None:
-        """Close it; a repeat does nothing."""
+        """Close the source. Further calls do nothing."""
 
     def digest_without_content(self) -> bytes:
         """Return the digest that a catalog has for a link (that of its target) or a folder."""
         return blake3(self.link_target.encode()).digest()
 
     def _describe(self, found: Status, target: Target | None = None) -> None:
-        """Take fingerprint, time and permission bits from the disk."""
+        """Set this source's fingerprint, time and permission bits from a `stat` result and the ACL of `target`."""
         self.fingerprint = Fingerprint.of(found, None if target is None else get_extended(target, ACCESS_ACL))
         self.mtime_ns, self.mode = self.fingerprint.mtime_ns, self.fingerprint.mode
 
 
 class ResumedSource(Source):
-    """A source whose `head` was read already, maybe up to its end: it gives that again."""
+    """Wraps a partly read source, and replays the bytes that were already read (`head`) before it continues."""
 
     def __init__(self, source: Source, head: memoryview, *, ended: bool) -> None:
         self._source = source

@@ -38,22 +38,28 @@ from capsa.platform.folders import Entry, list_folder
 from capsa.platform.status import HAS_PLACEHOLDERS, Status, is_placeholder, name_behind_stub, read_status, system_kind
 
 _SURELY_SHORT: Final = 256
-"""Characters of a path that every system takes."""
+"""The path length, in characters, that every operating system accepts."""
 _DOWNLOAD_HINT: Final = advise(
     "Keep it on this computer, or back up with --download-cloud-files.", web="Keep it on this computer."
 )
 
 
 class Skipped(Struct, frozen=True):
-    """Something in the tree that is not stored, which is no failure.
-
-    `what` it is: a `fifo`, a `socket`, a `device`, a `part` that an unfinished get left, or a folder outside the
-    `ScanLimits`: a `home` of capsa, one of the `kernel`, or a `mount`; a `target`; a `large` file; or the content of a
-    folder that is a `cache`, or `tagged` otherwise; a `junction` or a `system` file of Windows; a `placeholder`.
-    """
+    """A file or folder that the walk deliberately does not store. This is not a failure."""
 
     key: str
     what: str
+    """The reason why the entry was skipped, as one of these words:
+
+    - `fifo`, `socket`, `device`: a special file.
+    - `part`: a leftover of an unfinished get.
+    - `home`, `target`: a data directory or a backup target of capsa.
+    - `kernel`, `stored`, `mount`: a virtual file system, a mount of capsa, or another file system.
+    - `large`: a file above the size limit.
+    - `cache`, `tagged`: the contents of a folder with `CACHEDIR.TAG` or another marker file.
+    - `junction`, `system`: a junction or a system file of Windows.
+    - `placeholder`: a file that is only in the cloud.
+    """
 
 
 PLACEHOLDER: Final = "placeholder"
@@ -64,7 +70,7 @@ class Placeholder(Skipped, frozen=True):
 
     mtime_ns: int
     size: int | None
-    """None for a stub, which is another file than the one that it stands for."""
+    """The size of the file in the cloud; None if the disk has only a separate stub file, as with iCloud."""
     is_folder: bool = False
 
 
@@ -76,9 +82,12 @@ def only_in_cloud(key: str) -> RefusedError:
 Found: TypeAlias = Job | Skipped | Stored
 """A file to put, something that is skipped, or something that cannot be put (with its error)."""
 Select: TypeAlias = Callable[[str, Status, Mapping[str, Status]], Container[str]]
-"""Is given a folder's key, its status, and those of its entries by their parts of keys; returns the parts to yield."""
+"""A filter for a directory walk, which returns the names of a folder's entries to yield.
+
+It gets the folder's stored path, its `stat` result, and those of its entries by stored name.
+"""
 ITSELF: Final = ""
-"""The part that selects the folder itself."""
+"""The name by which a walk's filter selects the folder itself, rather than one of its entries."""
 
 
 def select_all(folder: str, status: Status, entries: Mapping[str, Status]) -> Container[str]:
@@ -87,7 +96,7 @@ def select_all(folder: str, status: Status, entries: Mapping[str, Status]) -> Co
 
 class _DirEntry(NamedTuple):
     order: str
-    """Its part of the key; with a final slash for a folder, as in its files' keys."""
+    """The entry's stored name, as a sort key. A folder has a final slash, so that it sorts like its files' paths."""
     name: str
     """The name on the disk."""
     status: Status
@@ -98,7 +107,7 @@ class _DirEntry(NamedTuple):
 
 
 class _Folder(Struct):
-    """A folder that is being walked; `key` is empty if its files' keys have no prefix."""
+    """A folder that is being walked, with its exclusion rules and the entries that have yet to be visited."""
 
     path: str
     key: str
@@ -114,7 +123,7 @@ class _Folder(Struct):
 
 
 def folder_id(path: Path) -> FolderId | None:
-    """Return what identifies a folder whatever its path is; None if there is none."""
+    """Return a folder's device and inode numbers, which identify it under any path; None if it does not exist."""
     found = status_of(path)
     return None if found is None else (found.st_dev, found.st_ino)
 
@@ -131,7 +140,7 @@ class ListedFolders:
         self._stamps[path] = status.st_ino, status.st_ctime_ns
 
     def find_changes(self) -> bool:
-        """Prepare a further walk; return whether a name came or went in any folder."""
+        """Check which of the listed folders have gained or lost entries, for the next walk; return whether any has."""
         self._unchanged, has_changed = set(self._stamps), False
         for path, stamp in self._stamps.items():
             status = status_of(path)
@@ -142,7 +151,7 @@ class ListedFolders:
         return has_changed
 
     def is_unchanged(self, path: str) -> bool:
-        """Whether `find_changes` found none in a folder or below it."""
+        """Whether the last call of `find_changes` found no change in a folder or below it."""
         return path in self._unchanged
 
 
@@ -157,14 +166,17 @@ def walk(
     select: Select = select_all,
     only_folders: bool = False,
 ) -> Iterator[Found]:
-    """Yield everything in a folder, under keys that begin with `prefix` (empty: with nothing), folder by folder.
+    """Walk a folder recursively, and yield each entry as a job to store, as skipped, or as an error.
 
-    Jobs come in the order of their keys, except that an empty folder comes where its files would. `folder` itself may
-    be a link. Each folder has a job, too, for its time and permissions, unless its key would be empty. A folder with
-    only excluded or skipped files is stored as an empty one. A `.capsaignore` that cannot be read is reported, and
-    nothing of its folder is stored, since that may include what should be excluded. Folders outside the `borders` are
-    skipped. Holds one listing for each level of the tree. `on_enter` gets the path of each folder before it is listed.
-    All folders are entered, whatever is selected. With `only_folders`, other entries are not examined or yielded.
+    Stored paths begin with `prefix`, which may be empty. Jobs come in path order, except that an empty folder comes
+    where its files would. `folder` itself may be a link. Each folder has a job too, for its time and permissions,
+    unless its stored path would be empty. A folder with only excluded or skipped files is stored as an empty folder. If
+    a `.capsaignore` cannot be read, that is reported, and nothing in its folder is stored, because some of it may have
+    to be excluded.
+
+    `borders` says which folders to skip. `on_enter` gets the path of each folder before it is listed. `select` filters
+    the results, but all folders are entered. With `only_folders`, other entries are not examined or yielded. One
+    listing per level of the tree is held in memory.
     """
     start = len(prefix) + 1 if prefix else 0
     attributes = AttributeReader(rules.warn)
@@ -184,7 +196,7 @@ class _Walk:
         only_folders: bool,
         attributes: AttributeReader,
     ) -> None:
-        """Begin a walk; `start` is where in a key the path within the tree begins."""
+        """Prepare a walk. `start` is the offset in a stored path at which the part below the top folder begins."""
         self._borders = borders
         self._mounts = mounts
         self._start = start
@@ -227,7 +239,7 @@ class _Walk:
         found_at: str = "",
         mounted: Status | None = None,
     ) -> Iterator[Found]:
-        """Go into a folder; yield what to report of it before its files. Without a `place`, it is the top.
+        """List a folder, queue its entries, and yield its own job and problems. `place` is None for the top folder.
 
         `mounted` is the status of a mount point that is stored as an empty folder, and is therefore not opened.
         """
@@ -325,7 +337,10 @@ def reason_to_skip(name: str, status: Status, borders: ScanLimits, path_of: Call
 
 
 def _is_target(folder: Path) -> bool:
-    """Whether a folder has a target's descriptor, or the note that a target gets first and that a damaged one keeps."""
+    """Whether a folder is a backup target of capsa, judged by its descriptor or its README.
+
+    The README is written first, and remains in a damaged target.
+    """
     for name in (layout.DESCRIPTOR, layout.DESCRIPTOR_COPY):
         with suppress(CapsaError):
             layout.Descriptor.parse(read_start(folder.parent / name, layout.DESCRIPTOR_SIZE_MAX))
@@ -343,7 +358,7 @@ class FoundTag(NamedTuple):
 
 
 def find_tag(folder: str, names: Container[str], tags: Iterable[str]) -> FoundTag | None:
-    """Return the first of the `ScanLimits.tags` that a folder with these entries has."""
+    """Return the first marker file in `tags`, such as `CACHEDIR.TAG`, that a folder with these entries contains."""
     for tag in tags:
         name, _, header = tag.partition(":")
         first, _, inner = name.partition("/")
@@ -374,10 +389,10 @@ def shown(text: str) -> str:
 
 
 def by_part(names: Iterable[str]) -> dict[str, str]:
-    """Return the names of a folder by their parts of keys.
+    """Map the stored form of each name in a folder to the name on disk.
 
-    Of names that differ only in their Unicode normal form, the one in form C, else the first, has the plain part; the
-    others are spelled exactly.
+    If names differ only in Unicode normalisation, the name in form C, or else the first name, gets the plain stored
+    form. The others are spelled exactly.
     """
     found: dict[str, str] = {}
     for name in names:
@@ -391,13 +406,13 @@ def by_part(names: Iterable[str]) -> dict[str, str]:
 
 
 def _are_plain(names: Iterable[str]) -> bool:
-    """Whether each name is its own part of a key, as in most folders."""
+    """Whether all names are printable ASCII, so that they need no conversion for stored paths."""
     joined = "".join(names)
     return joined.isascii() and joined.isprintable()
 
 
 def job_at(path: str, key: str, reader: AttributeReader) -> Job:
-    """Return the job for what is at a path, as a walk would find it, but for a folder's content; raises `OSError`."""
+    """Return the job that stores one file, link or folder, without the folder's contents. Raises `OSError`."""
     status = read_status(path, follow=False)
     if stat.S_ISDIR(status.st_mode):
         attributes = reader.read(path, status)[1]
@@ -406,7 +421,7 @@ def job_at(path: str, key: str, reader: AttributeReader) -> Job:
 
 
 def named_exactly(job: Job) -> Job:
-    """Return a job with a key that a catalog takes, and with its exact name if that key does not have it."""
+    """Shorten a job's stored path if it is too long, and keep the original name in its attributes if it differs."""
     key = job.key
     if job.path.isascii() and key.isascii() and len(key) <= PATH_SIZE_MAX:  # as nearly all are
         return job
@@ -439,7 +454,7 @@ def _open_local(job: Job, borders: ScanLimits) -> Source:
 
 
 def _fault(key: str, name: str, start: int) -> UsageError | None:
-    """Return why something cannot be stored under this key; None if it can. Most keys are plain, and checked fast."""
+    """Return the error if a file cannot be stored under this path, or None. Short ASCII paths pass quickly."""
     if key.isascii() and key.isprintable() and len(key) <= PATH_SIZE_MAX and len(name) <= NAME_SIZE_MAX:
         return None
     try:
@@ -453,10 +468,10 @@ def _fault(key: str, name: str, start: int) -> UsageError | None:
 def open_folder(
     path: str, rules: Rules, within: str, borders: ScanLimits, *, follow: bool
 ) -> Iterator[tuple[Mapping[str, Entry], Rules, Status]]:
-    """Give a folder's entries, the rules with those of its `.capsaignore`, and its status.
+    """Open a folder, and yield its entries, the exclusion rules extended by its `.capsaignore`, and its status.
 
-    `within` is where it lies in the tree. The stub of a cloud file is listed under the name of that file. Raises
-    `CapsaError` if the folder, or its `.capsaignore`, cannot be read.
+    `within` is the folder's path relative to the top of the tree. The stub of a cloud file is listed under the name of
+    that file. Raises `CapsaError` if the folder or its `.capsaignore` cannot be read.
     """
     try:
         descriptor = files.open_folder(path, follow=follow, keep_access_time=True)

@@ -1,4 +1,4 @@
-"""The index of all names that the catalog has or had, on the home's disk: made, brought up to date, and read.
+"""Search stored files by name: `index` keeps a local index of all paths, and `resolver` looks up the hits.
 
 May use, of the packages beside it: `bin`, `catalog`, `copies`, `files`, `listings`.
 """

@@ -1,8 +1,8 @@
-"""The index of names in the home's folder `names`: brought up to date from the catalog, and read part by part.
+"""The search index of all stored paths, which is kept in the folder `names` of the data directory.
 
-Nothing depends on it. What is missing, damaged or of another version is made anew; while another command writes it, or
-if the disk takes nothing, the lines come from the catalog itself, which takes longer. It is not synced: a part that
-power loss has cut short does not open.
+The index is updated from the catalog, and read in parts. It is only a cache, and is rebuilt if it is missing, damaged
+or of another version. While another command writes it, or if the disk is not writable, the rows come from the catalog
+itself, which is slower. Its files are not synced, because a part that a power loss has truncated fails to decrypt.
 """
 
 from __future__ import annotations
@@ -35,13 +35,13 @@ FOLDER: Final = "names"
 _TABLE: Final = "table"
 _ALL: Final = PathRange()
 Names: TypeAlias = tuple[Part, list[str]]
-"""A part, and the media types that its rows refer to."""
+"""One part of the search index, and the table of media types to which its rows refer."""
 Change: TypeAlias = tuple[str, list[StoredEntry]]
-"""A key, and entries of it that were not read before."""
+"""A stored path, and its catalog entries that are not in the search index yet."""
 
 
 class _Types:
-    """The table of media types; new ones get the next place."""
+    """Assigns consecutive numbers to media types, so that rows of the search index can refer to them."""
 
     def __init__(self, known: tuple[str, ...]) -> None:
         self.names = list(known)
@@ -55,7 +55,7 @@ class _Types:
 
 
 async def read_names(contents: CatalogView, keys: PathRange) -> AsyncIterator[Names]:
-    """Yield the lines of a range of keys from a catalog or a listing itself, without an index."""
+    """Yield search index rows for a range of paths directly from a catalog or snapshot, without the index on disk."""
     types, lines = _Types(()), Lines()
     cursor = UnionCursor(contents.roots.values(), keys)
     while (view := await contents.drive(cursor.next_path())) is not None:
@@ -68,7 +68,7 @@ async def read_names(contents: CatalogView, keys: PathRange) -> AsyncIterator[Na
 
 
 class NameIndex:
-    """The index of one home, for one catalog as it is now."""
+    """The encrypted on-disk search index of stored paths, which is updated from the catalog when it is read."""
 
     def __init__(self, root: Path, keys: OwnerKeys, workers: Workers, contents: CatalogView) -> None:
         self._folder = root / FOLDER
@@ -77,7 +77,7 @@ class NameIndex:
         self._contents = contents
 
     async def parts(self, keys: PathRange = _ALL) -> AsyncIterator[Names]:
-        """Yield the lines of all keys, or at least those of a range, in their order."""
+        """Update the index, and yield in path order its parts that cover a range of paths, by default all."""
         table = await self._up_to_date()
         if table is None:
             unread, types = UnreadLeaves(self._contents.roots.values(), ()), _Types(())
@@ -97,7 +97,7 @@ class NameIndex:
                     yield part, names
 
     async def _up_to_date(self) -> Table | None:
-        """Return the table of what the catalog has now; None if it cannot be written."""
+        """Update the index from the catalog, and return its table of parts; None if the index cannot be written."""
         table = await self._workers.run(Lane.READ, self._load_table)
         unread, types = UnreadLeaves(self._contents.roots.values(), table.leaves), _Types(table.types)
         first = await self._contents.drive(unread.next_entries())
@@ -119,7 +119,7 @@ class NameIndex:
     async def _merged(
         self, table: Table, unread: UnreadLeaves, types: _Types, change: Change | None = None
     ) -> AsyncIterator[PartRef | Part]:
-        """Yield all parts in order: as they are on the disk if nothing of theirs is new, else with what is."""
+        """Merge new catalog entries into the index; yield references to unchanged parts and the new parts, in order."""
         refs = deque(table.parts)
         change = change or await self._contents.drive(unread.next_entries())
         while refs or change:
@@ -138,7 +138,10 @@ class NameIndex:
                 yield lines.cut(len(lines.keys) if len(lines.keys) < 2 * PART_PATHS else PART_PATHS)
 
     async def _with_implied_removals(self, change: Change, *, is_whole: bool) -> Change:
-        """Add the removals of successors, which follow only from all entries of a key: a change that `is_whole`."""
+        """Add to a path's new entries the removals that apply implicitly to versions that compaction has moved.
+
+        Finding these needs all entries of the path, which are looked up unless `is_whole` says that `change` has them.
+        """
         key, entries = change
         if not any(isinstance(one, RemovalEntry) and not is_note(one) for one in entries):
             return change
@@ -149,13 +152,13 @@ class NameIndex:
 
     @contextmanager
     def _alone(self) -> Iterator[None]:
-        """Keep other commands from writing the index; `OSError` if one does."""
+        """Lock the index for writing. Raises `OSError` if another command holds the lock."""
         make_folder(self._folder)
         with folder_locked(self._folder, wait=False):
             yield
 
     def _load_table(self) -> Table:
-        """Return the table on the disk; an empty one if there is none that is sound."""
+        """Read the index's table of parts from disk; return an empty table if it is missing or damaged."""
         try:
             return open_table(self._keys, self._read(_TABLE))
         except (OSError, IntegrityError):

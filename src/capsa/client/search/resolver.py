@@ -1,4 +1,4 @@
-"""Look up the versions that lines of the index stand for, and find out what became of removed ones."""
+"""Look up the file versions for search hits, and find out whether removed versions can still be restored."""
 
 from __future__ import annotations
 
@@ -25,43 +25,45 @@ from capsa.core.text.times import rfc3339
 
 
 class Fate(StrEnum):
-    """What became of a version."""
+    """The present state of a file version that a search has found."""
 
     CURRENT = "current"
     OLDER = "older"
-    """The key has a newer one, or a program has hidden it."""
+    """The path has a newer version, or a delete marker hides this version."""
     SNAPSHOT = "snapshot"
-    """It was removed or imported, and a snapshot shows it."""
+    """The version exists only in a snapshot, because it was removed from the catalog or was imported."""
     BIN = "bin"
-    """It was removed, and can still be restored."""
+    """The version was removed, and can still be restored from the bin."""
     GONE = "gone"
     UNKNOWN = "unknown"
-    """It was removed, and may be in the bin of a computer that did not answer."""
+    """The version was removed, and may be in the bin of a computer that did not answer."""
 
 
 class FoundLine(Struct, frozen=True):
-    """A line that was found, and its version, if that was looked up; a folder that only has files has none.
-
-    `copies` are those of a version that was not removed. What is in the bin stays there `until` then, in Unix seconds;
-    None if that depends on other nodes. `snapshot` is the name of the newest one that shows what was removed, or its
-    time if it has none.
-    """
+    """A search hit, together with the present state of its file version."""
 
     hit: Hit
     fate: Fate
     version: VersionEntry | None = None
+    """The catalog entry; None if it was not looked up, or for a folder without an entry of its own."""
     copies: VersionCopies | None = None
+    """The copies of a version that is not removed."""
     until: int | None = None
+    """The Unix time until which a removed version stays in the bin; None if that depends on other nodes."""
     snapshot: str | None = None
+    """The name, or else the time, of the newest snapshot that contains a removed version."""
 
 
 class Resolver:
-    """Resolves lines by the catalog, its snapshots, and what the home's node says of their blocks."""
+    """Determines for each search hit whether its version is current, older, in a snapshot, in the bin, or gone."""
 
     def __init__(
         self, link: ControlClient, contents: CatalogView, *, home: NodeId, now: float, watched: bool = False
     ) -> None:
-        """`watched` is as for `ask_copies`."""
+        """Resolve hits against a catalog.
+
+        With `watched`, copies of the owner's other computers' files are counted too.
+        """
         self._watched = watched
         self._link = link
         self._contents = contents
@@ -70,7 +72,10 @@ class Resolver:
         self._snapshots: list[StoredSnapshot] | None = None
 
     async def resolve(self, hits: Sequence[Hit], *, every: bool = False) -> list[FoundLine]:
-        """Find out what became of up to 1,024 lines; look up the removed ones only, unless `every` one is wanted."""
+        """Return the present state of up to 1,024 search hits.
+
+        Only removed versions are looked up, unless `every` is set.
+        """
         asked = {hit.key for hit in hits if (every or hit.removed) and not hit.key.endswith(SEPARATOR)}
         views = await self._contents.look_up_all(asked) if asked else {}
         versions = [_version_of(hit, views.get(hit.key)) for hit in hits]
@@ -118,7 +123,7 @@ class Resolver:
         ]
 
     async def _snapshots_of(self, versions: Iterable[VersionEntry]) -> dict[Dot, str]:
-        """Return what names the newest snapshot that shows each of these versions, if any does."""
+        """Return, for each version that is in a snapshot, the name, time or id of the newest such snapshot."""
         wanted, shown = {version.dot: version for version in versions}, dict[Dot, str]()
         if wanted and self._snapshots is None:
             self._snapshots = (await read_snapshots(self._link, self._contents))[::-1]
@@ -142,7 +147,9 @@ class Resolver:
         return shown
 
     def _removed(self, hit: Hit, version: VersionEntry | None, root: BlockCounts | None) -> FoundLine:
-        """Judge by the first block, which goes and stays with the others."""
+        """Classify a removed version as in the bin, gone or unknown, by its root block, which expires with the
+        others.
+        """
         if root is None or not root.found:
             return FoundLine(hit, Fate.UNKNOWN if root and root.silent else Fate.GONE, version)
         since = self._now if root.since is None else root.since
@@ -155,12 +162,12 @@ def _version_of(hit: Hit, view: PathView | None) -> VersionEntry | None:
 
 
 def _rank_of(version: VersionEntry, view: PathView) -> int | None:
-    """Return the place of a snapshot's version among the versions of its key in the catalog; None if it has none."""
+    """Return the index of a snapshot's version among its path's versions in the catalog; None if it is not there."""
     repacked = {one.id for one in view.removed if one.dot == version.dot}  # compaction gives a version another dot
     return next((rank for rank, one in enumerate(view.versions) if one.dot == version.dot or one.id in repacked), None)
 
 
 def _name_of(snapshot: StoredSnapshot, snapshots: Sequence[StoredSnapshot]) -> str:
-    """Return a snapshot's name, or else its time; its id if that would mean others, too."""
+    """Return a label for a snapshot: its name or else its time, or its id if that label would be ambiguous."""
     alike = (one.name == snapshot.name if snapshot.name else one.created == snapshot.created for one in snapshots)
     return snapshot.id[:ID_SHOWN] if sum(alike) > 1 else snapshot.name or rfc3339(snapshot.created)

@@ -49,10 +49,11 @@ async def find_added(today: CatalogView, past: CatalogView, folder: str) -> Asyn
 async def remove_added(
     files: FileWriter, past: CatalogView, before: float, folder: str, confirm: ConfirmRemoval
 ) -> AsyncIterator[Removed]:
-    """Move the files that were added to a folder to the bin; call this only after the folder was restored in full.
+    """Move the files that were added to a folder since an earlier time to the bin.
 
-    `past` is the catalog from `before` a Unix time. A file that may be older, is retained, or changes after `confirm`
-    was called stays, and is yielded with an error. Raises `IncompleteError` if today's catalog has gaps.
+    Call this only after the folder was restored in full. `past` is the catalog as it was before the Unix time `before`.
+    A file that may be older, is retained, or changes after `confirm` was called stays, and is yielded with an error.
+    Raises `IncompleteError` if the current catalog has gaps.
     """
     today = await files.catalog.contents()
     today.check_whole("Nothing can be removed now")
@@ -72,7 +73,7 @@ async def remove_added(
 async def _find_reasons_to_keep(
     today: CurrentContents, past: CatalogView, before: float, added: Sequence[PathView]
 ) -> dict[str, str]:
-    """Return, by path, why the removal of a file could take away content that was stored at that time."""
+    """Return the seemingly added files that may have been stored before the time `before`, each with the reason."""
     known = past.roots.keys() - {head.device for head in today.branches}  # `past` has only one branch of a fork
     digests = {one.digest for view in added for one in view.versions if one.size}
     moved = set[bytes]()
@@ -97,6 +98,9 @@ async def _find_reasons_to_keep(
 
 
 def _earliest_time(version: VersionEntry) -> float:
-    """Return the Unix time before which a version cannot have been stored. WebDAV clients give it any other time."""
+    """Return the earliest Unix time at which a version can have been stored.
+
+    This is its modification time, unless an upload time is recorded: WebDAV clients can set any modification time.
+    """
     filing = labels_of(version).filing
     return version.mtime_ns / 10**9 if filing is None else filing.stored

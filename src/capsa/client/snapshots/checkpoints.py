@@ -1,4 +1,4 @@
-"""Record up to which time of the catalog the runs over a watched folder have finished.
+"""Checkpoints record up to which point in the catalog's history the backup runs of a watched folder have finished.
 
 Most of these runs make no snapshot. A restore adds their files to the last snapshot, but must leave out those of a run
 that was interrupted: it may have stored a database without its journal. A checkpoint is a single note in the catalog.
@@ -31,7 +31,7 @@ async def read_checkpoint(contents: CatalogView, device: NodeId, folder: str) ->
 
 
 async def write_checkpoint(recorder: Recorder, folder: str) -> None:
-    """Record that all that this device has stored in a folder so far belongs to finished runs."""
+    """Record in the catalog that everything this device has stored in a folder so far belongs to finished backups."""
 
     async def add(transaction: CatalogTransaction) -> None:
         countdown = _LAMPORT_MAX - transaction.lamport  # so that the newest checkpoint has the first key
@@ -43,7 +43,7 @@ async def write_checkpoint(recorder: Recorder, folder: str) -> None:
 
 
 def current_at(view: PathView, device: NodeId, checkpoint: int) -> list[VersionEntry]:
-    """Return the version of a key and the metadata of its folder that were current at a device's checkpoint."""
+    """Return a path's version and folder metadata that were current at a device's checkpoint, a Lamport time."""
     later = (one for one in view.removals if one.lamport > checkpoint and one.dot.device == device)
     removed_since, found = {dot for removal in later for dot in removal.removes}, list[VersionEntry]()
     for live, removed in (

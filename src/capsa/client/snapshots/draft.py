@@ -1,4 +1,4 @@
-"""Write the listing of one snapshot: patch the one before it, and claim the versions that are new in it."""
+"""Write a snapshot's file tree incrementally from the previous snapshot, and claim the versions that are new in it."""
 
 from __future__ import annotations
 
@@ -40,15 +40,18 @@ _WAITING_MAX: Final = 8192
 
 
 class Revision(Struct, frozen=True):
-    """How a snapshot that is written again differs from what it was."""
+    """The changes to apply when a snapshot is rewritten: paths to omit, and versions that have moved to other packs."""
 
     without: PathRanges | None = None
-    """The keys that are left out."""
+    """The paths to omit from the rewritten snapshot."""
     moved: Mapping[Identity, VersionEntry] | None = None
-    """The versions in other packs that take the places of old entries. With these, the snapshot keeps its id."""
+    """The replacement entry for each version that has moved to other packs.
+
+    If this is set, the snapshot keeps its id.
+    """
 
     def apply(self, entries: Iterable[VersionEntry]) -> list[VersionEntry]:
-        """Return what a snapshot shows in place of some entries."""
+        """Return a snapshot's entries without the omitted paths, and with moved versions at their new locations."""
         without = self.without
         return [self._followed(one) for one in entries if not (without and without.within(PathRange.only(one.key)))]
 
@@ -62,7 +65,10 @@ UNREVISED: Final = Revision()
 
 
 class SnapshotDraft(ListingPatch):
-    """A listing whose versions have claims of their own. They are written only once these are signed."""
+    """Writes the file tree of a new snapshot, and gives each new version in it a claim of the snapshot's own.
+
+    An entry is written only after its claim is signed.
+    """
 
     _reads_replaced_leaves = True
 
@@ -79,9 +85,10 @@ class SnapshotDraft(ListingPatch):
         compact: bool,
         is_base_claimed: bool = False,
     ) -> None:
-        """Begin with the `known` pages of the snapshot before it, its `base`.
+        """Build on the previous snapshot, `base`, whose pages are in `known`.
 
-        Unless it is known that the base claims all its versions, its leaves are searched for those that it does not.
+        Unless `is_base_claimed` is set, the leaves of an incomplete base are searched for versions that it failed to
+        claim.
         """
         self._counted = counted_claims(new_claim_in(recorder, record.batch)) if compact else None
         writer = ListingWriter(recorder.owner.keys.convergence, self._new_claim, known, compact=compact)
@@ -92,18 +99,22 @@ class SnapshotDraft(ListingPatch):
         self._has_unclaimed = base is not None and base.lacking > 0 and not is_base_claimed
         self._ends = LeafEnds(compact=compact)
         self._waiting: list[VersionEntry | Child] = []
-        """What is written once the requests are claimed."""
+        """The entries and reused leaves that are written as soon as the pending claims are signed."""
         self._requests: list[ClaimRequest] = []
         self._files, self._size, self._lacked = (base.files, base.size, base.lacking) if base else (0, 0, 0)
         self._lacking = 0
         """How many of the new claims lack copies."""
         self._dropped = 0
-        """How many claims of the base are not taken over."""
+        """The number of the previous snapshot's claims that this snapshot does not reuse."""
         self.is_claimed = True
         """Whether every version so far could be claimed."""
 
     async def write(self, leaves: Sequence[Place], changed: PathRanges | None, shown: Shown) -> SnapshotRecord:
-        """Patch the leaves of the base with what is `shown` of the contents; return the whole snapshot's record."""
+        """Write the snapshot's file tree, and return the record of the finished snapshot.
+
+        `leaves` are those of the previous snapshot. In the ranges `changed`, they get the current versions that `shown`
+        selects.
+        """
 
         async def current(keys: PathRange) -> Versions:
             async for found in current_in(self._contents, self._record.prefix, keys, shown):
@@ -121,7 +132,9 @@ class SnapshotDraft(ListingPatch):
         return self._ends.reached
 
     async def _to_replace(self, leaf: Place | None, span: PathRange, changed: PathRanges) -> list[PathRange]:
-        """Replace all of a leaf that has a version which could not be claimed."""
+        """Return the path ranges of an old leaf to rewrite: the changed ranges, or all if it has an unclaimed
+        version.
+        """
         before = await self._contents.drive(versions_on(leaf)) if leaf and self._has_unclaimed else ()
         return [span] if leaf is None or any(entry.claim == UNCLAIMED for entry in before) else changed.inside(span)
 
@@ -155,13 +168,13 @@ class SnapshotDraft(ListingPatch):
         self._size += sign * sum(sizes)
 
     async def _wait(self, item: VersionEntry | Child) -> None:
-        """Have something written once the requests before it are claimed."""
+        """Queue an entry or a reused leaf, to be written once the claims queued before it are signed."""
         self._waiting.append(item)
         if len(self._requests) >= _CLAIMED_TOGETHER or len(self._waiting) >= _WAITING_MAX:
             await self._flush()
 
     async def _flush(self) -> None:
-        """Claim the versions that wait for it, and write them."""
+        """Sign the pending claims, and write the queued entries and leaves to the snapshot's tree."""
         waiting, self._waiting = self._waiting, []
         requests, self._requests = self._requests, []
         failed: Collection[ClaimId] = ()
@@ -181,7 +194,10 @@ class SnapshotDraft(ListingPatch):
         await self._store_pages()
 
     async def _keep_less(self, requests: Sequence[ClaimRequest], failed: Collection[ClaimId]) -> bool:
-        """Whether any new claim failed or, of a moved or inherited snapshot, may have fewer copies than the old."""
+        """Whether a rewritten snapshot's new claims would keep fewer copies than the old claims.
+
+        Failed claims are always checked. The others are checked only if the snapshot is repacked or inherited.
+        """
         link, home = self._recorder.link, self._recorder.owner.device
         is_inherited = isinstance(self._record, InheritedRecord) and self._record.maker != home
         checked = (one for one in requests if one.claim in failed or self._revision.moved or is_inherited)

@@ -1,4 +1,6 @@
-"""Remove the earlier versions that only forgotten snapshots showed: else a file that changes nightly grows for ever.
+"""Remove from the catalog the old file versions that only forgotten snapshots contained.
+
+Otherwise the history of a file that changes every day would grow without limit.
 
 When no snapshot of a folder has all its copies, as with a full holder, the last copied version of a file may be in a
 snapshot that the keep rules forget. That version stays in the catalog until a newer one has as many copies.
@@ -32,7 +34,7 @@ _NOTE: Final = "postponed versions"
 
 
 async def find_shown_only_by(going: Sequence[StoredSnapshot], staying: NeededData) -> list[VersionEntry]:
-    """Return the versions, sorted by key, that a `going` snapshot shows and no `staying` one does.
+    """Return the versions, sorted by path, that are in the snapshots to be forgotten but in no remaining snapshot.
 
     Versions that an unreadable snapshot may show are not returned: the catalog is the last way to reach them.
     """
@@ -49,7 +51,10 @@ async def find_shown_only_by(going: Sequence[StoredSnapshot], staying: NeededDat
 
 
 def superseded(view: PathView, dots: Collection[Dot], now: float) -> list[VersionEntry]:
-    """Return those versions of a key that may go: not the current one, nor one that is retained, shared or S3's."""
+    """Return the old versions of a path that have one of the given dots (unique ids) and may be removed.
+
+    The current version stays, as do versions that are retained, shared or written through S3.
+    """
     moved = {one.id for one in view.removed if one.dot in dots}  # to other packs, and the snapshot did not follow
     uses = Counter(one.dot for one in view.versions)  # after a fork, the removal of a dot may end two versions
     shown = (one for one in view.versions[1:] if (one.dot in dots or one.id in moved) and uses[one.dot] == 1)
@@ -59,7 +64,7 @@ def superseded(view: PathView, dots: Collection[Dot], now: float) -> list[Versio
 
 
 class EarlierVersions:
-    """Removes versions that no `staying` snapshot shows. The caller holds the lock on snapshots."""
+    """Removes old file versions that no remaining snapshot contains. The caller holds the lock on snapshots."""
 
     def __init__(self, recorder: Recorder, notes: Notes, staying: NeededData) -> None:
         self._recorder = recorder
@@ -68,12 +73,16 @@ class EarlierVersions:
         self._gate = ReleaseGate(staying)
 
     async def remove(self, versions: Sequence[VersionEntry], *, by_rules: bool) -> None:
-        """Remove those of these versions, which come by key, that are `superseded`: into the bin."""
+        """Move the superseded versions among `versions`, which are sorted by path, to the bin.
+
+        A version whose copies are still needed is postponed. With `by_rules`, for keep rules, a newer version must also
+        have as many copies.
+        """
         if postponed := await self._remove_replaceable(versions, by_rules=by_rules):
             self._notes.write(_NOTE, self._notes.read(_NOTE) + b"".join(postponed))
 
     async def remove_postponed(self) -> None:
-        """Try again for the versions that had to stay. Without the note of their ids, they stay for good."""
+        """Retry the removals that were postponed for lack of copies. If their local list is lost, the versions stay."""
         if noted := self._notes.read(_NOTE):
             ids = {noted[start : start + CLAIM_ID_SIZE] for start in range(0, len(noted), CLAIM_ID_SIZE)}
             versions = [
@@ -82,7 +91,9 @@ class EarlierVersions:
             self._notes.write(_NOTE, b"".join(await self._remove_replaceable(versions, by_rules=True)))
 
     async def _remove_replaceable(self, versions: Sequence[VersionEntry], *, by_rules: bool) -> list[bytes]:
-        """Return the ids of the versions that have to stay."""
+        """Remove the superseded versions whose copies are no longer needed, and return the ids of those that must
+        wait.
+        """
         now, postponed = self._recorder.clock.now(), list[bytes]()
         for some in batched(versions, VERSIONS_MAX):
             dots, views = {one.dot for one in some}, await self._staying.contents.look_up_all(one.key for one in some)

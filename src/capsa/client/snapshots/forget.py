@@ -1,7 +1,8 @@
-"""Forget snapshots: release what they show and no other one does, and clear away what a maker that died has left.
+"""Forget snapshots: release the data that no other snapshot uses, and clean up after interrupted snapshots.
 
-A device releases the claims of its own snapshots alone, since it may have made another one that this home does not
-know yet. Those of a device that is gone for good are released by the device that forgets them.
+Only the device that made a snapshot releases its claims, because it may have made another snapshot that shares them and
+that this computer does not know yet. If that device is gone for good, the device that forgets the snapshot releases
+them.
 """
 
 from __future__ import annotations
@@ -31,16 +32,19 @@ from capsa.core.snapshots.record import SnapshotRecord, SnapshotState
 from capsa.errors import ChangedError, IncompleteError
 
 TOGETHER: Final = 256
-"""Snapshots whose files are changed with one head."""
+"""The maximum number of snapshot records that one catalog commit changes."""
 NOT_FORGOTTEN: Final = "No snapshot can be forgotten now"
 _TRIES: Final = 5
 
 
 class Forgetter:
-    """Forgets snapshots from this home, one command at a time: the caller sees to that."""
+    """Forgets snapshots, and releases their data. The caller must prevent concurrent changes to snapshots."""
 
     def __init__(self, recorder: Recorder, files: SnapshotFiles, is_gone: Callable[[NodeId], bool]) -> None:
-        """`is_gone` says whether another device will never come back, as if it was revoked."""
+        """Prepare to forget snapshots.
+
+        `is_gone` tells whether a device is to be treated as lost, like a revoked device.
+        """
         self._recorder = recorder
         self._files = files
         self._is_gone = is_gone
@@ -55,7 +59,7 @@ class Forgetter:
         await self.tidy()
 
     async def _hide(self, snapshots: Sequence[StoredSnapshot]) -> None:
-        """Mark snapshots as ending, also those whose files their own device has written anew since they were read."""
+        """Mark snapshots as forgotten in their records, and retry if their device has rewritten a record meanwhile."""
         for _ in range(_TRIES):
             endings = [(replace(one.record, state=SnapshotState.ENDING), one) for one in snapshots]
             written, _ = await self._files.write_all(endings)
@@ -71,7 +75,7 @@ class Forgetter:
         await self._read()
 
     async def tidy(self) -> None:
-        """Release the claims of forgotten snapshots, and of those whose maker died.
+        """Release the claims of forgotten snapshots, and of unfinished snapshots whose process has died.
 
         While the catalog has gaps, that is left to a later call.
         """
@@ -82,7 +86,8 @@ class Forgetter:
         found = await self._read()
         devices = await self._find_devices(found)
         for some in batched([one for one in found if one.device in devices and _is_pending(one)], TOGETHER):
-            # Once more: what is released must not be in the newest head that others know.
+            # The records are written again, because the newest catalog head that other nodes know must not refer to the
+            # data that is about to be released.
             marks = self._marks(some, found)
             written, withheld = await self._files.write_all([*((one.record, one) for one in some), *marks])
             if withheld or sum(one.record.state is SnapshotState.RELEASED for one in written) < len(marks):
@@ -101,7 +106,7 @@ class Forgetter:
         return [one for one in found if one.device not in waiting or not _is_pending(one)]
 
     async def _find_devices(self, found: Sequence[StoredSnapshot]) -> Collection[NodeId]:
-        """Return the devices whose snapshots this home ends: its own, and those that will never do so."""
+        """Return the devices whose forgotten snapshots this computer cleans up: itself, and revoked or lost devices."""
         ours = self._recorder.owner.device
         others = {one.device for one in found if _is_pending(one)} - {ours}
         revoked = await self._recorder.transact(_revoked) if others else ()
@@ -110,16 +115,19 @@ class Forgetter:
     def _marks(
         self, some: Sequence[StoredSnapshot], found: Sequence[StoredSnapshot]
     ) -> list[tuple[SnapshotRecord, StoredSnapshot | None]]:
-        """Return what tells other devices, should they come back, that claims of their snapshots were released.
+        """Return marker records that tell other devices, if they return, that their snapshots' claims were released.
 
-        It takes the place of an earlier mark, which such a device may be removing just now.
+        Each is paired with the earlier marker that it replaces, because the device may be removing that marker just
+        now.
         """
         devices = dict.fromkeys(one.device for one in some if one.device != self._recorder.owner.device)
         marks = {one.device: one for one in found if one.record.state is SnapshotState.RELEASED}
         return [(self._files.new_record(SnapshotState.RELEASED, device), marks.get(device)) for device in devices]
 
     async def _end(self, pending: Sequence[StoredSnapshot]) -> list[StoredSnapshot]:
-        """Release the claims of these snapshots that are not needed; return the snapshots that have none left."""
+        """Release the unneeded claims of forgotten or abandoned snapshots; return the snapshots with nothing left to
+        do.
+        """
         contents = await self._recorder.contents()
         if Branch.AWAY in contents.branches.values():  # another copy of this home may have made further snapshots
             return []
@@ -129,7 +137,9 @@ class Forgetter:
         return ended + [one for one in begun if await self._end_abandoned(one, needed)]
 
     async def _end_abandoned(self, snapshot: StoredSnapshot, needed: NeededData) -> bool:
-        """Release the claims of a snapshot whose maker died; return whether these were all."""
+        """Release the claims of an unfinished snapshot whose process died; return whether all its claims were
+        handled.
+        """
         knows_all = await self._knows_all_claims_of(snapshot.device)
         claims = {claim async for some in claims_in(self._recorder, snapshot.record.batch) for claim in some}
         if claims:  # in a disk image, a snapshot may seem abandoned that was finished, and built on
@@ -140,14 +150,19 @@ class Forgetter:
         return knows_all
 
     async def _knows_all_claims_of(self, device: NodeId) -> bool:
-        """Whether this home has a device's claims: its own, or those of a revoked one that all members have shown."""
+        """Whether the local node knows all claims of a device: its own, or a revoked device's once all members
+        answered.
+        """
         if device == self._recorder.owner.device:
             return True
         search = await self._recorder.link.ask(Unfinished(), UnfinishedReply)
         return not search.inheriting and not search.unasked and device in await self._recorder.transact(_revoked)
 
     async def _end_forgotten(self, snapshots: Sequence[StoredSnapshot], needed: NeededData) -> list[StoredSnapshot]:
-        """Release the claims of forgotten snapshots. Those with a claim that has to wait keep their pages till then."""
+        """Release the claims that only forgotten snapshots use, and return the snapshots that are completely released.
+
+        A snapshot with a claim that cannot be released yet keeps its pages for a later attempt.
+        """
         link, gate, waiting = self._recorder.link, ReleaseGate(needed), 0
         pages = await ListingPages.read(link, [one.record.listing for one in snapshots])
 
@@ -170,15 +185,15 @@ class Forgetter:
         return [one for place, one in enumerate(snapshots) if not waiting >> place & 1]
 
     async def _release(self, claims: Collection[ClaimId]) -> None:
-        """Release claims, but not again: a snapshot that has to wait is looked at repeatedly."""
+        """Release the claims that are not released yet. A postponed snapshot is processed repeatedly."""
         found = await ask_replication(self._recorder.link, sorted(claims))
         await self._recorder.release([claim for claim, replication in found.items() if not replication.released])
 
 
 def _may_share_with_unreadable(snapshot: StoredSnapshot, needed: NeededData) -> bool:
-    """Whether a snapshot that stays, and cannot be read, may name claims of this one: a series shares them.
+    """Whether an unreadable remaining snapshot may share claims with this snapshot, as those of one folder do.
 
-    One whose file is lost does not count: nothing can be read through it.
+    A snapshot whose record is lost does not count, because nothing can be restored from it.
     """
     return any(
         other.device == snapshot.device
@@ -192,5 +207,5 @@ async def _revoked(transaction: CatalogTransaction) -> Collection[bytes]:
 
 
 def _is_pending(one: StoredSnapshot) -> bool:
-    """Whether what a snapshot showed is to be released, or what its maker has left."""
+    """Whether a snapshot awaits cleanup, because it was forgotten or never finished."""
     return one.record.state in (SnapshotState.BEGUN, SnapshotState.ENDING)

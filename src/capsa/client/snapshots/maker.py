@@ -1,6 +1,6 @@
-"""Make a snapshot: write its listing, claim what that shows, and record it.
+"""Make a snapshot: write its file tree (listing), claim the versions in it, and record it in the catalog.
 
-The snapshot before it, of the same folder and by the same device, gives it all that did not change: pages, and claims.
+A snapshot reuses the unchanged pages and claims of the same device's previous snapshot of the folder.
 """
 
 from __future__ import annotations
@@ -52,11 +52,11 @@ from capsa.errors import IntegrityError, LostConnectionError, NotFoundError, Unr
 
 _NAMED_MAX: Final = 10
 _SWITCHED_MAX: Final = 32
-"""Snapshots that are replaced with one head. An interrupted command repeats at most these."""
+"""The maximum number of rewritten snapshots in one commit. This bounds the work that an interruption loses."""
 
 
 class Difference(Struct, frozen=True):
-    """The only `keys` in which a new snapshot may differ from the `snapshot` with this id."""
+    """The id of an earlier snapshot, and the only paths in which a new snapshot may differ from it."""
 
     snapshot: str
     keys: PathRanges
@@ -67,7 +67,7 @@ class _Rewrite(Struct):
 
     revision: Revision
     showing: Collection[str]
-    """The ids of the snapshots that show the keys which the revision leaves out."""
+    """The ids of the snapshots that contain the paths to be removed."""
     left: list[StoredSnapshot]
     """The snapshots that were not rewritten so far."""
     spared: set[str] = set()
@@ -76,7 +76,7 @@ class _Rewrite(Struct):
 
 
 class SnapshotService:
-    """Makes and forgets the snapshots of a home. The caller lets only one command at a time use one."""
+    """Makes, rewrites and forgets snapshots. The caller must ensure that only one command does so at a time."""
 
     def __init__(
         self,
@@ -86,7 +86,7 @@ class SnapshotService:
         is_gone: Callable[[NodeId], bool] = lambda _: False,
         shape: Shape = DEFAULT_SHAPE,
     ) -> None:
-        """`is_gone` as for `Forgetter`."""
+        """Create the service. `is_gone` tells whether a device is to be treated as lost, like a revoked device."""
         self._recorder = files.recorder
         self._files = SnapshotFiles(files.recorder, files.journal)
         self._claimer = Claimer(files.recorder.link, files.recorder.signer, shape, files.recorder.owner.lowered_goal)
@@ -94,11 +94,11 @@ class SnapshotService:
         self._notes = notes
 
     async def forget(self, snapshots: Sequence[StoredSnapshot]) -> None:
-        """Forget snapshots, and release what only they show."""
+        """Forget snapshots, and release the data that no other snapshot uses."""
         await self._forgetter.forget(snapshots)
 
     async def tidy(self) -> None:
-        """Release what earlier commands had to leave of forgotten and abandoned snapshots."""
+        """Release the data of forgotten and unfinished snapshots that earlier commands could not release."""
         await self._forgetter.tidy()
 
     async def rename(self, snapshots: Sequence[StoredSnapshot], name: str) -> list[StoredSnapshot]:
@@ -119,17 +119,18 @@ class SnapshotService:
         past: tuple[CatalogView, int] | None = None,
         since: Difference | None = None,
     ) -> StoredSnapshot:
-        """Make a snapshot of all that lies under a key, of everything if that is empty.
+        """Make a snapshot of the stored folder `prefix`, or of all stored files if `prefix` is empty.
 
-        It shows what is stored now or, if an `earlier` one is given, what that shows. That of a `run` over a folder has
-        only the versions that are `shown`. One that is shared has no attributes. An imported one shows the contents
-        of its `past`, and is dated by that Unix time. If it is known what differs `since` the folder's last snapshot,
-        only those leaves are read and written.
+        By default, the snapshot has the current versions. With `earlier`, it has the contents of that snapshot instead.
+        A backup passes its details as `run`, and selects the versions with `shown`. An import passes the contents and
+        their Unix time as `past`. A shared snapshot has no file attributes.
+
+        If `since` says which paths differ from the folder's last snapshot, only their leaves are read and written.
         """
         await self._forgetter.tidy()
         contents: CatalogView = await self._recorder.contents()
         found = await self._find_own(contents)
-        # Another device took this one for gone, and released claims.
+        # Another device has considered this device lost, and has released the claims of its snapshots.
         if marks := [one for one in found if one.record.state is SnapshotState.RELEASED]:
             await self._claim_anew(found, found)
             await self._files.remove(marks)
@@ -171,12 +172,12 @@ class SnapshotService:
         return made
 
     async def take_out(self, keys: Sequence[PathRange], snapshots: Sequence[StoredSnapshot]) -> None:
-        """Write these snapshots anew without some keys, and the others that their devices made of the same folders.
+        """Remove ranges of paths from snapshots, by rewriting them and their devices' other snapshots of those folders.
 
-        Those of another device, which must be gone for good, become this one's, under their `maker`'s name.
-        Raises `UnreachableError` if a snapshot's other files cannot be claimed again now. Also raises it if a snapshot
-        still shows the keys, because rewriting it would lose its last copy on another computer. Raises
-        `IntegrityError` if a snapshot still shows the keys because a part of its listing is lost.
+        Snapshots of another device, which must be gone for good, become this device's, but still name their original
+        computer. Raises `UnreachableError` if a snapshot's other files cannot be claimed again now, or if a snapshot
+        keeps the paths because rewriting it would lose its last remote copy. Raises `IntegrityError` if a snapshot
+        keeps the paths because a part of its listing is lost.
         """
         await self._forgetter.check_whole()
         await self._forgetter.tidy()
@@ -192,9 +193,10 @@ class SnapshotService:
             raise _still_shown(unchanged) if spared & showing else _still_shown_by_damaged(unchanged)
 
     async def follow(self, moved: Mapping[Identity, VersionEntry], series: Collection[tuple[NodeId, str]]) -> None:
-        """Write the snapshots that devices made of folders anew, with versions that were `moved` to other packs.
+        """Rewrite snapshots so that they refer to the new locations of versions that have moved to other packs.
 
-        Shared ones stay as they are. Raises as `take_out`.
+        `series` selects the snapshots by device and folder. Shared snapshots stay unchanged. Raises `UnreachableError`
+        if a rewritten snapshot would have fewer copies.
         """
         await self._forgetter.check_whole()
         found = await read_snapshots(self._recorder.link, await self._recorder.contents(), *SnapshotState)
@@ -203,7 +205,9 @@ class SnapshotService:
         await self._forgetter.tidy()
 
     async def revive(self, old: StoredSnapshot, before: StoredSnapshot | None) -> StoredSnapshot:
-        """Write a snapshot that is gone anew, as this device's. `before` is its folder's that was just revived.
+        """Recreate a forgotten snapshot as this device's.
+
+        `before` is the folder's last recreated snapshot, to build on.
 
         Raises `NotFoundError`, `IntegrityError` or `UnreachableError` if its listing cannot be read.
         """
@@ -224,7 +228,10 @@ class SnapshotService:
         revision: Revision = UNREVISED,
         shown: Shown = current_of,
     ) -> SnapshotRecord:
-        """Write and claim a listing; `changed` keys may differ from the snapshot `before`, by default all."""
+        """Write and claim a snapshot's file tree, and return its finished record.
+
+        `changed` has the paths that may differ from the snapshot `before`; None means all.
+        """
         base = before.record if before else None
         leaves, known = await contents.drive(pages_of(base.listing if base else None))
         forms = await self._recorder.forms()
@@ -255,11 +262,13 @@ class SnapshotService:
         revision: Revision = UNREVISED,
         showing: Collection[str] = (),
     ) -> set[str]:
-        """Claim what `some` of all snapshots that were `found` show once more, without keys that some are `showing`.
+        """Rewrite the snapshots in `some` with new claims, applying `revision`; return the ids of those left unchanged.
 
-        Each snapshot is written as a new one with the same name and time, in the order in which they were made. The
-        first of a folder is claimed whole; each later one patches the one before, where the old ones differed. Returns
-        the ids of those that were spared, since taking out the keys would leave them no copy on another computer.
+        `found` has all snapshots, and `showing` has the ids of those that contain the paths to remove. A snapshot is
+        left unchanged if removing the paths would cost its last remote copy.
+
+        Each snapshot is written as a new snapshot with the same name and time, in the original order. A folder's first
+        snapshot is claimed completely, and each later snapshot is a patch of its predecessor.
         """
         here = self._recorder.owner.device
         numbered = [one.record for one in found if one.device == here]
@@ -279,7 +288,9 @@ class SnapshotService:
         return rewrite.spared
 
     async def _replace(self, old: StoredSnapshot, begun: StoredSnapshot, rewrite: _Rewrite) -> StoredSnapshot | None:
-        """Return the snapshot that is to replace an old one; None if that stays."""
+        """Write the replacement for a snapshot; return None if the old snapshot is damaged or would lose its last
+        copy.
+        """
         revision = rewrite.revision
         if (new := await self._write_again(begun, old, rewrite.last.get(old.prefix), revision)) is None:
             return None
@@ -297,7 +308,7 @@ class SnapshotService:
     async def _begin_again(
         self, olds: Sequence[StoredSnapshot], numbered: list[SnapshotRecord], revision: Revision
     ) -> list[StoredSnapshot]:
-        """Begin a snapshot in place of each old one, with one head, and add them to those that are `numbered`."""
+        """Commit an unfinished record for each old snapshot's replacement, and append the records to `numbered`."""
         records = []
         for old in olds:
             record = replace(self._begin(old.prefix, old.name, numbered), created=old.created)
@@ -316,7 +327,7 @@ class SnapshotService:
         before: tuple[StoredSnapshot, StoredSnapshot] | None,
         revision: Revision,
     ) -> StoredSnapshot | None:
-        """Return the snapshot that is to replace an old one; None if the pages of the old one are gone."""
+        """Write the file tree of an old snapshot's replacement; return None if the old snapshot has lost pages."""
         contents, changed = open_snapshot(self._recorder.link, old), None
         old_before, new_before = before or (None, None)
         try:
@@ -348,7 +359,9 @@ class SnapshotService:
         return {name for name, copies in grading.copies(despite_damage=True).items() if copies >= 1}
 
     async def _recount(self, found: list[StoredSnapshot]) -> list[StoredSnapshot]:
-        """Record of earlier snapshots, but for shared ones, that they have their copies now; return all as they are."""
+        """Update the recorded number of under-replicated files in unshared snapshots; return this device's
+        snapshots.
+        """
         counted = await recount(self._recorder.link, found, self._recorder.owner.device)
         both = zip(counted, found, strict=True)
         changed = [(new.record, old) for new, old in both if new != old and old.name != SHARED]
@@ -363,7 +376,7 @@ class SnapshotService:
         return [one for one in found if one.device == self._recorder.owner.device]
 
     def _begin(self, prefix: str, name: str, found: Sequence[StoredSnapshot | SnapshotRecord]) -> SnapshotRecord:
-        """Return the record of a new snapshot, which counts on from all that were `found`."""
+        """Return the record of a new, unfinished snapshot, numbered after the folder's snapshots in `found`."""
         number = 1 + max((one.number for one in found if one.prefix == prefix), default=0)
         return self._files.new_record(SnapshotState.BEGUN, self._recorder.owner.device, number, name, prefix)
 
@@ -400,6 +413,6 @@ def _named(snapshots: Sequence[StoredSnapshot], noun: str) -> str:
 
 
 def _last_of(found: Sequence[StoredSnapshot], prefix: str) -> StoredSnapshot | None:
-    """Return the newest whole snapshot of a folder."""
+    """Return the newest finished snapshot of a folder."""
     whole = [one for one in found if one.prefix == prefix and one.record.state is SnapshotState.WHOLE]
     return max(whole, key=by_number, default=None)

@@ -23,18 +23,18 @@ from capsa.errors import CapsaError, LostConnectionError
 
 
 class ReadBack:
-    """Checks whether newer snapshots can take the place of older ones. No block is read twice."""
+    """Reads back a newer snapshot's data, to check that older snapshots can be forgotten. No block is read twice."""
 
     def __init__(self, link: ControlClient) -> None:
         self._link = link
         self._is_readable: dict[BlockId, bool] = {}
 
     async def find_irreplaceable(self, older: Sequence[StoredSnapshot], newer: StoredSnapshot) -> list[StoredSnapshot]:
-        """Return the `older` snapshots that do not depend on a block of the `newer` one which cannot be read now.
-
-        Sets of older snapshots are integers with one bit for each, as in `ListingPages`.
+        """Return the older snapshots that must be kept, because `newer` has an unreadable block that they do not
+        use.
         """
         pages = await ListingPages.read(self._link, [one.record.listing for one in (*older, newer)])
+        # Sets of snapshots are bit masks, as in `ListingPages`.
         newer_bit, all_older = 1 << len(older), (1 << len(older)) - 1
         unchanged = {page for page, users in pages.users.items() if users == newer_bit | all_older}
         shown = defaultdict[str, defaultdict[Cap, int]](lambda: defaultdict(int))
@@ -54,9 +54,9 @@ class ReadBack:
         return [older[place] for place in indexes_of(needed)]
 
     async def _find_unaffected(self, version: VersionEntry, shown: Mapping[Cap, int], asked: int) -> int:
-        """Return those of the `asked` snapshots that lack an unreadable block of a version.
+        """Read a version's blocks, and return the snapshots in `asked` that do not use one of its unreadable blocks.
 
-        `shown` has the snapshots that show each version of the same path.
+        Sets of snapshots are bit masks. `shown` maps each version of the same path to the snapshots that contain it.
         """
         asked &= ~shown[version.cap]
         users, unaffected = defaultdict[BlockId, int](int), 0

@@ -1,4 +1,4 @@
-"""Write the small file that stands for a snapshot, in place of what it said before."""
+"""Write, replace and remove snapshot records, which are stored as small hidden files in the catalog."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ _MODE: Final = 0o600
 
 
 class SnapshotFiles:
-    """The files of snapshots in the owner's catalog."""
+    """Writes and removes the small hidden files in the catalog that hold snapshot records."""
 
     def __init__(self, recorder: Recorder, journal: Journal) -> None:
         self._recorder = recorder
@@ -37,7 +37,7 @@ class SnapshotFiles:
     def new_record(
         self, state: SnapshotState, device: NodeId, number: int = 0, name: str = "", prefix: str = ""
     ) -> SnapshotRecord:
-        """Return a record of this moment, with a new batch of claims."""
+        """Return a new snapshot record with the current time, and a new random prefix for its claim ids."""
         return SnapshotRecord(
             version=VERSION,
             state=state,
@@ -50,9 +50,9 @@ class SnapshotFiles:
         )
 
     async def write(self, record: SnapshotRecord, before: StoredSnapshot | None = None) -> StoredSnapshot:
-        """Record what a snapshot says now, in place of what was there `before`.
+        """Commit a snapshot's record, replacing its earlier record `before` if that is given.
 
-        Raises `ChangedError` if another device has removed that.
+        Raises `ChangedError` if another device has removed the earlier record.
         """
         written, _ = await self.write_all([(record, before)])
         if not written:
@@ -67,9 +67,11 @@ class SnapshotFiles:
         records: Sequence[tuple[SnapshotRecord, StoredSnapshot | None]],
         together: Sequence[Collection[str]] = (),
     ) -> tuple[list[StoredSnapshot], bool]:
-        """Record several at once, except those whose earlier file was removed meanwhile.
+        """Commit several snapshot records at once, each paired with the earlier record that it replaces.
 
-        Keys that belong `together` are all written, or none. Also return whether no other node may know of it yet.
+        A record is skipped if its earlier record was removed meanwhile. Each group of paths in `together` is written
+        completely or not at all. Returns the written snapshots, and whether the commit may still be unknown to all
+        other nodes.
         """
         keyed = {before.entry.key if before else _path_of(record): record for record, before in records}
         seen = {before.entry.key: before.dots for _, before in records if before}
@@ -80,7 +82,7 @@ class SnapshotFiles:
         return [StoredSnapshot(new[key], record) for key, record in keyed.items() if key in new], withheld
 
     async def switch(self, pairs: Sequence[tuple[StoredSnapshot, StoredSnapshot]]) -> bool:
-        """Finish new snapshots and end the old ones that they replace, with one head; return whether all were.
+        """Atomically replace old snapshots by their rewritten versions, given as (new, old); return whether all were.
 
         A pair stays as it is if another device has forgotten the old snapshot, or removed the unfinished one.
         """
@@ -97,10 +99,13 @@ class SnapshotFiles:
         *,
         replaces_needed: bool = False,
     ) -> tuple[dict[str, VersionEntry], bool]:
-        """Write files, each a time and its content, in place of the entries that were `seen`; as `write_all`.
+        """Commit small record files, each given as a Unix time and its content, replacing the entries in `seen`.
 
-        A file that `replaces_needed` data is treated like a catalog page. A full holder then either accepts it along
-        with the new catalog, or keeps the old file along with the old catalog.
+        Returns the new entries by path, and whether the commit may still be unknown to all other nodes. Files are
+        skipped and grouped as in `write_all`.
+
+        With `replaces_needed`, the files are treated like catalog pages. A full holder then either accepts them along
+        with the new catalog, or keeps the old files along with the old catalog.
         """
         recorder, owner = self._recorder, self._recorder.owner
         keys = list(files)
@@ -138,7 +143,10 @@ class SnapshotFiles:
         return new, withheld
 
     async def remove(self, snapshots: Sequence[StoredSnapshot]) -> None:
-        """Remove the files of snapshots from the catalog, unless they changed since; a repeat does nothing."""
+        """Remove snapshot records from the catalog, unless they have changed since they were read.
+
+        This is idempotent.
+        """
         seen = {snapshot.entry.key: snapshot.dots for snapshot in snapshots}
 
         async def take_out(transaction: CatalogTransaction) -> None:
@@ -150,16 +158,16 @@ class SnapshotFiles:
 
 
 async def _there(transaction: CatalogTransaction, keys: Iterable[str]) -> dict[str, Sequence[VersionEntry]]:
-    """Return the current entries of the snapshot files under these keys."""
+    """Return the current catalog entries of the snapshot records at these paths."""
     return {key: view.snapshots for key, view in (await transaction.before.look_up_all(keys)).items()}
 
 
 async def _publish(
     transaction: CatalogTransaction, old: Mapping[str, Sequence[VersionEntry]], as_pages: Sequence[NewPage] = ()
 ) -> bool:
-    """Publish the new files in place of old ones; return whether no other node has the head.
+    """Remove the old record entries and commit the transaction; return whether no other node has the commit yet.
 
-    The new files are stored already, or are given `as_pages` to be stored with those of the catalog.
+    The new records are either stored already, or given in `as_pages` to be stored with the catalog pages.
     """
     for key, some in old.items():
         transaction.remove(key, some, release=not as_pages)

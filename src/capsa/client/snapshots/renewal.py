@@ -56,7 +56,10 @@ _FAILURES_MAX: Final = 8
 
 
 class Renewal:
-    """One pass over all needed data. The caller lets only one command of a home change snapshots at a time."""
+    """Finds needed data whose claims were lost or released, and claims it again.
+
+    The caller must ensure that no other command of this computer changes snapshots at the same time.
+    """
 
     def __init__(self, files: FileWriter, snapshots: SnapshotService) -> None:
         self._files = files
@@ -67,7 +70,7 @@ class Renewal:
         self._renewed = 0
 
     async def run(self) -> int:
-        """Renew what can be renewed now, and return the number of such claims. The rest is left to a later pass."""
+        """Renew the lost or released claims whose data is available now, and return their number."""
         await wait_for_census(self._link)
         needed = await NeededData.open(self._link, await self._files.catalog.contents())
         released, in_snapshots = list[VersionEntry](), list[Need]()
@@ -91,9 +94,9 @@ class Renewal:
         return self._renewed
 
     async def run_for_targets(self) -> int:
-        """Sign the claims that targets lack of revoked computers, and return their number.
+        """Claim the data of revoked computers again, so that it can be copied to targets; return the number of claims.
 
-        Unlike `run`, this does not wait for members that may have such a claim, or rely on another computer's.
+        Unlike `run`, this does not wait for members that may have such a claim, or rely on another computer's claim.
         """
         needed = await NeededData.open(self._link, await self._files.catalog.contents())
         inherited, failures, are_all_online = InheritedNeeds(needed), 0, await do_all_answer(self._link)
@@ -105,7 +108,10 @@ class Renewal:
         return self._renewed
 
     async def _learning_releases(self, needs: AsyncIterator[Need]) -> AsyncIterator[Need]:
-        """Yield needs once the node has asked the members for their releases: a disk image knows of no later one."""
+        """Yield needed data after the node has asked the members whether its claims were released.
+
+        A node that was restored from a disk image does not know of later releases.
+        """
         async for some in abatched(needs, LIST_MAX):
             await find_released(self._link, dict.fromkeys(need.claim for need in some))
             for need in some:
@@ -137,7 +143,11 @@ class Renewal:
         return need.claim in self._signed
 
     async def _reinstate(self, versions: Sequence[VersionEntry]) -> None:
-        """Claim released versions again, unless a removal explains the release: its head may have been on its way."""
+        """Give new claims to versions that are still in the catalog although their claims were released.
+
+        The newest catalog heads are fetched first, because a removal that explains the release may not have arrived
+        yet.
+        """
         heard = await self._link.ask(HearAll(), HeardAll)
         contents = await self._files.catalog.contents()
         if heard.behind or contents.gaps or contents.awaited:
@@ -148,7 +158,7 @@ class Renewal:
             self._renewed += sum(one.error is None for one in stored)
 
     async def _rewrite_snapshots(self, needed: NeededData, broken: Sequence[Need]) -> None:
-        """Rewrite each series of this computer, or of a revoked one, in which that repairs anything."""
+        """Rewrite the snapshots of this computer, or of revoked computers, whose broken entries can be repaired."""
         devices = dict.fromkeys(one.device for one in needed.snapshots)
         own = {device for device in devices if await is_own(self._link, device, home=self._owner.device)}
         writable = bits_of(
@@ -170,7 +180,9 @@ class Renewal:
     async def _find_sources(
         self, needed: NeededData, broken: Mapping[Identity, VersionEntry]
     ) -> dict[Identity, VersionEntry]:
-        """Return what to show in place of broken versions: needed data with the same content, else their own blocks."""
+        """Find a replacement for each broken version: an intact version with the same content, or its recovered
+        blocks.
+        """
         wanted, intact = {content_of(one) for one in broken.values()}, dict[object, VersionEntry]()
         alike = (need async for version, need in needed.versions() if content_of(version) in wanted)
         async for some in abatched(alike, LIST_MAX):
@@ -208,13 +220,16 @@ def _stand_in(lost: VersionEntry, intact: Mapping[object, VersionEntry]) -> Vers
 
 @contextmanager
 def if_possible() -> Iterator[None]:
-    """Go on if blocks are out of reach, or do not fit: a later pass tries again."""
+    """Suppress the errors of unavailable blocks, concurrent changes and a full disk. A later pass tries again."""
     with unless_unreadable(), suppress(ChangedError, NoSpaceError):
         yield
 
 
 async def _take_back(link: ControlClient, version: VersionEntry, shape: Shape) -> None:
-    """Fetch all blocks of a version, or raise `NotFoundError`. Holders give no proof of those that nothing claims."""
+    """Fetch all blocks of a version to the local node, or raise `NotFoundError`.
+
+    This is needed because holders give no proof of unclaimed blocks.
+    """
     async for block in blocks_of(version.cap, link.fetch, shape):
         if not (await link.ask(RestoreBlocks(version.claim, (block.block,)), TakenBack)).sizes[0]:
             raise NotFoundError("A block of this version is lost, or no node that answers has it.")

@@ -1,4 +1,4 @@
-"""Bring back the snapshots of an earlier catalog, from the bins: each is written anew, with its name and time."""
+"""Restore the forgotten snapshots of an earlier catalog from the bins, with their original names and times."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from capsa.errors import IncompleteError, IntegrityError, LostConnectionError, N
 
 
 class Revival:
-    """One run over the snapshots of an earlier catalog. Leaves that several of them share are read once."""
+    """Recreates the snapshots that an earlier catalog had. Tree leaves that they share are read only once."""
 
     def __init__(self, files: FileWriter, service: SnapshotService, progress: Progress) -> None:
         self._files = files
@@ -28,14 +28,16 @@ class Revival:
         self._service = service
         self._progress = progress
         self._claimed = set[PageRef]()
-        """Leaves of today's snapshots in which no claim was released."""
+        """The leaves of current snapshots that were checked, and contain no released claim."""
         self._fetched = set[object]()
-        """Ids of earlier leaves, and of versions' roots, that were brought home."""
+        """The ids of the old snapshots' leaves, and the caps of their files, that were already fetched to the local
+        node.
+        """
 
     async def run(self, past: CatalogView, folder: str) -> AsyncIterator[StoredSnapshot | Stored]:
-        """Yield each snapshot within a folder that had to be written anew, or an outcome with the error.
+        """Recreate the missing snapshots that the catalog `past` had within a folder; yield each snapshot or its error.
 
-        One of the same name and time that shows something else, as after `rm --from-snapshots`, is forgotten.
+        A current snapshot with the same name and time but other contents, as after `rm --from-snapshots`, is forgotten.
         """
         found = await read_snapshots(self._link, past, with_unreadable=True)
         wanted = [one for one in found if not isinstance(one, UnreadableSnapshot)]
@@ -68,7 +70,9 @@ class Revival:
                 await self._service.forget(outdone)
 
     async def _find_intact(self, twins: Sequence[StoredSnapshot], old: StoredSnapshot) -> StoredSnapshot | None:
-        """Return the one of today's snapshots that shows the same as an earlier one, and still has its claims."""
+        """Return the snapshot among `twins` that has the same contents as `old`, and none of whose claims is
+        released.
+        """
         for twin in twins:
             differences = Differences(
                 [old.record.listing], [twin.record.listing], PathRange(), look=lambda one: one.cap
@@ -88,7 +92,9 @@ class Revival:
         return not await find_released(self._link, (snapshot.entry.claim, *(page.claim for page in pages.values())))
 
     async def _fetch(self, snapshot: StoredSnapshot) -> None:
-        """Bring home the versions that the catalog does not keep: holders prove nothing that is in their bins."""
+        """Fetch a snapshot's files that are no longer in the catalog, because holders do not prove blocks in their
+        bins.
+        """
         listing, today = open_snapshot(self._link, snapshot), await self._files.catalog.contents()
         leaves, _ = await listing.drive(pages_of(snapshot.record.listing))
         for leaf in (leaf for leaf in leaves if leaf.child.page.id not in self._fetched):

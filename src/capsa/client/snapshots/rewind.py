@@ -1,6 +1,7 @@
-"""Bring back all versions that the catalog had at an earlier time, by the heads that holders kept.
+"""Restore all versions that the catalog had at an earlier time, using the old catalog heads that holders keep.
 
-Nothing is removed: versions that came later stay, below those of that time. A repeat does what is still missing.
+Nothing is removed: later versions stay in the history, below the restored versions. A repeated call restores whatever
+is still missing.
 """
 
 from __future__ import annotations
@@ -32,15 +33,16 @@ class PastContents(CatalogView):
     def __init__(self, link: ControlClient, heads: Sequence[Head]) -> None:
         super().__init__(link, {})
         self.heads = heads
-        """The last few heads of each device before that time, as far as they were kept."""
+        """The last few catalog heads of each device before the chosen time, as far as nodes have kept them."""
 
 
 async def read_past(
     link: ControlClient, owner: Owner, before: float, nodes: Sequence[NodeId] = ()
 ) -> tuple[PastContents, list[NodeId]]:
-    """Return the catalog as it was before a Unix time, and the devices whose newest part of it cannot be read.
+    """Return the catalog as it was before a Unix time, and the devices whose last catalog before then is unreadable.
 
-    Only these `nodes` are believed, if any are given. Raises `NotFoundError` if no node that answers goes back so far.
+    If `nodes` is given, only these nodes are trusted. Raises `NotFoundError` if no reachable node has a catalog that
+    old.
     """
     reply = await link.ask(FindOldHeads(max(0, int(before)), tuple(nodes)), OldHeads)
     if not reply.heads:
@@ -65,7 +67,7 @@ async def read_past(
 
 
 async def _fetch_pages(link: ControlClient, owner: Owner, head: Head) -> bool:
-    """Have all pages of a head's catalog kept at home; return whether they could be had."""
+    """Fetch all pages of a catalog head's tree to the local node, and return whether all were available."""
     try:
         async for _, page in CatalogView(link, {head.device: open_root(head, owner.keys)}).pages():
             await link.fetch(page.id, keep=True)
@@ -77,7 +79,7 @@ async def _fetch_pages(link: ControlClient, owner: Owner, head: Head) -> bool:
 
 
 async def find_released(link: ControlClient, claims: Iterable[ClaimId]) -> set[ClaimId]:
-    """Return the claims of which any member has a release: a thief can sign one, and leave the catalog as it is."""
+    """Ask all members which of the claims were released. A thief can release claims without changing the catalog."""
     released = set[ClaimId]()
     for some in batched(list(claims), LIST_MAX):
         found = await link.ask(FindReleased(tuple(some), everywhere=True), ReleasedFound)
@@ -86,7 +88,7 @@ async def find_released(link: ControlClient, claims: Iterable[ClaimId]) -> set[C
 
 
 async def rewind(files: FileWriter, past: CatalogView, folder: str, progress: Progress) -> AsyncIterator[Stored]:
-    """Restore what a folder, or everything, held in a `past` catalog; yield the outcome of each version that lacked.
+    """Restore the versions that a folder had in the earlier catalog `past`, and yield each restored version's outcome.
 
     Errors are those of `BinRestorer.restore`.
     """

@@ -1,4 +1,4 @@
-"""The snapshots of one folder as a series: which is the last, and what a run has found to be different since."""
+"""Order the snapshots of a folder, and count the files that have changed since a snapshot."""
 
 from __future__ import annotations
 
@@ -17,7 +17,10 @@ from capsa.core.snapshots.runs import Tally
 
 
 def newest_first(snapshots: Iterable[StoredSnapshot]) -> list[StoredSnapshot]:
-    """Sort snapshots: those of runs in the order of these, whatever the clocks did; then others; then imported ones."""
+    """Sort snapshots newest first: those of backups, then other snapshots, and then imported snapshots.
+
+    The snapshots of backups are in the order in which the backups ran, even if a clock was wrong.
+    """
     found = list(snapshots)
     by_run = run_order(found)
 
@@ -38,7 +41,10 @@ async def count_changes(
     keys: Set[str] | None = None,
     verbose: bool = False,
 ) -> Tally:
-    """Compare what a snapshot showed of a folder, or of some `keys`, with the versions `shown` by the next one."""
+    """Count the new, changed and deleted files of a folder between the snapshot `before` and the catalog `now`.
+
+    `shown` selects the versions that the next snapshot will have. The comparison can be limited to a set of paths.
+    """
     tally, olds = Tally(changes={} if verbose else None), _in_order(before, folder, keys)
     old = await anext(olds, None)
 

@@ -1,6 +1,7 @@
 """Read and write the small files in which the owner's computers record what they back up, and to which targets.
 
-They have the media type of snapshots, which no command lists or changes, and lie where none looks for snapshots.
+These files have the media type of snapshot records, so no command lists or changes them. They are stored outside the
+folder in which commands look for snapshots.
 """
 
 from __future__ import annotations
@@ -28,7 +29,10 @@ from capsa.errors import FormatError, IntegrityError, RefusedError
 
 _PREFIX: Final = ".capsa-settings" + SEPARATOR
 _TARGETS_SUFFIX: Final = ".targets"
-"""Targets have a file of their own: a computer without a `SettingsRecord` is known to have had no schedules."""
+"""The suffix of the path of the record that lists a computer's targets.
+
+It is a separate record, so that a computer without a `SettingsRecord` is known to have had no schedules.
+"""
 
 _Record = TypeVar("_Record", SettingsRecord, TargetsRecord)
 
@@ -36,9 +40,9 @@ _Record = TypeVar("_Record", SettingsRecord, TargetsRecord)
 async def read_settings_records(
     link: ControlClient, contents: CatalogView, devices: frozenset[NodeId]
 ) -> dict[NodeId, SettingsRecord]:
-    """Return the records of these devices, without those that are lost or invalid.
+    """Return the backup schedules that the devices have stored in the catalog, omitting lost or invalid records.
 
-    One that cannot be read now is a gap of the `contents`, or raises `UnreachableError`, as for snapshots.
+    An unreachable record is noted as a gap in `contents`, or raises `UnreachableError` if it is this device's.
     """
     return await _read(link, contents, SettingsRecord, {_path_of(device): device for device in devices})
 
@@ -46,7 +50,10 @@ async def read_settings_records(
 async def read_targets_records(
     link: ControlClient, contents: CatalogView, devices: frozenset[NodeId]
 ) -> dict[NodeId, TargetsRecord]:
-    """Do as `read_settings_records`, for the lists of targets."""
+    """Return the lists of targets that the devices have stored in the catalog, omitting lost or invalid records.
+
+    Unreachable records are handled as in `read_settings_records`.
+    """
     return await _read(link, contents, TargetsRecord, {_path_of(device, TargetsRecord): device for device in devices})
 
 
@@ -66,7 +73,7 @@ async def _read(
 
 
 async def find_recorded(contents: CatalogView, devices: Collection[NodeId], kind: type = SettingsRecord) -> set[NodeId]:
-    """Return those of some devices that stored a record, whether it can be read or not."""
+    """Return the devices whose settings or targets record is in the catalog, whether it is readable or not."""
     views = await contents.look_up_all(_path_of(device, kind) for device in devices)
     return {device for device in devices if views[_path_of(device, kind)].snapshots}
 
@@ -74,13 +81,13 @@ async def find_recorded(contents: CatalogView, devices: Collection[NodeId], kind
 async def is_record_released(
     link: ControlClient, contents: CatalogView, device: NodeId, kind: type = SettingsRecord
 ) -> bool:
-    """Whether only the bins have a device's record, as after an old disk image."""
+    """Whether the claim on a device's settings or targets record was released, as after restoring an old disk image."""
     claims = [entry.claim for entry in (await contents.look_up(_path_of(device, kind))).snapshots[:1]]
     return any(one.released for one in (await ask_replication(link, claims)).values())
 
 
 async def write_settings_record(files: FileWriter, record: SettingsRecord | TargetsRecord) -> None:
-    """Write a record in place of the earlier ones of its device; `RefusedError` if it is too long."""
+    """Store a device's settings or targets in the catalog, replacing its earlier record; `RefusedError` if too long."""
     key, content = _path_of(record.device, type(record)), record.encode()
     if len(content) > INLINE_SIZE_MAX:
         raise RefusedError("capsa.toml is too long to be stored.", "Move patterns of 'exclude' to .capsaignore files.")

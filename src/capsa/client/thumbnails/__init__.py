@@ -1,4 +1,4 @@
-"""Thumbnails in the network: each device lists those of its photos in an `index`, which its `writer` keeps.
+"""Stored thumbnails of photos. Each device has an index of them, which `writer` updates and `index` reads.
 
 `foreign` marks content that was copied from other members.
 

@@ -1,4 +1,4 @@
-"""Record which content was copied from other members, so that none of the owner's computers decodes it.
+"""Record which content was copied from other members, so that it is never decoded to make a thumbnail.
 
 The mark is tied to the digest of the content. It therefore survives moves, copies, and a restore followed by a backup.
 Files of every type are marked, because renaming a file can turn it into a photo.
@@ -20,14 +20,14 @@ from capsa.core.thumbnails.references import foreign_note_path, foreign_thumbnai
 
 
 class Foreign(Struct, frozen=True):
-    """The mark on content that came from another member."""
+    """A mark saying that a file's content came from another member, and must not be decoded as an image."""
 
     thumbnail: Cap | None
     """The thumbnail that this member made. The owner has no claim on it, so it may be gone."""
 
 
 async def find_foreign(catalog: CatalogView, digest: bytes) -> Foreign | None:
-    """Return the mark on the content with this digest; None if it has none."""
+    """Return the mark saying that the content with this digest came from another member; None if there is no mark."""
     cursor = UnionCursor(catalog.roots.values(), PathRange.under(foreign_note_path(digest)))
     if (found := await catalog.drive(cursor.next_entries())) is None:
         return None
@@ -36,7 +36,11 @@ async def find_foreign(catalog: CatalogView, digest: bytes) -> Foreign | None:
 
 
 async def mark_foreign(recorder: Recorder, thumbnails: Mapping[bytes, Cap | None]) -> None:
-    """Mark content by its digests, before it is stored. Compute these from the bytes: a member can state any digest."""
+    """Record in the catalog that content came from another member. Call this before the content is stored.
+
+    `thumbnails` maps each digest to that member's thumbnail. Compute the digests from the bytes, because a member can
+    state any digest.
+    """
 
     async def record(transaction: CatalogTransaction) -> None:
         for digest, thumbnail in thumbnails.items():

@@ -1,6 +1,6 @@
 """Find and fetch the stored thumbnails of the owner's photos.
 
-An index is a listing in the order of the photos' keys, so that a screen of a folder needs a page or two of it.
+A thumbnail index is a tree sorted by the photos' paths, so one screen of a folder needs only one or two of its pages.
 """
 
 from __future__ import annotations
@@ -23,12 +23,12 @@ from capsa.errors import IntegrityError, NotFoundError, UnreachableError
 
 
 def if_readable() -> suppress:
-    """Go on after a block that is lost or out of reach: thumbnails can be made again."""
+    """Return a context manager that suppresses errors from unavailable blocks, as thumbnails can be made again."""
     return suppress(IntegrityError, NotFoundError, UnreachableError)
 
 
 async def open_indexes(link: ControlClient, catalog: CatalogView) -> CatalogView:
-    """Return the union of the indexes that a catalog points to."""
+    """Return a combined view of all devices' thumbnail indexes, to which the catalog points."""
     cursor, roots = UnionCursor(catalog.roots.values(), PathRange.under(POINTERS)), dict[NodeId, PageRef]()
     while (found := await catalog.drive(cursor.next_entries())) is not None:
         key, (entry, *_) = found
@@ -40,7 +40,7 @@ async def open_indexes(link: ControlClient, catalog: CatalogView) -> CatalogView
 
 
 async def find_thumbnails(indexes: CatalogView, versions: Sequence[VersionEntry]) -> dict[bytes, Cap] | None:
-    """Return the thumbnails under the keys of some versions, by their photos' digests; None if a page is missing."""
+    """Return the caps of the photos' thumbnails, by the photos' digests; None if the index is partly unreadable."""
     with if_readable():
         views = await indexes.look_up_all(one.key for one in versions if is_photo(one))
         return {entry.digest: entry.cap for view in views.values() for entry in view.versions}
@@ -48,7 +48,7 @@ async def find_thumbnails(indexes: CatalogView, versions: Sequence[VersionEntry]
 
 
 async def fetch_thumbnail(link: ControlClient, cap: Cap) -> bytes | None:
-    """Return a stored thumbnail; None if it cannot be had, or is none."""
+    """Fetch and decrypt a stored thumbnail; return None if it is unavailable or invalid."""
     with if_readable():
         return open_thumbnail(cap.key, await link.fetch(cap.root))
     return None

@@ -1,7 +1,7 @@
-"""Keep this device's index of thumbnails in step with the catalog, in proportion to what changed there.
+"""Update this device's thumbnail index incrementally from the changes in the catalog.
 
-A device answers for the current photos that it stored, and for those of revoked devices. All claims of its index begin
-alike, so that a sweep finds those that are not needed, also of a process that was killed.
+A device is responsible for the current photos that it stored, and for those of revoked devices. All claim ids of its
+index share a prefix, so that unneeded claims can be found, even those of a killed process.
 """
 
 from __future__ import annotations
@@ -39,10 +39,13 @@ from capsa.errors import IntegrityError, NotFoundError
 
 
 class IndexWriter:
-    """One update of the index: `compare`, then `reuse` or `add`, then `finish`. The caller excludes all others."""
+    """Performs one update of the thumbnail index. The caller must prevent concurrent updates.
+
+    Call `compare`, then `reuse` or `add` for each photo and `flush`, and finally `finish`.
+    """
 
     def __init__(self, recorder: Recorder, notes: Notes, devices: Collection[NodeId], *, decodes_heic: bool) -> None:
-        """Prepare it for an owner who has these `devices`, without the revoked ones.
+        """Prepare an update of the thumbnail index. `devices` are the owner's devices that are not revoked.
 
         When `decodes_heic` changes, all photos are compared again, so that those skipped before get their thumbnails.
         """
@@ -59,7 +62,7 @@ class IndexWriter:
         self._stale: set[str] = set()
         self._own: dict[bytes, VersionEntry] = {}
         self._foreign: dict[bytes, VersionEntry] = {}
-        """The entries of the other devices' indexes, by the digests of their photos, as in `_own`."""
+        """The entries of the other devices' thumbnail indexes, by the digests of their photos."""
         self._entries: dict[str, VersionEntry] = {}
         self._blocks: dict[bytes, NewPage] = {}
 
@@ -101,7 +104,7 @@ class IndexWriter:
         return missing
 
     async def reuse(self, photo: VersionEntry) -> bool:
-        """Give a photo the thumbnail that its bytes have under another key or device; return whether there is one."""
+        """Reuse the thumbnail of an identical photo under another path or device; return whether there is one."""
         if own := self._own.get(photo.digest):
             self._entries[photo.key] = replace(own, key=photo.key)
         elif (other := self._foreign.get(photo.digest)) and (
@@ -117,14 +120,17 @@ class IndexWriter:
         self._entries[photo.key] = self._own[photo.digest] = index_entry(photo, Cap(page.id, page.key), claim)
 
     async def flush(self) -> None:
-        """Store what was added, and let readers find it. After an error, only `finish` may follow."""
+        """Store the added thumbnails, and commit them to the index. After an error, only `finish` may be called."""
         await self._recorder.store_pages(list(self._blocks.values()), may_use_reserve=False)
         await self._rewrite(self._entries)
         self._stale -= self._entries.keys()
         self._entries, self._blocks = {}, {}
 
     async def finish(self, *, complete: bool) -> None:
-        """Free the thumbnails of photos that are gone. Unless it is `complete`, the next update compares all again."""
+        """Release the thumbnails of deleted photos.
+
+        If `complete` is false, the next update compares all photos again.
+        """
         await self._rewrite(dict.fromkeys(self._stale))
         if self._is_dirty and (used := await self._claims_named(self._device)) is not None:
             await self._recorder.release(sorted(await self._claims_held(self._device) - used))
@@ -157,7 +163,7 @@ class IndexWriter:
         self._roots[device] = root
 
     def _state(self) -> bytes:
-        """Return a hash of what a comparison depends on, besides the catalog."""
+        """Return a hash of the index's root, the other devices and the decoders. A change forces a full comparison."""
         root = self._roots.get(self._device)
         return blake3(b"".join([root.id if root else b"", *sorted(self._others), self._decoders])).digest()
 
@@ -170,7 +176,10 @@ class IndexWriter:
         return None
 
     async def _claims_named(self, device: NodeId) -> set[ClaimId] | None:
-        """Return the claims of an index, but none of a file that it may name; None if it cannot be read."""
+        """Return the claims that a device's thumbnail index uses; None if the index is unreadable.
+
+        Only claims with the index's prefix are returned, so that the claim of an ordinary file is never released.
+        """
         if (entries := await self._entries_of(device)) is None:
             return None
         pages, batch = [page.claim async for _, page in self._index(device).pages()], self._batch_of(device)
