@@ -49,10 +49,10 @@ class AddressMemory:
 
     @contextmanager
     def trying(self, node: NodeId, address: str, *, online: bool) -> Iterator[None]:
-        """Record a failure of the dial in the body: count it if the address is silent, forget it if another node
-        answers.
+        """Record in the address book how the dial in the body has failed.
 
-        If `online` is False, this computer reaches nobody, so silence is not held against the address.
+        An address at which another node answers is forgotten. An unreachable address is marked as failed, unless
+        `online` is False, which means that this computer reaches nobody at all.
         """
         try:
             yield

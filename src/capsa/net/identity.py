@@ -91,9 +91,7 @@ class Authenticator(Protocol):
         ...
 
     def check(self, role: Role, static_public: bytes, payload: bytes) -> Peer:
-        """Verify the other side's proof for its role and static key, and return its identity, or raise
-        `NotMemberError`.
-        """
+        """Verify the peer's proof for its role and static key, and return its identity, or raise `NotMemberError`."""
         ...
 
 

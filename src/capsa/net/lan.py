@@ -146,7 +146,7 @@ class _InterfaceDiscovery:
         self.renew_at = asyncio.get_running_loop().time() + RENEW_SECONDS
 
     async def open(self, names: Mapping[str, int], host: str) -> None:
-        """Listen, and announce these names, each with its port; `host` is a made-up name for this computer."""
+        """Start browsing, and announce each service name with its port. `host` is a random name for this computer."""
         from zeroconf import Error
         from zeroconf.asyncio import AsyncServiceBrowser, AsyncServiceInfo, AsyncZeroconf
 

@@ -138,9 +138,7 @@ class Pool(Server):
 
     @property
     def is_shut_out(self) -> bool:
-        """Whether this node seems to be revoked: it has no session, and a member recently hung up after identifying
-        it.
-        """
+        """Whether this node seems revoked: it has no session, and a member recently hung up after identifying it."""
         return not self._sessions and loop_time() < self._shut_out_until
 
     def suspend(self, reason: str) -> None:

@@ -90,9 +90,7 @@ def client_context(files: TlsFiles) -> ssl.SSLContext:
 
 
 def _fallback_bundle() -> str:
-    """Return the path of the system's CA bundle if OpenSSL finds no authorities by itself; otherwise an empty
-    string.
-    """
+    """Return the path of the system's CA bundle if OpenSSL finds no authorities by itself; otherwise empty."""
     known = ssl.get_default_verify_paths()
     is_set = known.openssl_cafile_env in os.environ or known.openssl_capath_env in os.environ
     if is_set or known.cafile or _hashed_certificates(known.capath):

@@ -107,7 +107,7 @@ class BlockStore(Protocol):
         ...
 
     async def missing(self, blocks: Sequence[BlockId]) -> list[BlockId]:
-        """Return those of `blocks` that are not here, in the order given."""
+        """Return the given blocks that are not stored, in their given order."""
         ...
 
     async def claim(self, part: ClaimPart) -> None:

@@ -95,7 +95,10 @@ class RecordKind(Struct, Generic[T], frozen=True):
     """The file's path within the data directory. If the kind has many records, a final `*` stands for their names."""
     codec: Codec[T]
     precaution: str = ""
-    """A sentence on what capsa holds off while a record is unreadable. The readers of the records must enforce it."""
+    """A sentence that tells the user which actions capsa suspends while such a record is unreadable.
+
+    The code that reads the records must enforce this.
+    """
     is_cache: bool = False
     """Whether each write computes the whole record from the catalog. Replacing a damaged one then loses nothing."""
 

@@ -16,7 +16,7 @@ _HINT: Final = "Move it back, or restart the node: it fetches what it lacks from
 
 
 class MisplacedError(DiskError):
-    """A file is not where a restart will look for it."""
+    """A file that the node has open was deleted, moved or replaced, so a restart would not find it."""
 
 
 class PinnedFiles:

@@ -505,9 +505,7 @@ class SegmentStore:
         return await self._read(self._reading.index.parts_keeping, owner, blocks)
 
     async def claims_on(self, blocks: Sequence[BlockId], owner: OwnerId) -> dict[BlockId, set[ClaimId]]:
-        """Return the claims on each given block that is stored or damaged, and that only this owner's claims
-        protect.
-        """
+        """Return the claims on each given block that only this owner protects, if the block is stored or damaged."""
         return await self._read(self._reading.index.coverage.claims_on, blocks, owner)
 
     async def covering(self, blocks: Sequence[BlockId], owner: OwnerId) -> list[tuple[BlockId, ClaimId]]:

@@ -338,9 +338,7 @@ class HttpConnection(ABC):
         self.finish(None)
 
     def receive_buffer(self) -> memoryview:
-        """Return the receiver's buffer for incoming bytes; empty while reading is paused or the connection has
-        ended.
-        """
+        """Return the receiver's buffer for incoming bytes; empty while reading is paused, and after the end."""
         return memoryview(b"") if self._paused or self.ended else self._receiver.get_buffer()
 
     def bytes_received(self, size: int) -> None:

@@ -47,9 +47,7 @@ class ListenerState:
         self._closed = False
 
     def close(self) -> None:
-        """Mark the listener as closed, so that idle TCP connections are aborted once no tunnelled connection is
-        left.
-        """
+        """Mark the listener as closed. Its idle TCP connections are aborted once no tunnelled connection is left."""
         self._closed = True
         self._end_idle()
 
@@ -243,9 +241,7 @@ class AcceptedHttp(HttpConnection):
         return not self.over and self._answer is None and number == self._asked
 
     def answer_poll(self, stream: RequestStream, *, whole: bool) -> None:
-        """Start to answer a poll request with outgoing data: in one complete response if `whole` is set, or
-        streamed.
-        """
+        """Start to answer a poll request with outgoing data. The response is streamed unless `whole` is set."""
         self._asked += 1
         self._forget_answered()
         if self._closing and not self._left:

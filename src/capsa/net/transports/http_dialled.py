@@ -210,9 +210,7 @@ class _Pipeline(ABC):
         self._end.flush()
 
     def lost(self, stream: _Stream, error: Exception | None) -> None:
-        """Handle a closed TCP connection: reconnect and repeat the unanswered requests, or fail if that is not
-        allowed.
-        """
+        """Handle a closed TCP connection: repeat the unanswered requests on a new one if allowed, or else fail."""
         if stream is not self._stream:
             return
         self._stream = None

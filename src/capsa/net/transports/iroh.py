@@ -305,9 +305,7 @@ class _IrohListener:
 
 
 async def bind(places: list[str], secret: bytes | None, relay: str) -> Any:
-    """Create an iroh endpoint at the given socket addresses, or at any port, with an optional relay and no
-    discovery.
-    """
+    """Create an iroh endpoint without discovery, at the given socket addresses or any port. `relay` may be empty."""
     import iroh
 
     builder = iroh.EndpointBuilder()

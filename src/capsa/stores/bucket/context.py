@@ -82,6 +82,6 @@ class OpenSegments(Struct, frozen=True):
     readers: Mapping[Lane, SegmentReader]
 
     async def close_segment(self, context: BucketContext, number: int) -> None:
-        """Close a segment's file on all lanes."""
+        """Close a segment's file in the reader of each worker thread."""
         for lane, reader in tuple(self.readers.items()):
             await context.run(lane, reader.close_segment, number)

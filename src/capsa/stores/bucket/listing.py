@@ -36,7 +36,7 @@ from capsa.stores.bucket.table import StoredObject
 from capsa.stores.scan import scan
 
 _SUMMARIES_SIZE: Final = 8 * 1024 * 1024
-"""Bytes of summaries that are in memory at once."""
+"""The maximum total size of the object summaries (their lists of records) that are downloaded in one batch."""
 _LAST_NAME: Final = f"{OBJECTS}/~"
 _LOG_EVERY_OBJECTS: Final = 10_000
 _SECTOR_SIZE: Final = 4096

@@ -33,7 +33,7 @@ _DENSE_SHARE: Final = 0.7
 """The fraction of the preceding `_WINDOWS_JUDGED` windows that must have been read for read-ahead to start."""
 
 _Key: TypeAlias = tuple[ObjectName, int]
-"""An object, and the offset of a window in it."""
+"""The identity of a read-ahead window: the name of its object, and its offset in that object."""
 
 
 class RangeReader(TaskOwner):

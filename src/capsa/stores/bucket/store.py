@@ -404,7 +404,7 @@ class BucketStore(SegmentStore):
             await super()._submit(request)
 
     async def claim(self, part: ClaimPart) -> None:
-        """Store a claim part. If any of its blocks are here, return only once the bucket has these and the part."""
+        """Store a claim part. If any of its blocks are stored, wait until they and the part are in the bucket."""
         vouched = set[int]()
         while True:  # again if the part turns out to be lost, or was moved
             self._lease.check()

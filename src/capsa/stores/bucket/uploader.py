@@ -64,7 +64,7 @@ class Uploader:
         self._rate: float = _FIRST_RATE
         self._coming = 0
         self._unseen = 0
-        """Bytes written since `size` was measured."""
+        """The number of bytes that were written to the spool since its size was last measured."""
         self._uploading = set[int]()
         self._at_once = _LAGGING_AT_ONCE if context.requests.may_lag else _AT_ONCE
         self._sending = asyncio.Semaphore(self._at_once)
@@ -77,7 +77,7 @@ class Uploader:
         self._progress = asyncio.Event()
         self._retry = asyncio.Event()
         self.size = 0
-        """Bytes in the spool."""
+        """The number of bytes in the spool that await their upload, at the last measurement."""
 
     @property
     def failure(self) -> CapsaError | None:
@@ -269,6 +269,6 @@ class Uploader:
 
 
 def _pulse(event: asyncio.Event) -> None:
-    """Wake the tasks that wait now."""
+    """Wake all tasks that are waiting for an event, and leave the event cleared."""
     event.set()
     event.clear()

@@ -210,9 +210,7 @@ class BlockRows:
             self._candidates.add_covering(self.keep(numbers))
 
     def bin(self, blocks: Sequence[BlockId], since: int) -> None:
-        """Move the stored ones among the blocks to the bin, as of the Unix time `since`, unless they are already
-        there.
-        """
+        """Move stored blocks to the bin as of the Unix time `since`, unless they are already there."""
         numbers = array("q", self._ids.find(blocks).values())
         if numbers:
             for (length,) in self._db.execute(_PUT_BINNED, (apsw.carray(numbers), since)):

@@ -222,9 +222,7 @@ class ClaimRows:
         self.drop_spent()
 
     def drop_spent(self) -> None:
-        """Delete the lost claim parts that are fully released, never had a retention period, and have no stored
-        block.
-        """
+        """Delete the lost claim parts that are fully released, were never retained, and have no stored block."""
         self.drop(_LOST_AND_SPENT, ())
 
     def _restore_place(self, table: str, column: str, number: int, place: Place) -> None:

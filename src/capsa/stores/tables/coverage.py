@@ -62,9 +62,7 @@ class Coverage:
         self._ids = ids
 
     def claims_on(self, blocks: Sequence[BlockId], owner: OwnerId) -> dict[BlockId, set[ClaimId]]:
-        """Return the claims on each given block that is stored or damaged, and that only this owner's claims
-        protect.
-        """
+        """Return the claims on each given block that only this owner protects, if the block is stored or damaged."""
         numbers = array("q", self._ids.find(blocks).values())
         found, others = defaultdict[BlockId, set[ClaimId]](set), set[BlockId]()
         for block, signer, claim in self._db.execute(_KEPT, (apsw.carray(numbers),)) if numbers else ():

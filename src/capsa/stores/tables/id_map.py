@@ -27,7 +27,7 @@ TIERS: Final = (12 * 1024, 128 * 1024, 1536 * 1024)
 """The approximate capacity, in rows, of each tier of the id map except the largest."""
 
 NUMBER_MAX: Final = (1 << NUMBER_BITS) - 1
-"""The highest number that a block can have."""
+"""The highest row number that a block can have in the index."""
 
 _KEYS: Final = 1 << 63
 _REMEMBERED_MAX: Final = 8192
@@ -161,7 +161,7 @@ class WritableIdMap(IdMap):
         self._added += len(numbers)
 
     def remove(self, numbers: dict[bytes, int]) -> None:
-        """Drop ids and their numbers."""
+        """Remove block ids, given with their row numbers, from all tiers of the map."""
         keys = array("q", sorted(range_of(identifier) | number for identifier, number in numbers.items()))
         for name in ID_TIERS:
             self._db.execute(f"DELETE FROM {name} WHERE key IN (SELECT value FROM carray(?))", (apsw.carray(keys),))

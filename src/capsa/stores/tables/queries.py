@@ -272,9 +272,7 @@ class Queries:
         return [BlockId(row[0]) for row in self._db.execute(sql, (apsw.carray(tuple(claims)), limit))]
 
     def kept(self, blocks: Sequence[BlockId], now: float) -> list[BlockId]:
-        """Return the given blocks that are stored, and protected by a claim or a grace period at the Unix time
-        `now`.
-        """
+        """Return the given stored blocks that a claim or a grace period protects at the Unix time `now`."""
         kept = self._filter_blocks(blocks, f"segment <> 0 AND {_KEPT}", now=now)
         return [block for block in blocks if block in kept]
 

@@ -217,9 +217,7 @@ class TargetStore(BucketStore):
         return await SegmentStore._confirmed(self, find)
 
     async def spent_parts(self, digests: Sequence[bytes]) -> list[bytes]:
-        """Return the digests of the given claim parts that compaction may drop, because they protect nothing any
-        more.
-        """
+        """Return the digests of the given claim parts that protect nothing any more, so compaction may drop them."""
         return await self._read(self._reading.index.spent_parts, digests, 0)
 
     async def flush(self) -> None:
@@ -241,8 +239,9 @@ class TargetStore(BucketStore):
         await self._inspection.check_again(with_damaged=False)
 
     async def salvage_again(self) -> None:
-        """Retry all data that was marked as unreadable or damaged before the store was opened, such as by a bad
-        cable.
+        """Retry all data that was marked as unreadable or damaged before the store was opened.
+
+        The cause may have been temporary, such as a bad cable.
         """
         await self._inspection.check_again(with_damaged=True, skipping=self.skipped_objects)
         self._context.damaged_objects.update(await self.partial_objects())

@@ -131,7 +131,10 @@ class PlaceTable:
 
 
 class TargetTier(StoreWrapper):
-    """A store that also has an owner's blocks on targets. Reading one raises `DiskError` while these are absent."""
+    """A store wrapper that adds the owner's blocks that exist only on backup targets to the local store.
+
+    Reading such a block raises `DiskError` while none of its targets is connected.
+    """
 
     def __init__(self, segments: SegmentStore, places: PlaceTable, owner: OwnerId) -> None:
         super().__init__(segments)

@@ -70,7 +70,7 @@ class Request(NamedTuple):
 
 
 class Response(NamedTuple):
-    """What rclone has responded and logged."""
+    """rclone's HTTP response to a request, together with the cause of a failure from its log."""
 
     status: int
     """The status code, or 0 if the response broke off."""
