@@ -42,7 +42,7 @@ class _Line:
         return self
 
     async def ask(self, node: NodeId, message: Message) -> Any:
-        tell: Any = self._holder.tell if isinstance(message, GetSums) else self._holder.tell_parts
+        tell: Any = self._holder.tell if isinstance(message, GetSums) else self._holder.answer_part_sums
         answer, _ = await tell(self, message, memoryview(b""))
         self.sent += sum(_AROUND + len(self._codec.encode(Type.REPLY, 1, one, 0)) for one in (message, answer))
         return answer

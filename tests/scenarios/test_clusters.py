@@ -193,7 +193,7 @@ def test_a_repair_on_any_node_makes_the_copies_that_the_writer_has_not_missed_ye
     async def story(servers, circle):
         await circle.put("n1", {"a": b"a"})
         await servers.catch_up()
-        monkeypatch.setattr(Auditor, "met", lambda auditor, node: None)
+        monkeypatch.setattr(Auditor, "on_connected", lambda auditor, node: None)
         monkeypatch.setattr(Refiller, "is_due", AsyncMock(return_value=False))
         await circle.cut_power("n3")
         servers.host("n3").disk = SimDisk(servers.host("n3").entropy)

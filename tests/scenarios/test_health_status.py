@@ -383,7 +383,7 @@ def test_a_node_of_an_older_capsa_is_judged_by_its_status(story, monkeypatch):
         await ann.add("new")
         assert "restart" in (await ann.says("new", "working", "older capsa")).advice
 
-    monkeypatch.setattr(GradeHandlers, "_tell", unknown)
+    monkeypatch.setattr(GradeHandlers, "_summarize", unknown)
     story(main)
 
 

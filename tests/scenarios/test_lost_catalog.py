@@ -20,7 +20,7 @@ from capsa.core.health.alarms import Problem
 from capsa.core.health.files import Safety
 from capsa.core.ids import format_id
 from capsa.errors import NoSpaceError, UnreachableError
-from capsa.node.copies.last_count import LastCount
+from capsa.node.copies.last_count import LastFileCount
 from capsa.testing.world.inspection import lose_store
 from capsa.testing.world.places import SimDrive
 from capsa.testing.world.world import simulate
@@ -95,7 +95,7 @@ def test_no_drill_is_recorded_as_passed_until_the_loss_is_acknowledged(tmp_path,
 @pytest.mark.parametrize("command", [ask_health, drill])
 @pytest.mark.parametrize("alone", [False, True])
 def test_the_count_of_an_earlier_release_does_not_hide_the_loss(tmp_path, monkeypatch, alone, command):
-    save = LastCount._save_value
+    save = LastFileCount._save_value
 
     async def save_as_before(self, name, kept):
         count = kept.count and msgspec.structs.replace(kept.count, lost_catalogs=())
@@ -103,7 +103,7 @@ def test_the_count_of_an_earlier_release_does_not_hide_the_loss(tmp_path, monkey
 
     async def main(world):
         with monkeypatch.context() as patch:
-            patch.setattr(LastCount, "_save_value", save_as_before)
+            patch.setattr(LastFileCount, "_save_value", save_as_before)
             ann = await lose_the_catalog(world, tmp_path)
             if alone:
                 await ann.at("new", revoke, "ben")
@@ -216,7 +216,7 @@ def test_the_warning_stays_while_the_friend_sleeps_and_if_the_disk_refuses_the_a
         ann = await lose_the_catalog(world, tmp_path)
         await ann.circle.cut_power("ben")
         await asyncio.sleep(60)
-        monkeypatch.setattr("capsa.node.copies.last_count.LastCount._save_value", refuse)
+        monkeypatch.setattr("capsa.node.copies.last_count.LastFileCount._save_value", refuse)
         with pytest.raises(NoSpaceError):
             await ann.at("new", acknowledge_lost_catalogs)
         assert WARNING in (await health_of(ann)).sentence
@@ -251,7 +251,7 @@ def test_a_damaged_count_does_not_hide_the_loss(tmp_path, monkeypatch):
 
     async def main(world):
         with monkeypatch.context() as patch:
-            patch.setattr(LastCount, "_save_value", save_damaged)
+            patch.setattr(LastFileCount, "_save_value", save_damaged)
             ann = await lose_the_catalog(world, tmp_path)
             await ann.add(SimDrive(), SECOND, at="new")
         await restart(ann)

@@ -1278,7 +1278,7 @@ def test_a_holder_fetches_the_releases_that_it_missed(among, monkeypatch):
     @among()
     async def story(net):
         await net.put("ann", "film", 200_000)
-        monkeypatch.setattr(PendingReleases, "_hand_to", lambda *_: asyncio.sleep(0))
+        monkeypatch.setattr(PendingReleases, "_deliver_to", lambda *_: asyncio.sleep(0))
         await net.remove("ann", "film")
         assert await net.held_by_ben() > 200_000
         await net.at("ann", repair_copies)

@@ -154,7 +154,7 @@ class Node:
 
         async with asyncio.TaskGroup() as group:
             group.create_task(context.storage.guests.run())
-            group.create_task(peers.serve(handlers.handle, replication.met))
+            group.create_task(peers.serve(handlers.handle, replication.on_connected))
             if targets:
                 group.create_task(targets.run())
             group.create_task(commands.run())

@@ -33,7 +33,7 @@ class FloodGuard:
         self._log_once(OwnerId(owner))
         return False
 
-    def met(self, owner: OwnerId | None) -> None:
+    def on_connected(self, owner: OwnerId | None) -> None:
         """Count a new session with a node of an owner."""
         if owner is not None and owner != self._own and self._floods.count(owner, Work.SESSIONS, loop_time()):
             self._log_once(owner)

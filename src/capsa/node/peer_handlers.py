@@ -140,8 +140,8 @@ class PeerHandlers(Component):
             GetKeptSize: maintenance.balances.tell,
             GetOldHeads: self._get_old_heads,
             GetSums: replication.sums.tell,
-            GetPartSums: replication.sums.tell_parts,
-            GetPartHolders: replication.last_count.tell_holders,
+            GetPartSums: replication.sums.answer_part_sums,
+            GetPartHolders: replication.last_count.answer_part_holders,
             GetSecrets: peers.secret_exchange.tell,
             TakeSecret: peers.secret_exchange.take,
             ComparePublications: peers.publications.compare,
@@ -189,7 +189,7 @@ class PeerHandlers(Component):
         self._check_stores()
         self._pause.check_accepts()
         owner, claim = self._owner_of(session), ClaimId(message.claim)
-        self._rebalancer.check_welcome(owner)
+        self._rebalancer.check_not_evicted(owner)
         await self._former_members.check(claim)
         batch = unpack(message.ids, message.sizes, payload)
         self._unclaimed.note_put(claim, owner)
@@ -254,7 +254,7 @@ class PeerHandlers(Component):
         held = set(await self._store.claimed(blocks))
         if others := [block for block in blocks if block not in held]:
             held.update(await self._storage.segments.retained(others))
-        return {block for block in held - self._offloader.in_doubt if not self._rebalancer.is_leaving(block)}
+        return {block for block in held - self._offloader.pending_deletion if not self._rebalancer.is_leaving(block)}
 
     async def _prove(self, block: BlockId, nonce: bytes) -> bytes:
         """Return a block's proof of storage, or empty bytes if it is lost, so that the rest of the request succeeds."""
@@ -268,7 +268,7 @@ class PeerHandlers(Component):
         if self._owner_of(session) != self._config.owner:  # its owner may claim what is here, as for a snapshot
             self._check_stores()
         part = ClaimPart.parse(message.part, self._config.network)
-        self._rebalancer.check_welcome(part.owner)
+        self._rebalancer.check_not_evicted(part.owner)
         if not self._members.roster.is_member(part.owner):
             raise NotMemberError("The owner of this claim is not a member of the network.")
         if max(message.indexes, default=0) >= len(part.ids):
@@ -336,7 +336,7 @@ class PeerHandlers(Component):
             await self._auditor.audit_all()
             await self._replicator.repair_all()
         if session.peer.owner is not None:
-            await self._orphans.hurry(session.peer.owner)
+            await self._orphans.repair_urgently(session.peer.owner)
         return Pong(), ()
 
     async def _review_claims(self, session: Session, message: ReviewClaims, payload: memoryview) -> Answer:

@@ -23,7 +23,7 @@ from capsa.net.session import Handler, Session
 from capsa.node.context import NodeContext
 from capsa.node.gossip.features import NodeFeatures
 from capsa.node.gossip.gossiper import Gossiper
-from capsa.node.gossip.publications import PublicationKeeper
+from capsa.node.gossip.publications import PublicationExchange
 from capsa.node.gossip.rotation import SecretExchange
 from capsa.node.gossip.succession import TakeoverWitness
 from capsa.node.members.admission import Admissions
@@ -31,7 +31,7 @@ from capsa.node.members.duplicates import Duplicates
 from capsa.node.members.identity import Identity
 from capsa.node.members.membership import Members
 from capsa.node.members.secrets import NetworkSecrets
-from capsa.node.peers.addresses import AddressKeeper
+from capsa.node.peers.addresses import AddressBookStore
 from capsa.node.peers.clocks import Clocks
 from capsa.node.peers.links import Links
 from capsa.node.peers.listeners import Listeners
@@ -71,7 +71,7 @@ class PeerStack:
         self.admissions = Admissions(context, members)
         self.duplicates = Duplicates(config, boot)
         self.relays = relays = Relays(config.node, limit=config.relay, pool=lambda: self.pool, entropy=entropy)
-        self._addresses = AddressKeeper(context)
+        self._addresses = AddressBookStore(context)
         self.pool = pool = Pool(
             ChainMap({relays.transport.scheme: relays.transport}, cast("dict[str, Transport]", transports)),
             Identity(context, members, secrets),
@@ -91,7 +91,7 @@ class PeerStack:
         self.gossiper = gossiper = Gossiper(context, pool, members, links)
         self.features = features = NodeFeatures(context, pool, members, gossiper)
         self.secret_exchange = SecretExchange(context, pool, members, secrets, gossiper, features)
-        self.publications = PublicationKeeper(context, pool, members)
+        self.publications = PublicationExchange(context, pool, members)
         self.witness = TakeoverWitness(context, members, gossiper, features)
         self.reachability = Reachability(context, pool, members)
         self.routes = Routes(context, pool, members, on_moved=self._moved)
@@ -146,12 +146,12 @@ class PeerStack:
         return await self._answer(session, message, payload)
 
     def _opened(self, session: Session) -> None:
-        self.members.floods.met(self.members.roster.owner_of(session.peer.node))
+        self.members.floods.on_connected(self.members.roster.owner_of(session.peer.node))
         back = self.gossiper.prober.is_back(session)
-        self.features.met(session)
+        self.features.on_connected(session)
         self.admissions.opened(session)
         self.gossiper.opened(session)
-        self.clocks.met(session)
+        self.clocks.on_connected(session)
         self.publications.opened(session)
         self.reachability.opened(session)
         if back:

@@ -125,7 +125,7 @@ class Storage:
             return state
 
         state = await workers.run(Lane.DISK, open_state)
-        state.database.count_on(segments.reserve)
+        state.database.set_reserve(segments.reserve)
         storage = cls(config, state=state, segments=segments, disk=disk, workers=workers)
         storage.bucket = in_bucket
         try:

@@ -19,14 +19,14 @@ _SIZE_MAX: Final = 1024 * 1024
 _LOOK_SECONDS_MAX: Final = 300.0
 _LOOK_SECONDS_MIN: Final = 2.0
 """The shortest interval between uptime samples, because each sample writes to the disk."""
-_LOOKS: Final = 144
+_SAMPLES_PER_REPAIR_DELAY: Final = 144
 """The number of uptime samples per `repair_after` period, within the limits on the sampling interval."""
-_BRIEF_LOOKS: Final = 4
-_LONG_LOOKS: Final = 2016
+_BRIEF_SAMPLES: Final = 4
+_ALWAYS_ON_SAMPLES: Final = 2016
 """How many sampling intervals, normally a week, a node must usually stay online to count as always on."""
 
 
-class _Kept(Struct, frozen=True, array_like=True):
+class _StoredUptimes(Struct, frozen=True, array_like=True):
     """The saved uptime statistics of all nodes, and the Unix time at which they were saved."""
 
     at: float = 0.0
@@ -39,16 +39,18 @@ class UptimeHistory(Component):
     def __init__(self, context: NodeContext, peers: PeerStack) -> None:
         super().__init__(context)
         self._peers = peers
-        self.every_s = min(_LOOK_SECONDS_MAX, max(_LOOK_SECONDS_MIN, self._timing.repair_after / _LOOKS))
+        self.every_s = min(
+            _LOOK_SECONDS_MAX, max(_LOOK_SECONDS_MIN, self._timing.repair_after / _SAMPLES_PER_REPAIR_DELAY)
+        )
         """The interval between uptime samples, in seconds."""
-        self._brief_s = _BRIEF_LOOKS * self.every_s
+        self._brief_s = _BRIEF_SAMPLES * self.every_s
         self._of: dict[NodeId, Uptime] = {}
         self._looked_at = loop_time()
         self._clock_showed = self._clock.now()
 
     async def open(self) -> None:
         """Load the saved uptime statistics, and count the time since then as this node's downtime."""
-        kept = await self._load_value(_KEY, _Kept, size_max=_SIZE_MAX) or _Kept()
+        kept = await self._load_value(_KEY, _StoredUptimes, size_max=_SIZE_MAX) or _StoredUptimes()
         self._of = dict(kept.uptime)
         if kept.at:
             self._note(self._config.node, self._clock.now() - kept.at, up=False)
@@ -70,9 +72,9 @@ class UptimeHistory(Component):
                     self._note(view.node, passed, up=view.state is NodeState.ALIVE)
         known = {self._config.node, *self._peers.members.others()}
         self._of = {node: uptime for node, uptime in self._of.items() if node in known}
-        await self._save_value(_KEY, _Kept(shown, tuple(self._of.items())))
+        await self._save_value(_KEY, _StoredUptimes(shown, tuple(self._of.items())))
 
-    def back_late(self) -> set[NodeId]:
+    def returning_too_late(self) -> set[NodeId]:
         """Return the offline holders that still count, but will probably return only after this node stops."""
         liveness = self._peers.liveness
         absences, me = self._peers.members.table.absences(), self._uptime(self._config.node)
@@ -87,7 +89,7 @@ class UptimeHistory(Component):
 
     def stays(self, node: NodeId) -> bool:
         """Whether a node usually stays online for long periods. A node with little history is assumed to."""
-        return not self._uptime(node).leaves_within(_LONG_LOOKS * self.every_s)
+        return not self._uptime(node).leaves_within(_ALWAYS_ON_SAMPLES * self.every_s)
 
     def _uptime(self, node: NodeId) -> Uptime:
         return self._of.get(node, Uptime())

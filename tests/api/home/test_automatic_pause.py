@@ -71,7 +71,7 @@ async def test_a_paused_holder_takes_nothing_and_is_not_taken_for_full_lying_or_
 
 async def test_a_paused_holder_refuses_before_blocks_are_sent_and_keeps_the_old_catalog(tmp_path, monkeypatch):
     laptop, release, sent, outcomes = Laptop(), PeerHandlers._release, [], []
-    notice, send = BlockSender.notice_failure, BlockSender.send
+    notice, send = BlockSender.record_failure, BlockSender.send
 
     async def noted_release(*arguments):
         try:
@@ -97,7 +97,7 @@ async def test_a_paused_holder_refuses_before_blocks_are_sent_and_keeps_the_old_
         await ann.put(write(tmp_path / "old", noise(200_000)))
         await report(laptop, METERED, tmp_path / "bob", "metered")
         monkeypatch.setattr(BlockSender, "send", lambda *given: sent.append(given) or send(*given))
-        monkeypatch.setattr(BlockSender, "notice_failure", noted_failure)
+        monkeypatch.setattr(BlockSender, "record_failure", noted_failure)
         await ann.remove("old")
         await until(has_refused_release)
         await adjust(tmp_path / "ann", pause_seconds=3600)  # so that the repair sends the next file, and not its put
@@ -197,8 +197,8 @@ async def test_a_node_knows_the_battery_before_its_first_scheduled_backup(tmp_pa
 async def test_a_bucket_is_not_updated_during_the_pause_but_a_disk_is(kind, reason, updates):
     keeper = Mock(work=AsyncMock(), _pause=SimpleNamespace(reason=reason), is_current=AsyncMock(return_value=False))
     keeper._clock.now.return_value = keeper.registry.get.return_value.upkeep = 0
-    site = Mock(address=Mock(kind=kind), locate=AsyncMock(), rests_until=0, rest_s=0)
-    await TargetKeeper._catch_up(keeper, site)
+    connection = Mock(address=Mock(kind=kind), locate=AsyncMock(), next_update_at=0, update_delay_s=0)
+    await TargetKeeper._catch_up(keeper, connection)
     assert keeper.work.await_count == updates
 
 

@@ -338,13 +338,13 @@ def test_damage_that_is_met_during_an_update_is_repaired_before_the_update_succe
     ann.back_up()
     note_update = TargetLocations.note_update
 
-    async def lose_the_film_first(locations, site, *arguments):
+    async def lose_the_film_first(locations, connection, *arguments):
         monkeypatch.setattr(TargetLocations, "note_update", note_update)
         delete(ann.usb)
-        async with site.using((await site.used_prefixes())[0]) as store:
+        async with connection.using((await connection.used_prefixes())[0]) as store:
             await store.compare()
-        await site.report_losses()
-        await note_update(locations, site, *arguments)
+        await connection.report_losses()
+        await note_update(locations, connection, *arguments)
 
     monkeypatch.setattr(TargetLocations, "note_update", lose_the_film_first)
     assert ann.last("target", "sync")[1]["update"]["repaired"]

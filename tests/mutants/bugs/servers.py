@@ -16,10 +16,10 @@ SERVERS: Final[tuple[Mutant, ...]] = (
         Edit(
             "node/copies/census.py",
             """
-            await self._share_knowledge(sorted(due), heard, absent)
+            await self._collect_reports(sorted(due), heard, absent)
 """,
             """
-            await self._share_knowledge(sorted(due), heard, [])
+            await self._collect_reports(sorted(due), heard, [])
 """,
         ),
         needs=lambda plan: not plan.repairs_soon and any(act.does is Does.POWER for act in plan.acts),

@@ -51,11 +51,11 @@ TARGETS: Final[tuple[Mutant, ...]] = (
         Edit(
             "node/targets/connection.py",
             """
-        if data is None and block not in self._struck:
+        if data is None and block not in self._reported_losses:
             await self.report_losses([block], own_prefix)
 """,
             """
-        if data is None and block not in self._struck:
+        if data is None and block not in self._reported_losses:
             self._has_new_listing = False
 """,
         ),

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 
-from capsa.node.blocks.sender import Refusals
+from capsa.node.blocks.sender import BackoffList
 from capsa.testing.world.world import simulate
 
 ANN, BEN, CAT = b"ann", b"ben", b"cat"
@@ -12,7 +12,7 @@ ANN, BEN, CAT = b"ann", b"ben", b"cat"
 
 def test_a_refusal_holds_for_its_scope_and_its_time():
     async def main(world):
-        refusals = Refusals(10.0)
+        refusals = BackoffList(10.0)
         refusals.add(ANN)
         refusals.add(BEN, b"films", times=2)
         refusals.add(CAT, b"songs", times=2)

@@ -183,7 +183,7 @@ async def test_what_is_found_lost_while_a_repair_begins_is_made_again(
     async def find_more_lost(self: Replicator, part: ClaimPart, *args: Any) -> dict[ClaimId, CopyStatus]:
         if late:
             self._copies.note(part.digest, {network.node("bob"): late.pop()}, self._liveness.holders(), 0.0)
-            self.hurry([part.digest])
+            self.repair_urgently([part.digest])
         return await replicate(self, part, *args)
 
     async with live(tmp_path, "ann bob", copies=1) as network, network.client("ann") as ann:

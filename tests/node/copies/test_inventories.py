@@ -62,7 +62,7 @@ class Pair:
 
     async def ask(self, node: NodeId, message: Message) -> Message:
         self.asked.append(message)
-        tell: Any = self.holder.tell if isinstance(message, GetSums) else self.holder.tell_parts
+        tell: Any = self.holder.tell if isinstance(message, GetSums) else self.holder.answer_part_sums
         answer, _ = await tell(self, message, memoryview(b""))
         return self.answers.get(type(message), answer)
 

@@ -247,6 +247,6 @@ async def test_a_remaining_computer_needs_room_for_a_pack_once(tmp_path):
     context = stub_context(config, workers=InlineWorkers(), store=store, segments=segments, state=state)
     peers = SimpleNamespace(liveness=None, links=None, members=None)
     inheritance = Inheritance(context, peers, survey=None, fetcher=fetcher, sender=None, releases=None)
-    inheritance.count_here, segments.parts_sharing.return_value = AsyncMock(), []
-    assert await inheritance.bring_home(part, claims) == len(PACK)
+    inheritance.record_local_copies, segments.parts_sharing.return_value = AsyncMock(), []
+    assert await inheritance.fetch_local_copies(part, claims) == len(PACK)
     assert {claim for _, claim in fetcher.fetch_into.call_args.args[1]} == claims

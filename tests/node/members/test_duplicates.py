@@ -49,11 +49,11 @@ async def test_a_proof_from_before_a_restart_says_nothing_after_it(tmp_path: Pat
         after = Duplicates(config, b"3" * 16)
         with pytest.raises(ProtocolError):
             after.answer(Duplicate(b"2" * 16, proof))
-        after.check_alone()
+        after.check_no_duplicate()
         before.answer(Duplicate(b"2" * 16, proof))
         with pytest.raises(RefusedError):
-            before.check_alone()
-        copy.check_alone()
+            before.check_no_duplicate()
+        copy.check_no_duplicate()
 
 
 async def test_who_is_asked_answers_for_its_own_process(tmp_path: Path) -> None:

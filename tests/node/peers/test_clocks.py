@@ -40,7 +40,7 @@ def session(clock: float, *, admitted: bool = True) -> Session:
 async def test_a_greeting_confirms_the_clock_and_shows_when_it_jumps() -> None:
     one = clocks()
     assert one.allowance(NOW) is Allowance.NOTHING
-    one.met(session(NOW + 60))
+    one.on_connected(session(NOW + 60))
     assert one.allowance(NOW) is Allowance.ALL
     assert one.ahead() == [pytest.approx(60.0, abs=1.0)]
     for jump in (-7200.0, 7200.0, 365 * 86400.0):
@@ -50,7 +50,7 @@ async def test_a_greeting_confirms_the_clock_and_shows_when_it_jumps() -> None:
 
 async def test_a_joiner_says_nothing_of_the_clock() -> None:
     one = clocks()
-    one.met(session(NOW, admitted=False))
+    one.on_connected(session(NOW, admitted=False))
     assert one.allowance(NOW) is Allowance.NOTHING
 
 
@@ -58,10 +58,10 @@ async def test_a_joiner_says_nothing_of_the_clock() -> None:
 async def test_a_clock_that_is_no_number_is_passed_over(clock: float) -> None:
     """It would make of every comparison what its sender likes."""
     one = clocks()
-    one.met(session(clock))
+    one.on_connected(session(clock))
     assert one.ahead() == []
-    one.met(session(NOW))
-    one.met(session(clock))
+    one.on_connected(session(NOW))
+    one.on_connected(session(clock))
     assert one.allowance(NOW) is Allowance.ALL
 
 

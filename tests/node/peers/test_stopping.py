@@ -20,7 +20,7 @@ from capsa.core.ids import NodeId
 from capsa.core.members import statements as st
 from capsa.core.signatures import encode_signed
 from capsa.errors import NoSpaceError
-from capsa.node.peers.addresses import AddressKeeper
+from capsa.node.peers.addresses import AddressBookStore
 from capsa.node.state.tables import State
 from tests.node.network import FAST, PATIENCE_SECONDS, live, until
 from tests.node.stubs import stub_context
@@ -54,7 +54,7 @@ async def test_all_addresses_that_answered_are_stored_at_a_stop() -> None:
     state, node = State(apsw.Connection(":memory:")), NodeId(bytes(32))
     with closing(ThreadWorkers()) as workers:
         context = stub_context(SimpleNamespace(timing=SELDOM), state=state, workers=workers, clock=SystemClock())
-        before, after = AddressKeeper(context), AddressKeeper(context)
+        before, after = AddressBookStore(context), AddressBookStore(context)
 
         async def has_first() -> bool:
             await after.open()

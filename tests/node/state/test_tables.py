@@ -278,7 +278,7 @@ def test_what_finds_no_room_is_written_once_more_with_what_the_reserve_held(tmp_
     with pytest.raises(NoSpaceError):
         state.publish(b"digest", b"head", [CLAIM], withheld=notes)
     assert (state.known()[2], state.claims.withheld()) == ([], [])
-    state.database.count_on(Letting(disk, "reserve", 1 << 20))
+    state.database.set_reserve(Letting(disk, "reserve", 1 << 20))
     with pytest.raises(NoSpaceError):
         state.publish(b"digest", b"head", [CLAIM], withheld=notes)  # nothing is held
     database.execute(f"PRAGMA max_page_count={pages + 4}")

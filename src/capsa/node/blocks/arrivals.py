@@ -16,11 +16,11 @@ from capsa.node.context import NodeContext
 from capsa.runtime import TaskOwner, shielded
 from capsa.stores.base import BlockStore
 
-_BEHIND_MAX: Final = 4
+_BACKGROUND_UPLOADS_MAX: Final = 4
 """The maximum number of packs that upload in the background. They fill 100 Mbit/s for two thirds of a second."""
 
 
-class Arrivals(TaskOwner):
+class IncomingBlocks(TaskOwner):
     """Stores the incoming blocks of a put locally, and uploads them to their holders at the same time."""
 
     def __init__(self, context: NodeContext, sender: BlockSender, transfers: TransferTotals) -> None:
@@ -28,12 +28,12 @@ class Arrivals(TaskOwner):
         self._storage = context.storage
         self._sender = sender
         self._transfers = transfers
-        self._on_their_way: dict[BlockId, asyncio.Future[None]] = {}
-        self._behind: set[asyncio.Future[None]] = set()
+        self._in_flight: dict[BlockId, asyncio.Future[None]] = {}
+        self._background_uploads: set[asyncio.Future[None]] = set()
 
     def new(self, missing: Collection[BlockId]) -> set[BlockId]:
         """Return the missing blocks that are not already in flight, for example from an interrupted command."""
-        return {block for block in missing if block not in self._on_their_way}
+        return {block for block in missing if block not in self._in_flight}
 
     async def keep(
         self,
@@ -57,27 +57,27 @@ class Arrivals(TaskOwner):
         done: asyncio.Future[None] = loop.create_future()
         kept: asyncio.Future[None] = loop.create_future()
         for block, _ in new:
-            self._on_their_way[block] = done
+            self._in_flight[block] = done
         here = self._storage.records if record else self._storage.puts
-        self._tasks.create_task(self._carry(done, kept, here, claim, copies, blocks, new))
+        self._tasks.create_task(self._store_and_upload(done, kept, here, claim, copies, blocks, new))
         if len(new) == len(blocks) == 1 and is_pack(new[0][1]):
-            await self._leave_behind(done, kept)
+            await self._continue_in_background(done, kept)
         else:
             await self.wait(block for block, _ in blocks)
             await shielded(done)
 
-    async def _leave_behind(self, done: asyncio.Future[None], kept: asyncio.Future[None]) -> None:
+    async def _continue_in_background(self, done: asyncio.Future[None], kept: asyncio.Future[None]) -> None:
         """Wait until a pack is stored locally and a background slot is free, then let its upload continue there."""
         await asyncio.wait((done, kept), return_when=asyncio.FIRST_COMPLETED)
-        while not done.done() and len(self._behind) >= _BEHIND_MAX:
-            await asyncio.wait((done, *self._behind), return_when=asyncio.FIRST_COMPLETED)
+        while not done.done() and len(self._background_uploads) >= _BACKGROUND_UPLOADS_MAX:
+            await asyncio.wait((done, *self._background_uploads), return_when=asyncio.FIRST_COMPLETED)
         if done.done():
             done.result()
         else:
-            self._behind.add(done)
-            done.add_done_callback(self._behind.discard)
+            self._background_uploads.add(done)
+            done.add_done_callback(self._background_uploads.discard)
 
-    async def _carry(
+    async def _store_and_upload(
         self,
         done: asyncio.Future[None],
         kept: asyncio.Future[None],
@@ -99,8 +99,8 @@ class Arrivals(TaskOwner):
             done.set_result(None)
         finally:
             for block, _ in new:
-                if self._on_their_way.get(block) is done:
-                    del self._on_their_way[block]
+                if self._in_flight.get(block) is done:
+                    del self._in_flight[block]
 
     async def _keep_here(
         self, here: BlockStore, claim: ClaimId, blocks: BlockBatch, kept: asyncio.Future[None]
@@ -111,5 +111,5 @@ class Arrivals(TaskOwner):
 
     async def wait(self, blocks: Iterable[BlockId]) -> None:
         """Wait until none of the given blocks is in flight, whether their transfers succeed or fail."""
-        if awaited := {self._on_their_way[block] for block in blocks if block in self._on_their_way}:
+        if awaited := {self._in_flight[block] for block in blocks if block in self._in_flight}:
             await asyncio.wait(awaited)

@@ -34,7 +34,7 @@ from capsa.node.blocks.transfers import TransferTotals
 from capsa.node.context import Component, NodeContext
 from capsa.node.members.node_lists import name_silent
 from capsa.node.peer_stack import PeerStack
-from capsa.node.state.copies import OpenQuestion
+from capsa.node.state.copies import PendingQuery
 from capsa.stores.base import BlockStore, take_up_to_size
 
 _AT_ONCE = 2
@@ -42,7 +42,7 @@ _GATHERED_AT_ONCE = 8
 _NAMED_MAX = 3
 _DIAL_AGAIN_SECONDS = 30.0
 """How long `gather` refrains from redialling nodes after a failed search, so that not every command waits for them."""
-_SOUGHT_MAX = 65_536
+_NOT_FOUND_MAX = 65_536
 _PACED_AT_ONCE = 6
 """The number of concurrent large fetches. Fewer slow down large files; more only delay small files."""
 _PACED_SECONDS = 0.05
@@ -69,12 +69,12 @@ class Fetcher(Component):
         self._links = peers.links
         self._placement = placement
         self._transfers = transfers
-        self.on_lacking: Callable[[Mapping[NodeId, Set[BlockId]], OpenQuestion], Awaitable[None]] | None = None
+        self.on_lacking: Callable[[Mapping[NodeId, Set[BlockId]], PendingQuery], Awaitable[None]] | None = None
         """Called when no node could supply a block, with the nodes that answered that they do not have it."""
         self.read_targets: Callable[[BlockId], Awaitable[Buffer | None]] = _read_nothing
         """A callback that reads a block from any connected backup target, and returns None if none has it."""
         self._dial_again_at = float("-inf")
-        self._sought = set[BlockId]()
+        self._not_found = set[BlockId]()
         """Blocks that `gather` did not find even after dialling offline nodes.
 
         Later searches for them ask only reachable nodes, because a node that comes back connects by itself.
@@ -186,11 +186,11 @@ class Fetcher(Component):
         now, answered = asyncio.get_running_loop().time, set[NodeId]()
         left = await self._gather_from(self._links.within_reach(), left, answered)
         silent = [node for node in self._members.others() if node not in answered]
-        if left and silent and now() >= self._dial_again_at and not self._sought.issuperset(left):
+        if left and silent and now() >= self._dial_again_at and not self._not_found.issuperset(left):
             left = await self._gather_from(silent, left, answered)
             if left:
                 self._dial_again_at = now() + _DIAL_AGAIN_SECONDS
-                self._sought = {*left, *(self._sought if len(self._sought) < _SOUGHT_MAX else ())}
+                self._not_found = {*left, *(self._not_found if len(self._not_found) < _NOT_FOUND_MAX else ())}
         return left, answered.issuperset(self._members.others())
 
     async def _keep_from_targets(self, block: BlockId) -> bool:
@@ -322,7 +322,7 @@ class Fetcher(Component):
         if isinstance(reply.body, Got) and block_id(reply.payload) == block:
             self._transfers.fetched(node, len(reply.payload))
             return reply.payload
-        self._drop(node, session)
+        self._disconnect_faulty(node, session)
         without.add(node)
         return None
 
@@ -350,12 +350,12 @@ class Fetcher(Component):
             return []
         wanted = frozenset(blocks)
         if not all(block in wanted and block_id(data) == block for block, data in given):
-            self._drop(node, session)
+            self._disconnect_faulty(node, session)
             return []
         self._transfers.fetched(node, len(reply.payload))
         return given
 
-    def _drop(self, node: NodeId, session: Session) -> None:
+    def _disconnect_faulty(self, node: NodeId, session: Session) -> None:
         """End the session with a node that gave wrong bytes."""
         _log.warning("node %s sent wrong bytes for a block: session ended", node.hex()[:8])
         self._links.distrust(node)

@@ -72,7 +72,7 @@ class Pause(Component):
         self._span = span = await self._load_value(_KEY, _Span, size_max=64) or _Span()
         if span.began <= (now := self._clock.now()) < span.until:
             self._ends_at = loop_time() + span.until - now
-        await self._look()
+        await self._poll_conditions()
 
     def seconds_left(self) -> float:
         """Return how long the owner's pause lasts; 0 if there is none."""
@@ -113,7 +113,7 @@ class Pause(Component):
             self.rules, self._reasons = rules, frozenset()
             self._decide()
 
-    async def _look(self) -> None:
+    async def _poll_conditions(self) -> None:
         if self._probe is not None:
             self._conditions = await self._probe.conditions()
             self._decide()
@@ -136,7 +136,7 @@ class Pause(Component):
         """Poll the battery and the connection, and update the automatic pause, until cancelled."""
         while self._probe is not None:
             await asyncio.sleep(self._timing.probe)
-            await self._look()
+            await self._poll_conditions()
 
     async def set(self, seconds: float) -> None:
         """Start a manual pause of the given length; 0 resumes.

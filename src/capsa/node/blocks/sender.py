@@ -28,31 +28,31 @@ from capsa.node.blocks.transfers import TransferTotals
 from capsa.node.context import Component, NodeContext
 from capsa.node.peer_stack import PeerStack
 
-SILENCE_TRANSFERS: Final = 2
+BACKOFF_TIMEOUTS: Final = 2
 """How long no new blocks are sent to a node that timed out, as a multiple of the transfer timeout."""
-PASSING_TRANSFERS: Final = 2
+HOP_TIMEOUTS: Final = 2
 """The time allowed for each hop of a forwarding chain, as a multiple of the transfer timeout."""
-PASSING_MAX: Final = HANDLERS_MAX // 4
-PASSING_SIZE: Final = (REQUEST_BYTES_MAX - PAYLOAD_SIZE_MAX) // 2
+FORWARDED_BATCHES_MAX: Final = HANDLERS_MAX // 4
+FORWARDED_SIZE_MAX: Final = (REQUEST_BYTES_MAX - PAYLOAD_SIZE_MAX) // 2
 """The maximum total bytes of the batches that one peer is asked to forward at a time.
 
-`PASSING_MAX` limits their number. Both limits apply separately to this node's blocks and to other nodes' blocks, and
+`FORWARDED_BATCHES_MAX` limits their number. Both limits apply separately to own and to forwarded blocks, and
 leave capacity in the session for other requests.
 """
-_FINDING_OUT_MAX: Final = 2
-_FINDING_OUT_SIZE: Final = PAYLOAD_SIZE_MAX * 3 // 4
+_MEASURING_BATCHES_MAX: Final = 2
+_MEASURING_SIZE_MAX: Final = PAYLOAD_SIZE_MAX * 3 // 4
 """The maximum bytes in flight while the uplink's speed is still being measured.
 
-`_FINDING_OUT_MAX` limits the number of batches. Each is uploaded once per copy, which is wasteful on a slow uplink.
+`_MEASURING_BATCHES_MAX` limits the number of batches. Each is uploaded once per copy, which wastes a slow uplink.
 """
-_FINDING_OUT_TRANSFERS: Final = 4
+_MEASURING_TIMEOUTS: Final = 4
 """How long a batch waits for the uplink's speed to be measured, as a multiple of the transfer timeout."""
 _REFUSED_SECONDS: Final = 600.0
 _EVERYTHING: Final = b""
 _log = logging.getLogger(__name__)
 
 
-class Refusals:
+class BackoffList:
     """A backoff list of nodes to skip temporarily, either for all blocks or for one owner or claim part.
 
     Each background job has its own list, because each has its own retry interval.
@@ -99,20 +99,20 @@ class BlockSender(Component):
         self._placement = placement
         self._transfers = transfers
         self._now = asyncio.get_running_loop().time
-        self._finding_out = RequestLimiter(_FINDING_OUT_MAX, _FINDING_OUT_SIZE)
-        self._silent = Refusals(SILENCE_TRANSFERS * self._timing.transfer)
-        self._held_up = Refusals(SILENCE_TRANSFERS * self._timing.transfer)
+        self._measuring = RequestLimiter(_MEASURING_BATCHES_MAX, _MEASURING_SIZE_MAX)
+        self._silent = BackoffList(BACKOFF_TIMEOUTS * self._timing.transfer)
+        self._forwarding_timed_out = BackoffList(BACKOFF_TIMEOUTS * self._timing.transfer)
         """Nodes to which forwarding timed out, and is suspended. The cause may also be a slow local uplink."""
-        self._refused = Refusals(_REFUSED_SECONDS)
-        self._without_room = Refusals(_REFUSED_SECONDS)
+        self._refused = BackoffList(_REFUSED_SECONDS)
+        self._without_room = BackoffList(_REFUSED_SECONDS)
         """Nodes that recently refused this owner's blocks for lack of quota or space, but do not advertise being full.
 
         They still sign receipts for blocks that they already have.
         """
-        self._without_page_room = Refusals(_REFUSED_SECONDS)
+        self._without_page_room = BackoffList(_REFUSED_SECONDS)
         """Nodes that recently refused even catalog pages, which all but older releases accept beyond their limits."""
-        self._ours: defaultdict[NodeId, RequestLimiter] = defaultdict(_passing)
-        self._of_others: defaultdict[NodeId, RequestLimiter] = defaultdict(_passing)
+        self._own_forwarding: defaultdict[NodeId, RequestLimiter] = defaultdict(_forwarding_limiter)
+        self._others_forwarding: defaultdict[NodeId, RequestLimiter] = defaultdict(_forwarding_limiter)
 
     @property
     def is_paused(self) -> bool:
@@ -149,12 +149,12 @@ class BlockSender(Component):
         able = self._placement.takers() | (self._placement.full() if pages else set())
         return (able & self.willing()) - self.refusing(pages=pages)
 
-    def met(self, node: NodeId) -> None:
-        """Forget that a node refused blocks: a session with it opened, and its settings may have changed."""
+    def clear_refusals(self, node: NodeId) -> None:
+        """Forget that a node refused blocks, because it has reconnected or may have freed space."""
         for refusals in (self._refused, self._without_room, self._without_page_room):
             refusals.discard(node)
 
-    def notice_failure(self, node: NodeId, error: CapsaError, *, pages: bool = False) -> None:
+    def record_failure(self, node: NodeId, error: CapsaError, *, pages: bool = False) -> None:
         """Record a failed upload, and back off from the node if it timed out, refused the blocks or lacks space."""
         _log.debug("blocks did not reach node %s: %s", node.hex()[:8], error.message)
         if pages and isinstance(error, NoSpaceError | DiskError) and node not in self.refusing(pages=True):
@@ -178,10 +178,10 @@ class BlockSender(Component):
         `Replicator.replicate` later sends blocks that failed, or that waited too long while the uplink was measured.
         """
         if copies > 1 and not self.uplink.is_known(self._now()):
-            size = min(_size(blocks), _FINDING_OUT_SIZE)
+            size = min(_size(blocks), _MEASURING_SIZE_MAX)
             try:
-                async with asyncio.timeout(_FINDING_OUT_TRANSFERS * self._timing.transfer):
-                    await self._finding_out.enter(size)
+                async with asyncio.timeout(_MEASURING_TIMEOUTS * self._timing.transfer):
+                    await self._measuring.enter(size)
             except TimeoutError:
                 return
             try:
@@ -189,7 +189,7 @@ class BlockSender(Component):
                     await self._spread(claim, copies, blocks)
                     return
             finally:
-                self._finding_out.leave(size)
+                self._measuring.leave(size)
         await self._spread(claim, copies, blocks)
 
     async def _spread(self, claim: ClaimId, copies: int, blocks: BlockBatch) -> None:
@@ -202,7 +202,7 @@ class BlockSender(Component):
             return
         period, came = self.uplink.begin(self._now()), 0
         try:
-            came = await (self._send_along if period.passes_on else self._send_to_each)(claim, routes)
+            came = await (self._send_to_chains if period.passes_on else self._send_to_each)(claim, routes)
         finally:
             self.uplink.end(period, self._now(), came // copies)
 
@@ -211,22 +211,22 @@ class BlockSender(Component):
 
         The originating node waits for the result, and sends the missing copies itself.
         """
-        willing = self.willing() - self._held_up.nodes()
+        willing = self.willing() - self._forwarding_timed_out.nodes()
         route = [node for node in route if node in willing]
-        if not route or not (room := self._of_others[route[0]]).enter_at_once(size := _size(batch)):
+        if not route or not (room := self._others_forwarding[route[0]]).enter_at_once(size := _size(batch)):
             return []
         node, *rest = route
         try:
-            return await self._pass(node, claim, batch, rest, timeout=self._passing_seconds(route))
+            return await self._request_forwarding(node, claim, batch, rest, timeout=self._forwarding_timeout(route))
         except CapsaError as error:
             if isinstance(error, DeadlineError):
-                self._held_up.add(node)
+                self._forwarding_timed_out.add(node)
             _log.debug("blocks were not passed on to node %s: %s", node.hex()[:8], error.message)
             return []
         finally:
             room.leave(size)
 
-    async def _pass(
+    async def _request_forwarding(
         self,
         node: NodeId,
         claim: ClaimId,
@@ -256,18 +256,18 @@ class BlockSender(Component):
             sent = [group.create_task(self._send_quietly(node, claim, batch)) for node, batch in batches.items()]
         return sum(task.result() for task in sent)
 
-    async def _send_along(self, claim: ClaimId, routes: Mapping[tuple[NodeId, ...], BlockBatch]) -> int:
+    async def _send_to_chains(self, claim: ClaimId, routes: Mapping[tuple[NodeId, ...], BlockBatch]) -> int:
         """Upload each batch to its forwarding chain; return the bytes delivered, counting all copies."""
         async with asyncio.TaskGroup() as group:
-            sent = [group.create_task(self._lead(claim, batch, route)) for route, batch in routes.items()]
+            sent = [group.create_task(self._send_down_chain(claim, batch, route)) for route, batch in routes.items()]
         return sum(task.result() for task in sent)
 
-    async def _lead(self, claim: ClaimId, batch: BlockBatch, route: Sequence[NodeId]) -> int:
+    async def _send_down_chain(self, claim: ClaimId, batch: BlockBatch, route: Sequence[NodeId]) -> int:
         """Send a batch down a forwarding chain, restarting at each node that was missed; return the bytes delivered."""
         came, size, left = 0, _size(batch), list(route)
         while left:
             node, *left = left
-            room = self._ours[node]
+            room = self._own_forwarding[node]
             await room.enter(size)
             try:
                 reached = await self._hand_over(node, claim, batch, left)
@@ -284,12 +284,12 @@ class BlockSender(Component):
         if node not in willing:
             return []
         rest = [other for other in rest if other in willing][:ROUTE_MAX]
-        patience = self._timing.transfer + self._passing_seconds(rest)
+        patience = self._timing.transfer + self._forwarding_timeout(rest)
         try:
             with self._transfers.copying(node, batch):
-                reached = await self._pass(node, claim, batch, rest, timeout=patience, while_moving=True)
+                reached = await self._request_forwarding(node, claim, batch, rest, timeout=patience, while_moving=True)
         except CapsaError as error:
-            self.notice_failure(node, error)
+            self.record_failure(node, error)
             return []
         for other in reached[1:]:
             self._transfers.copied(other, batch)
@@ -299,17 +299,17 @@ class BlockSender(Component):
         try:
             await self.send(await self._links.session(node), claim, batch)
         except CapsaError as error:
-            self.notice_failure(node, error)
+            self.record_failure(node, error)
             return 0
         return _size(batch)
 
-    def _passing_seconds(self, route: Sequence[NodeId]) -> float:
+    def _forwarding_timeout(self, route: Sequence[NodeId]) -> float:
         """Return the timeout for forwarding a batch through all nodes of a route."""
-        return PASSING_TRANSFERS * self._timing.transfer * len(route)
+        return HOP_TIMEOUTS * self._timing.transfer * len(route)
 
 
-def _passing() -> RequestLimiter:
-    return RequestLimiter(PASSING_MAX, PASSING_SIZE)
+def _forwarding_limiter() -> RequestLimiter:
+    return RequestLimiter(FORWARDED_BATCHES_MAX, FORWARDED_SIZE_MAX)
 
 
 def _size(batch: BlockBatch) -> int:

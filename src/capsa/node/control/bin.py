@@ -39,14 +39,14 @@ _RECENT_SECONDS: Final = 1.0
 _RECENT_MAX: Final = 8
 
 
-class _Had(Struct, frozen=True):
+class _LoadedBlock(Struct, frozen=True):
     """A block's verified content, and whether it had to be downloaded."""
 
     data: Buffer
     fetched: bool
 
 
-_Outcome: TypeAlias = _Had | NotFoundError | UnreachableError
+_Outcome: TypeAlias = _LoadedBlock | NotFoundError | UnreachableError
 
 
 class BinHandlers(Component):
@@ -63,11 +63,11 @@ class BinHandlers(Component):
         self._fetcher = replication.fetcher
         self._returning = replication.replicator.returning
         self._recent: dict[BlockId, Buffer] = {}
-        self._turns = WeakValueDictionary[BlockId, asyncio.Lock]()
+        self._block_locks = WeakValueDictionary[BlockId, asyncio.Lock]()
         self.handlers: Handlers = {
             Whereabouts: self._whereabouts,
             BinHolders: self._holders,
-            RestoreBlocks: self._take_back,
+            RestoreBlocks: self._restore_blocks,
             DescribeBin: self._describe,
             FindOldHeads: self._find_old_heads,
             CheckPast: self._check_past,
@@ -130,7 +130,7 @@ class BinHandlers(Component):
             return PastChecked(False), ()
         kept = [True] if devices and devices <= known.keys() else []
         if self._targets and not message.nodes:
-            kept += await self._targets.reach_back(message.before, message.ripe)
+            kept += await self._targets.check_history_reaches(message.before, message.ripe)
         return PastChecked(bool(kept) and all(kept)), ()
 
     async def _ask_heads(self, node: NodeId, before: int) -> tuple[list[Head], int]:
@@ -162,14 +162,14 @@ class BinHandlers(Component):
         lines = tuple(NodeHolds(*line) for line in places.items())
         return HoldersReply(lines, silent=name_silent(self._members, held)), ()
 
-    async def _take_back(self, session: Session, message: RestoreBlocks, payload: memoryview) -> Answer:
+    async def _restore_blocks(self, session: Session, message: RestoreBlocks, payload: memoryview) -> Answer:
         blocks = [BlockId(block) for block in message.ids]
         if message.claim not in self._returning:
             self._returning.append(message.claim)
         async with flat_task_group() as group:
-            tasks = {block: group.create_task(self._have_recent(block)) for block in dict.fromkeys(blocks)}
+            tasks = {block: group.create_task(self._load_block_cached(block)) for block in dict.fromkeys(blocks)}
         outcomes = {block: task.result() for block, task in tasks.items()}
-        had = {block: one for block, one in outcomes.items() if isinstance(one, _Had)}
+        had = {block: one for block, one in outcomes.items() if isinstance(one, _LoadedBlock)}
         # Local blocks are passed with their content too, so that any that were deleted meanwhile are stored again.
         if had:
             # All were checked. If none is to be written, they are not hashed again.
@@ -181,23 +181,23 @@ class BinHandlers(Component):
             fetched=tuple(index for index, block in enumerate(blocks) if block in had and had[block].fetched),
         ), ()
 
-    async def _have_recent(self, block: BlockId) -> _Outcome:
+    async def _load_block_cached(self, block: BlockId) -> _Outcome:
         """Read or download a block through a short-lived cache, as every file in a pack requests the same block."""
-        async with self._turns.setdefault(block, asyncio.Lock()):
+        async with self._block_locks.setdefault(block, asyncio.Lock()):
             if (data := self._recent.get(block)) is not None:
-                return _Had(data, fetched=False)
-            if isinstance(outcome := await self._have(block), _Had):
+                return _LoadedBlock(data, fetched=False)
+            if isinstance(outcome := await self._load_block(block), _LoadedBlock):
                 self._recent = dict([*self._recent.items(), (block, outcome.data)][-_RECENT_MAX:])
                 asyncio.get_running_loop().call_later(_RECENT_SECONDS, lambda: self._recent.pop(block, None))
             return outcome
 
-    async def _have(self, block: BlockId) -> _Outcome:
+    async def _load_block(self, block: BlockId) -> _Outcome:
         """Read a block here if it is intact, else from a node that has it."""
         try:
-            return _Had(await self._store.get(block), fetched=False)
+            return _LoadedBlock(await self._store.get(block), fetched=False)
         except (IntegrityError, NotFoundError):
             pass
         try:
-            return _Had(await self._fetcher.fetch_remote(block), fetched=True)
+            return _LoadedBlock(await self._fetcher.fetch_remote(block), fetched=True)
         except (NotFoundError, UnreachableError) as error:
             return error

@@ -162,13 +162,13 @@ class CatalogHandlers(Component):
             elif message.needs_holder:
                 told = await self._offer(head, message)
             else:
-                await self._keep(head, message)
+                await self._commit_head(head, message)
                 told = await self._gossiper.spread(self._news_of(head))
         finally:
             self.publishing -= 1
         return c.HeadPublished(told, not await self._releases.release_withheld(told=told)), ()
 
-    async def _keep(self, head: Head, request: c.PublishHead) -> None:
+    async def _commit_head(self, head: Head, request: c.PublishHead) -> None:
         change = PageChange(head.previous, request.complete, request.written, request.replaced)
         withheld = [self._releases.parse(signed) for signed in request.releases]
         await self._members.publish(head, request.closes, withheld, change, request.folds)
@@ -183,7 +183,7 @@ class CatalogHandlers(Component):
             told = await self._gossiper.spread(asking_back(self._news_of(head), head))
             if not self._offers.confirmed[request.head]:
                 raise UnreachableError("No other computer confirmed the change.")
-            await self._keep(head, request)
+            await self._commit_head(head, request)
         except CapsaError:
             await self._offers.withdraw(request)
             raise
@@ -197,7 +197,7 @@ class CatalogHandlers(Component):
         self._offers.to_targets = request
         try:
             await self._writes.hold_head(head, [*request.closes, *request.written])
-            await self._keep(head, request)
+            await self._commit_head(head, request)
         except CapsaError as error:
             self._offers.to_targets = None
             # A full target has no state with this head. If the claims waited, they would keep it full for days.
@@ -228,7 +228,7 @@ class CatalogHandlers(Component):
                 self._offers.undecided = None
                 if (head := self._parse_head(request.head)).device == self._members.chain.own.device:
                     with suppress(CapsaError):  # its claims were given up, or the disk is full: it stays withdrawn
-                        await self._keep(head, request)
+                        await self._commit_head(head, request)
 
     async def _tell_chain(self, session: Session, message: TellChain, payload: memoryview) -> Answer:
         own = self._members.chain.own

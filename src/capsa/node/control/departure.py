@@ -30,7 +30,7 @@ class DepartureHandlers(Component):
         node, roster = self._config.node, self._peers.members.roster
         return self._rebalancer.departure is not None and roster.was_admitted(node) and roster.owner_of(node) is None
 
-    def check_stays(self) -> None:
+    def check_not_departed(self) -> None:
         """Raise `RefusedError` if this node has left."""
         if self.left:
             raise RefusedError(
@@ -50,17 +50,17 @@ class DepartureHandlers(Component):
                 await self._peers.listeners.tell()
                 self._replicator.wake()
             case LeaveStep.UNDO:
-                self.check_stays()
+                self.check_not_departed()
                 await self._rebalancer.depart(undo=True)
                 await self._peers.listeners.tell()
             case LeaveStep.END if not self.left:
                 if self._rebalancer.departure is None:
                     await self._rebalancer.depart()
                 alone = await self._count_alone()  # no node answers afterwards
-                told = await self._tell(message.revocation)
+                told = await self._publish_revocation(message.revocation)
         return await self._describe(told, await self._count_alone() if alone is None else alone), ()
 
-    async def _tell(self, revocation: bytes) -> int:
+    async def _publish_revocation(self, revocation: bytes) -> int:
         """Take in this node's revocation, and spread it; return how many others have it."""
         before = set(self._peers.links.connected())
         await self._peers.members.learn(statements=(revocation,))

@@ -68,7 +68,7 @@ class GradeHandlers(Component):
         self._catalog = catalog
         self._targets = targets
         self._last_count = replication.last_count
-        self._passing: g.FileCount | None = None
+        self._provisional_count: g.FileCount | None = None
         """A provisional file count whose missing files may be on offline computers.
 
         It is valid until anything changes.
@@ -77,17 +77,17 @@ class GradeHandlers(Component):
         self._uncopied: tuple[object, bool] = None, False
         """The catalog heads at the last scan for claims that want no remote copies, and whether it found any."""
         self.handlers: Handlers = {
-            g.SummarizeGrades: self._tell,
+            g.SummarizeGrades: self._summarize,
             g.GradeClaims: self._grade,
             CountWatched: self._count_watched,
-            g.KeepCount: self._keep,
+            g.KeepCount: self._save_count,
             g.AcknowledgeCatalogs: self._acknowledge,
         }
 
-    async def _tell(self, session: Session, message: g.SummarizeGrades, payload: memoryview) -> Answer:
+    async def _summarize(self, session: Session, message: g.SummarizeGrades, payload: memoryview) -> Answer:
         if message.at_once:
             return await self._find_summary(), ()
-        count = self._passing or (await self._last_count.recall()).count
+        count = self._provisional_count or (await self._last_count.recall()).count
         recent = await self._census.catch_up(doubtful=count is not None and count.worst >= Grade.UNKNOWN)
         recent &= await self._auditor.catch_up()
         # A computer that answers has all parts that its head needs. That must not make a catalog without files green.
@@ -123,8 +123,8 @@ class GradeHandlers(Component):
         short = await self._on_disk(self._copies.under_replicated_lines, self._storage.own_rule)
         short += [(status.durable, status.wanted) for status in await self._damage.summarize()]
         uploading = await self._on_disk(self._state.claims.any_open, sorted(self._active.all()))
-        asleep = await self._on_disk(self._copies.has_asleep, statuses)
-        whole, digests = await self._is_whole(), [head.digest for head in heads]
+        asleep = await self._on_disk(self._copies.has_blocks_only_offline, statuses)
+        whole, digests = await self._has_local_copies(), [head.digest for head in heads]
         if not uploading and self._uncopied != (digests, False):
             self._uncopied = digests, await self._on_disk(self._copies.has_uncopied)
         grades = {Grade.SHORT if durable else Grade.LOST for durable, *_ in short}
@@ -148,11 +148,21 @@ class GradeHandlers(Component):
             _hash(digests),
             _hash(sorted(others), may_name, short, lacking, whole, self._uncopied[1], *as_faults),
             _hash(
-                parts, len(self._census), members, silent, await self._is_sure(), self._search.unasked, *as_knowledge
+                parts,
+                len(self._census),
+                members,
+                silent,
+                await self._has_heard_from_all(),
+                self._search.unasked,
+                *as_knowledge,
             ),
             _hash(interference) if any(interference) else b"",
         )
-        count = self._passing if self._passing and self._passing.marks == marks else kept.count
+        count = (
+            self._provisional_count
+            if self._provisional_count and self._provisional_count.marks == marks
+            else kept.count
+        )
         has_grown = await self._last_count.has_returned_pages(count)
         return g.GradeSummary(
             worst=max((*grades, Grade.SAFE if whole else Grade.SHORT)),
@@ -196,12 +206,12 @@ class GradeHandlers(Component):
         coverage = await self._targets.find_coverage(lacking, wants_copies=wants_copies)
         return coverage, lacked_by_all(lacking, independent) == set()
 
-    async def _is_whole(self) -> bool:
+    async def _has_local_copies(self) -> bool:
         """Whether the local copies are available: the block store has neither failed nor been emptied."""
         emptied = await self._on_disk(self._state.value, REFILLING) == EMPTIED
         return not emptied and self._storage.segments.pins.failure is None
 
-    async def _is_sure(self) -> bool:
+    async def _has_heard_from_all(self) -> bool:
         """Whether all nodes have been heard from, so that a claim that is unknown here can be reported as lost."""
         asked = self._census.confirming() if self._census.other_heads() else set(self._links.within_reach())
         return asked >= set(self._members.others()) and not await self._refiller.is_pending()
@@ -212,7 +222,11 @@ class GradeHandlers(Component):
             raise ProtocolError("Each claim needs its number of blocks.")
         own, _ = await self._damage.count(claims, self._liveness.holders())
         counted = await self._on_disk(self._copies.block_counts, claims)
-        watched, whole, sure = await self._census.grade(claims), await self._is_whole(), await self._is_sure()
+        watched, whole, sure = (
+            await self._census.grade(claims),
+            await self._has_local_copies(),
+            await self._has_heard_from_all(),
+        )
         recorded, hoped = await self._count_with_absent(claims, own)
         uncounted = [ClaimId(claim) for claim, status in zip(claims, own, strict=True) if status is None]
         released = await self._storage.segments.released(self._config.owner, uncounted) if uncounted else ()
@@ -276,15 +290,15 @@ class GradeHandlers(Component):
         recorded, _ = await self._on_disk(self._copies.statuses, claims, everyone)
         return recorded, (await self._damage.count(claims, everyone))[0]
 
-    async def _keep(self, session: Session, message: g.KeepCount, payload: memoryview) -> Answer:
+    async def _save_count(self, session: Session, message: g.KeepCount, payload: memoryview) -> Answer:
         self._rest_until = loop_time() + rest_after(message.milliseconds / 1000)
         others, summary, count = self._census.other_heads(), await self._find_summary(), message.count
         if count.marks.heads == summary.marks.heads:
             if count.marks != summary.marks or summary.uploading:  # its grades may be those of any moment between
                 count = replace(count, marks=Marks(count.marks.heads, interference=count.marks.interference))
             before = (await self._last_count.recall()).count
-            self._passing = count if g.is_passing(count, before, summary) else None
-            if self._passing is None:
+            self._provisional_count = count if g.is_passing(count, before, summary) else None
+            if self._provisional_count is None:
                 await self._last_count.remember(checked=set(others.values()), count=count)
         return Done(), ()
 

@@ -63,7 +63,7 @@ class MemberHandlers(Component):
 
     async def _dial_contacts(self, session: Session, message: DialContacts, payload: memoryview) -> Answer:
         members, others = self._members, [line for line in message.contacts if line.node != self._config.node]
-        await members.add_leads([address for line in others for address in line.addresses])
+        await members.add_bootstrap_addresses([address for line in others for address in line.addresses])
         answers = await concurrently(self._reach(NodeId(line.node), line.addresses) for line in others)
         reached = (line for line, answered in zip(others, answers, strict=True) if answered)
         owners = {members.roster.owner_of(NodeId(line.node)) or OwnerId(line.owner) for line in reached}
@@ -71,7 +71,7 @@ class MemberHandlers(Component):
 
     async def _reach(self, node: NodeId, addresses: Sequence[str]) -> bool:
         is_new = self._members.admitted and node not in self._members.roster.ledger.certificates
-        return await (self._gossiper.call_on if is_new else self._routes.reach)(node, addresses)
+        return await (self._gossiper.dial_joiner if is_new else self._routes.reach)(node, addresses)
 
     async def _absent(self, session: Session, message: Absent, payload: memoryview) -> Answer:
         absence, told = self._listeners.absence, 0

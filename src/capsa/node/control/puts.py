@@ -52,7 +52,7 @@ class PutHandlers(Component):
         self._rate = RecentRate(MEASURED_SECONDS)
         self.handlers: Handlers = {
             c.Offer: self._offer,
-            c.StoreBlocks: self._keep,
+            c.StoreBlocks: self._store_blocks,
             c.Stage: self._stage,
             c.Commit: self._commit,
             c.OpenPuts: self._open_puts,
@@ -64,8 +64,8 @@ class PutHandlers(Component):
             c.Recall: self._recall,
             c.Remember: self._remember,
             c.ForgetFiles: self._forget_files,
-            c.ScheduleRelease: self._retire,
-            c.CancelRelease: self._reprieve,
+            c.ScheduleRelease: self._schedule_release,
+            c.CancelRelease: self._cancel_release,
         }
 
     def closed(self, session: Session) -> None:
@@ -80,9 +80,9 @@ class PutHandlers(Component):
         if self._targets is not None and message.route is c.Route.TARGETS:
             kept |= self._targets.stream.unsettled.intersection(message.ids)
         wanted = tuple(index for index, block in enumerate(message.ids) if block not in kept)
-        return c.Wanted(wanted, self._batch() if wanted else BATCH_MAX), ()
+        return c.Wanted(wanted, self._batch_length() if wanted else BATCH_MAX), ()
 
-    async def _keep(self, session: Session, message: c.StoreBlocks, payload: memoryview) -> Answer:
+    async def _store_blocks(self, session: Session, message: c.StoreBlocks, payload: memoryview) -> Answer:
         blocks = unpack(message.ids, message.sizes, payload)
         missing = self._arrivals.new(await self._store.missing([block for block, _ in blocks]))
         missing -= await self._offloader.blocks_without_local_copy(sorted(missing))
@@ -102,7 +102,7 @@ class PutHandlers(Component):
         if not copies:
             return c.Kept(new, BATCH_MAX), ()
         self._rate.note(sum(len(data) for _, data in fresh), loop_time())
-        return c.Kept(new, self._batch()), ()
+        return c.Kept(new, self._batch_length()), ()
 
     async def _bypass(self, claim: ClaimId, new: BlockBatch) -> set[BlockId]:
         """Write new data blocks directly to the targets, skipping the local store, if possible; return their ids."""
@@ -112,7 +112,7 @@ class PutHandlers(Component):
         large = [(block, data) for block, data in new if len(data) > self._config.page_size]
         return {block for block, _ in large} if large and await self._targets.stream.bypass(claim, large) else set()
 
-    def _batch(self) -> int:
+    def _batch_length(self) -> int:
         """Return how many blocks a command should send per request.
 
         While holders forward blocks, this is 1, because they cannot forward two full batches at once.
@@ -204,7 +204,7 @@ class PutHandlers(Component):
         deleted = await self._collector.abandon(note.claims)
         await self._releases.release(note)
         for node in self._sender.refusing() if deleted else ():
-            self._sender.met(node)  # it deletes the same blocks, which may be what had filled it
+            self._sender.clear_refusals(node)  # it deletes the same blocks, which may be what had filled it
         return c.Done(), ()
 
     async def _recall(self, session: Session, message: c.Recall, payload: memoryview) -> Answer:
@@ -219,13 +219,13 @@ class PutHandlers(Component):
         await self._on_disk(self._state.forget_files, message.names)
         return c.Done(), ()
 
-    async def _retire(self, session: Session, message: c.ScheduleRelease, payload: memoryview) -> Answer:
+    async def _schedule_release(self, session: Session, message: c.ScheduleRelease, payload: memoryview) -> Answer:
         if len(message.claims) != len(message.successors):
             raise RefusedError("Each claim that is replaced needs a new one.")
         pairs = list(zip(message.claims, message.successors, strict=True))
         await self._on_disk(self._claims.replace, pairs, self._clock.now())
         return c.Done(), ()
 
-    async def _reprieve(self, session: Session, message: c.CancelRelease, payload: memoryview) -> Answer:
+    async def _cancel_release(self, session: Session, message: c.CancelRelease, payload: memoryview) -> Answer:
         await self._on_disk(self._claims.keep, message.claims)
         return c.Done(), ()

@@ -157,8 +157,8 @@ class CommandHandlers(Component):
                 "This node does not know that command.", "Restart the node with this version of capsa."
             )
         if type(message) in _CHANGING:
-            self._peers.duplicates.check_alone()
-            self._departure.check_stays()
+            self._peers.duplicates.check_no_duplicate()
+            self._departure.check_not_departed()
             if self._config.read_only:
                 raise DiskError(
                     "The data directory's disk is mounted read-only: files can be listed and read, but not stored.",

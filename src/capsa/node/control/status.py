@@ -74,7 +74,7 @@ class StatusHandlers(Component):
 
     async def _status(self, session: Session, message: q.Status, payload: memoryview) -> Answer:
         peers, storage = self._peers, self._storage
-        stats, damaged, failure = await self._figures()
+        stats, damaged, failure = await self._store_statistics()
         repairs = (self._replication.replicator.progress, self._replication.orphans.progress)
         blocks = await self._on_disk(self._state.copies.holders)
         lines = other_lines(peers.members, self._config.node)
@@ -139,7 +139,7 @@ class StatusHandlers(Component):
             remedy = f"{remedy} {OFFLINE_HINT}"
         return q.BucketLine(bucket.usage, bucket.budget, size, bucket.spool_size, remedy[:_FAILURE_SIZE_MAX])
 
-    async def _figures(self) -> tuple[StoreStats, int, CapsaError | None]:
+    async def _store_statistics(self) -> tuple[StoreStats, int, CapsaError | None]:
         """Return the block store's statistics, its number of damaged blocks, and its failure, if any.
 
         The numbers are zero if the store cannot be read.
@@ -168,7 +168,7 @@ class StatusHandlers(Component):
     async def _describe_maintenance(
         self, session: Session, message: q.MaintenanceStatus, payload: memoryview
     ) -> Answer:
-        stats, _, _ = await self._figures()
+        stats, _, _ = await self._store_statistics()
         progress = await self._maintenance.scrubber.progress()
         return q.CareReply(
             binned=stats.binned,
@@ -248,7 +248,7 @@ class StatusHandlers(Component):
         with self._state.copies.asking() as asking:
             found = await self._replication.survey.prove(blocks, dict.fromkeys(range(len(blocks)), others), here=here)
             if not all(found.holders[index] or block in here for index, block in enumerate(blocks)):
-                await self._replication.damage.strike(found.lacking_among(blocks), asking)
+                await self._replication.damage.record_missing(found.lacking_among(blocks), asking)
         lines = [q.NodeHolds(self._config.node, tuple(i for i, block in enumerate(blocks) if block in here))]
         lines += [
             q.NodeHolds(node, tuple(i for i in range(len(blocks)) if node in found.holders[i])) for node in others

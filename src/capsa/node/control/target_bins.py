@@ -26,10 +26,10 @@ class TargetBinHandlers:
             return TargetBin("", 0, 0, (), (), b""), ()
         found = self._unfinished.pop(message.id, None)
         if found is None or not message.after:
-            site = self._keeper.site(message.id)
-            async with site.turn:
-                await site.locate()
-                found = await self._keeper.collector.examine_bin(site)
+            connection = self._keeper.connection(message.id)
+            async with connection.write_lock:
+                await connection.locate()
+                found = await self._keeper.collector.examine_bin(connection)
         start = bisect_right(found.claims, message.after)
         claims, is_last = tuple(found.claims[start : start + LIST_MAX]), start + LIST_MAX >= len(found.claims)
         if not is_last:

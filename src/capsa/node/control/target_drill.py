@@ -28,34 +28,34 @@ class TargetDrillHandlers(Component):
     def __init__(self, context: NodeContext, keeper: TargetKeeper) -> None:
         super().__init__(context)
         self._keeper = keeper
-        self._sites: dict[str, TargetConnection] = {}
+        self._connections: dict[str, TargetConnection] = {}
         self.handlers: Handlers = {h.HearTarget: self._hear, h.FetchFromTarget: self._fetch, h.EndDrill: self._end}
 
-    def _site(self, target: str) -> TargetConnection:
+    def _connection(self, target: str) -> TargetConnection:
         keeper = self._keeper
-        address = keeper.site(target).address
-        if target not in self._sites:
-            self._sites[target] = keeper.make_site(target, address, suffix=".drill")
-        self._sites[target].move_to(address)
-        return self._sites[target]
+        address = keeper.connection(target).address
+        if target not in self._connections:
+            self._connections[target] = keeper.make_connection(target, address, suffix=".drill")
+        self._connections[target].move_to(address)
+        return self._connections[target]
 
     async def _hear(self, session: Session, message: h.HearTarget, payload: memoryview) -> Answer:
-        site, came = self._site(message.target), list[Head]()
+        connection, came = self._connection(message.target), list[Head]()
         try:
-            await site.forget()  # a drill that was interrupted has left its index
-            await site.locate()
-            for _, state in (await list_states(site.requests, message.key)).newest:
+            await connection.forget()  # a drill that was interrupted has left its index
+            await connection.locate()
+            for _, state in (await list_states(connection.requests, message.key)).newest:
                 came += [Head.parse(signed, self._config.network) for signed in state.heads]
         except CapsaError as error:
             raise UnreachableError(error.message, error.advice) from None
         with suppress(CapsaError):  # the drill has its own reader, so the record would miss a damaged state
-            await self._keeper.check_states(self._keeper.site(message.target))
+            await self._keeper.check_states(self._keeper.connection(message.target))
         heads, last = fitting_heads(keep(head for head in came if head.device > message.after))
         return h.HeardElsewhere(1, (), tuple(head.signed for head in heads), last), ()
 
     async def _fetch(self, session: Session, message: h.FetchFromTarget, payload: memoryview) -> Answer:
         try:
-            data = await self._site(message.target).read(BlockId(message.id), None)
+            data = await self._connection(message.target).read(BlockId(message.id), None)
         except CapsaError as error:
             raise UnreachableError(error.message, error.advice) from None
         if data is None:
@@ -63,6 +63,6 @@ class TargetDrillHandlers(Component):
         return Got(), (data,)
 
     async def _end(self, session: Session, message: h.EndDrill, payload: memoryview) -> Answer:
-        for site in list(self._sites.values()):
-            await site.forget()
+        for connection in list(self._connections.values()):
+            await connection.forget()
         return Done(), ()

@@ -84,7 +84,7 @@ class TargetHandlers(Component):
     def explain_missing(self, error: NotFoundError) -> NotFoundError:
         """Return the error for a block that was not found. It is not called lost while a target is absent."""
         records = self._registry.records.values()
-        if not (absent := [one for one in records if not self._keeper.site(one.id).is_present]):
+        if not (absent := [one for one in records if not self._keeper.connection(one.id).is_present]):
             return error
         return NotFoundError(
             f"No computer has a block that is needed; it may be on {join([one.name for one in absent])}.",
@@ -165,7 +165,7 @@ class TargetHandlers(Component):
         released = await self._storage.segments.released(self._config.owner, note.claims)
         if note.owner != self._config.owner or released != set(note.claims):
             raise RefusedError("A target gets only releases that this computer has.")
-        self._keeper.site(message.id).offered[note.digest] = note
+        self._keeper.connection(message.id).offered[note.digest] = note
         return Done(), ()
 
     async def _acknowledge(self, session: Session, message: t.AcknowledgeCorrections, payload: memoryview) -> Answer:
@@ -193,7 +193,7 @@ class TargetHandlers(Component):
             await self._keeper.locations.note_emptied(emptied.id)
         if descriptor is None and emptied is not None:
             await self._registry.move(emptied.id, address)
-            self._keeper.site(emptied.id).move_to(address)
+            self._keeper.connection(emptied.id).move_to(address)
             line = await self._keeper.describe(self._registry.get(emptied.id))
             return t.TargetAdded(replace(line, is_present=True), is_new=False, size=0), ()  # its update fills it again
         if descriptor is None:
@@ -223,9 +223,9 @@ class TargetHandlers(Component):
         await self._registry.move(descriptor.id, address)
         if message.shares_disk or message.in_its_place:  # the backup of another folder does not make it safe
             await self._registry.change(descriptor.id, shares_disk=message.shares_disk)
-        site = self._keeper.site(descriptor.id)
-        site.move_to(address)
-        site.is_present = True
+        connection = self._keeper.connection(descriptor.id)
+        connection.move_to(address)
+        connection.is_present = True
         here = await self._storage.segments.size_of(self._config.owner) if is_new else 0
         size = max(here, *(one.size for one in self._registry.records.values()))  # some may have left for targets
         return t.TargetAdded(await self._keeper.describe(self._registry.get(descriptor.id)), is_new, size), ()

@@ -28,7 +28,7 @@ from capsa.node.control.claims import read_runs
 from capsa.node.copies.stack import ReplicationStack
 from capsa.node.copies.survey import Findings
 from capsa.node.peer_stack import PeerStack
-from capsa.node.state.copies import HeldBlocks, OpenQuestion
+from capsa.node.state.copies import HeldBlocks, PendingQuery
 from capsa.node.targets.keeper import TargetKeeper
 
 _SEEK_SECONDS: Final = 60.0
@@ -100,7 +100,7 @@ class Verifier(Component):
         if self._orphaned:
             self._orphaned = False
             await self._repair_elsewhere()
-        return RepairsReply(self._replicator.hurrying, len(self._placement.takers())), ()
+        return RepairsReply(self._replicator.has_urgent_repairs, len(self._placement.takers())), ()
 
     async def _repair_elsewhere(self) -> None:
         """Ask other nodes to repair the files of the owner's other computers: each computer itself, or its holders.
@@ -109,7 +109,7 @@ class Verifier(Component):
         """
         with suppress(TimeoutError):
             async with asyncio.timeout(_REPAIR_SECONDS), asyncio.TaskGroup() as group:
-                group.create_task(self._orphans.hurry(self._config.owner))
+                group.create_task(self._orphans.repair_urgently(self._config.owner))
                 for node in self._liveness.present():
                     if self._peers.features.can(node, REPAIR):
                         group.create_task(self._ask_to_repair(node))
@@ -148,10 +148,10 @@ class Verifier(Component):
             # Quarantining the missing local copies makes the repair job download them, like damaged blocks.
             if gone := [block.id for block in blocks if self._is_missing_here(block)]:
                 await self._store.quarantine(gone)
-            lacking = await self._note(blocks, found, asking)
-        await self._seek(blocks, repair=message.repair)
+            lacking = await self._record_losses(blocks, found, asking)
+        await self._search_everywhere(blocks, repair=message.repair)
         if message.repair:
-            self._replicator.hurry(lacking)
+            self._replicator.repair_urgently(lacking)
         return self._reply(blocks, found.sampled, unreadable, rest), ()
 
     def _is_missing_here(self, block: _Block) -> bool:
@@ -171,7 +171,7 @@ class Verifier(Component):
             block.offline.update(node for node in holders if statuses.get(node) in SILENT)
         return asked
 
-    async def _note(self, blocks: Sequence[_Block], found: Findings, asking: OpenQuestion) -> list[bytes]:
+    async def _record_losses(self, blocks: Sequence[_Block], found: Findings, asking: PendingQuery) -> list[bytes]:
         """Record which holders lack blocks, and return the digests of the under-replicated claim parts.
 
         This does not affect `Reputations`, because a node that lost its disk would fail many audits at once.
@@ -188,7 +188,7 @@ class Verifier(Component):
         for digest, some in answers.items():
             await self._survey.record(digest, some)
         self._replicator.check(answers)
-        await self._damage.strike(found.lacking_among([block.id for block in blocks]), asking)
+        await self._damage.record_missing(found.lacking_among([block.id for block in blocks]), asking)
         return list(dict.fromkeys(block.part for block in blocks if block.copies.under_replicated))
 
     # --- what another device stored
@@ -208,7 +208,7 @@ class Verifier(Component):
         with self._copies.asking() as asking:
             found = await self._ask(blocks, asked, deep=message.deep)
             if any(block.damaged or block.copies.under_replicated for block in blocks):
-                await self._damage.strike(found.lacking_among([block.id for block in blocks]), asking)
+                await self._damage.record_missing(found.lacking_among([block.id for block in blocks]), asking)
         for block in blocks if copies and statuses.get(device) is HolderStatus.PRESENT else ():
             if device not in block.held and not block.damaged:  # only that device knows if it wants a local copy
                 block.redundancy = Redundancy(copies, without_local_copy=True)
@@ -218,7 +218,7 @@ class Verifier(Component):
             block.offline |= offline & {device, *preferring(block.id, block.held | offline)[:copies]}
         await self._apply_receipts(blocks, message.claims, offline)
         # Without members, nobody else brings back what a recovered computer stored and only a target has.
-        await self._seek(blocks, repair=message.repair and self._relies_on_targets)
+        await self._search_everywhere(blocks, repair=message.repair and self._relies_on_targets)
         self._orphaned |= message.repair and any(block.copies.under_replicated for block in blocks)
         return self._reply(blocks, found.sampled), ()
 
@@ -243,11 +243,11 @@ class Verifier(Component):
         on_targets = await self._storage.tier.only_on_targets(ids)
         unchecked, damaged = await self._check_on_targets(on_targets)
         here -= on_targets.keys()
-        damaged |= {block for block in here if deep and not await self._is_whole(block)}
+        damaged |= {block for block in here if deep and not await self._is_intact(block)}
         here -= damaged
         readable = here.copy()
         found = await self._survey.prove([block.id for block in blocks], asked, here=here, deep=deep)
-        damaged |= {block for block in readable - here if not await self._is_whole(block)}  # no sample could be read
+        damaged |= {block for block in readable - here if not await self._is_intact(block)}  # no sample could be read
         readable = (readable | on_targets.keys()) - damaged
         for place, block in enumerate(blocks):
             block.held |= found.holders[place]
@@ -270,7 +270,7 @@ class Verifier(Component):
             try:
                 if targets <= absent:
                     unchecked.add(block)
-                elif targets.isdisjoint(checked) and not await self._is_whole(block):
+                elif targets.isdisjoint(checked) and not await self._is_intact(block):
                     damaged.add(block)
             except DiskError:
                 unchecked.add(block)
@@ -280,9 +280,9 @@ class Verifier(Component):
         """Return the ids of the targets that were not there when the node looked last."""
         if (keeper := self._targets) is None:
             return set()
-        return {one.id for one in keeper.registry.records.values() if not keeper.site(one.id).is_present}
+        return {one.id for one in keeper.registry.records.values() if not keeper.connection(one.id).is_present}
 
-    async def _is_whole(self, block: BlockId) -> bool:
+    async def _is_intact(self, block: BlockId) -> bool:
         """Whether a local block is readable and matches its hash. The store quarantines a corrupt block."""
         try:
             await self._store.get(block)
@@ -290,7 +290,7 @@ class Verifier(Component):
             return False
         return True
 
-    async def _seek(self, blocks: Sequence[_Block], *, repair: bool) -> None:
+    async def _search_everywhere(self, blocks: Sequence[_Block], *, repair: bool) -> None:
         """Search everywhere for blocks that no known holder has. If `repair` is true, also restore local copies."""
         slots = asyncio.Semaphore(_SOUGHT_AT_ONCE)
 

@@ -31,7 +31,7 @@ from capsa.node.copies.replicator import Replicator
 from capsa.node.copies.survey import SPARE, Survey
 from capsa.node.peer_stack import PeerStack
 from capsa.node.periodic import PeriodicWorker
-from capsa.node.state.copies import HeldBlocks, OpenQuestion, PartHeld
+from capsa.node.state.copies import HeldBlocks, PartHolding, PendingQuery
 from capsa.runtime import Signal, wait_at_most
 
 _log = logging.getLogger(__name__)
@@ -103,7 +103,7 @@ class Auditor(Component):
         self._group = asyncio.TaskGroup()
         self._ticks = peers.members.ticks
 
-    def met(self, node: NodeId) -> None:
+    def on_connected(self, node: NodeId) -> None:
         """Schedule an early audit of a node that has reconnected, because it may have lost its copies meanwhile."""
         self._comparer.forget(node, self._config.owner)
         self._met.add(node)
@@ -112,7 +112,7 @@ class Auditor(Component):
         """Run the audits and record which nodes are online, until cancelled."""
         async with self._group:
             self._group.create_task(self._keep_presence())
-            worker = PeriodicWorker(self._look, pause=None, log=_log, failure="could not check copies")
+            worker = PeriodicWorker(self._run_round, pause=None, log=_log, failure="could not check copies")
             await worker.run_on(self._ticks, self._next_deadline)
 
     async def _begin(self) -> None:
@@ -127,11 +127,11 @@ class Auditor(Component):
         try:
             while True:
                 await asyncio.sleep(_KEEP_SECONDS)
-                await self._keep(every_s=_SEEN_SECONDS)
+                await self._save_presence(every_s=_SEEN_SECONDS)
         finally:
-            await self._keep(every_s=0.0)
+            await self._save_presence(every_s=0.0)
 
-    async def _keep(self, *, every_s: float) -> None:
+    async def _save_presence(self, *, every_s: float) -> None:
         try:
             await self._liveness.keep(every_s=every_s)
         except CapsaError as error:  # a full disk keeps no node from running, nor from ending well
@@ -188,7 +188,7 @@ class Auditor(Component):
 
     # --- which nodes count
 
-    async def _look(self) -> None:
+    async def _run_round(self) -> None:
         """Recount the copies on nodes that were lost or have come back, and start the audits that are due."""
         if not self._begun:
             await self._begin()
@@ -203,7 +203,7 @@ class Auditor(Component):
         await self.follow_rule()
         if heard := self._liveness.newly_heard() - self._first_heard:  # else a crash would make them nodes never seen
             self._first_heard |= heard
-            await self._keep(every_s=_SEEN_SECONDS)
+            await self._save_presence(every_s=_SEEN_SECONDS)
 
     async def audit_all(self) -> None:
         """Have the nodes that answer audited now, and wait for that. A slow audit goes on after this has returned."""
@@ -220,7 +220,7 @@ class Auditor(Component):
         self._met.discard(node)
         self._asked_at[node] = self._now()
         self._audited.add(node)
-        self._group.create_task(self._confirm(node))
+        self._group.create_task(self._audit_and_compare(node))
 
     async def catch_up(self) -> bool:
         """Wait briefly for the copies on lost or revoked nodes to be discounted; return whether the counts are current.
@@ -272,7 +272,7 @@ class Auditor(Component):
         they joined later, so they are looked for first to avoid needless uploads. If `at_once` is false, the repair is
         slightly delayed, because the holder still has the blocks and may have to keep them.
         """
-        collecting = self._replicator.discount(node, part, indexes)
+        collecting = self._replicator.retract_receipts(node, part, indexes)
         held = await self._on_disk(self._copies.held, part)
         if given_up := held.get(node, 0) & bits_of(indexes):
             answers = {node: HeldBlocks(given_up, 0)}
@@ -299,7 +299,7 @@ class Auditor(Component):
 
     # --- which blocks they still have
 
-    async def _confirm(self, node: NodeId) -> None:
+    async def _audit_and_compare(self, node: NodeId) -> None:
         """Audit a holder by sampling and, if it passes, compare its whole inventory with its receipts."""
         try:
             try:
@@ -316,7 +316,7 @@ class Auditor(Component):
             self._audit_ended.fire()
             self._ticks.note_change()  # the node may be distrusted now, or be due again
 
-    async def _audit(self, node: NodeId) -> Sequence[PartHeld]:
+    async def _audit(self, node: NodeId) -> Sequence[PartHolding]:
         """Ask a holder to prove a random sample of its blocks, and all of them if the sample shows a loss.
 
         Returns the holder's recorded holdings if it passed, and an empty sequence otherwise.
@@ -325,7 +325,7 @@ class Auditor(Component):
         sample = self._sample(known, _SAMPLED_IF_METERED if self._peers.features.can(node, METERED) else _SAMPLED)
         lost, missing = await self._prove(node, sample)
         if not lost:
-            lost = missing = await self._try_one(node, sample)
+            lost = missing = await self._spot_check_download(node, sample)
         if not lost:
             await self._prove(node, [part for part in known if not part.confirmed])
             if known:
@@ -345,7 +345,7 @@ class Auditor(Component):
         await self._peers.reputations.audited(node, self._peers.links, missing=missing + more)
         return ()
 
-    async def _still_claimed(self, node: NodeId, parts: Sequence[PartHeld]) -> dict[bytes, int]:
+    async def _still_claimed(self, node: NodeId, parts: Sequence[PartHolding]) -> dict[bytes, int]:
         """Return bitmasks, by digest, of the blocks that a node should have kept of the claim parts it dropped."""
         claimed = {}
         for known in parts:
@@ -365,7 +365,7 @@ class Auditor(Component):
             released = await self._releases.learn(part, {node: indexes})
         return bits_of(index for index in indexes if part.blocks[index][2].claim not in released)
 
-    async def _compare(self, node: NodeId, parts: Sequence[PartHeld]) -> None:
+    async def _compare(self, node: NodeId, parts: Sequence[PartHolding]) -> None:
         """Find a holder's lost blocks by comparing inventory checksums. Such admitted losses do not fail an audit."""
         known = {part.digest: part for part in parts}
 
@@ -383,20 +383,20 @@ class Auditor(Component):
                 return
             await asyncio.sleep(self._timing.confirm_returned)
 
-    def _sample(self, parts: Sequence[PartHeld], count: int) -> list[PartHeld]:
+    def _sample(self, parts: Sequence[PartHolding], count: int) -> list[PartHolding]:
         """Return up to `count` random blocks in each of `count` random parts that a node should have."""
-        drawn = [parts[self._draw(len(parts))] for _ in range(count if parts else 0)]
+        drawn = [parts[self._random_below(len(parts))] for _ in range(count if parts else 0)]
         sample = []
         for part in {part.digest: part for part in drawn}.values():
             held = indexes_of(part.held)
-            some = {held[self._draw(len(held))] for _ in range(count)}
-            sample.append(PartHeld(part.digest, bits_of(some), part.confirmed))
+            some = {held[self._random_below(len(held))] for _ in range(count)}
+            sample.append(PartHolding(part.digest, bits_of(some), part.confirmed))
         return sample
 
-    def _draw(self, number: int) -> int:
+    def _random_below(self, number: int) -> int:
         return int.from_bytes(self._entropy.take(8), "big") % number
 
-    async def _prove(self, node: NodeId, parts: Sequence[PartHeld]) -> tuple[int, int]:
+    async def _prove(self, node: NodeId, parts: Sequence[PartHolding]) -> tuple[int, int]:
         """Ask a node to prove that it holds the given blocks, and record those that it lacks.
 
         Returns the number of missing blocks for which it had signed receipts, and how many of those are its fault.
@@ -413,7 +413,7 @@ class Auditor(Component):
                 if held != known.held and self._peers.members.is_inherited(part):
                     await self._inheritance.recount(part)
                 if held != known.held or not known.confirmed:
-                    await self._note(part, node, HeldBlocks(known.held, held, asking), asking)
+                    await self._record_answer(part, node, HeldBlocks(known.held, held, asking), asking)
             if held != known.held and known.confirmed:
                 unreleased = await self._unreleased(node, part, known.held & ~held)
                 lacking = [part.blocks[index] for index in indexes_of(unreleased)]
@@ -426,7 +426,7 @@ class Auditor(Component):
         """Return the claims whose missing blocks count against a holder's reputation.
 
         A holder may move a revoked computer's blocks to other nodes without telling anyone. For blocks without a local
-        copy, `_try_one` detects cheating instead.
+        copy, `_spot_check_download` detects cheating instead.
         """
         if not self._peers.members.is_inherited(part):
             return claims
@@ -435,7 +435,7 @@ class Auditor(Component):
         short = claims.intersection(await self._on_disk(self._copies.under_replicated_claims, part.digest))
         return short - await self._on_disk(self._state.offloaded.of_part, part.digest)
 
-    async def _try_one(self, node: NodeId, parts: Sequence[PartHeld]) -> int:
+    async def _spot_check_download(self, node: NodeId, parts: Sequence[PartHolding]) -> int:
         """Spot-check a holder by downloading one block whose proof cannot be verified for lack of a local copy.
 
         Returns 1 if the holder has lost a block that it had confirmed, and 0 otherwise.
@@ -446,19 +446,19 @@ class Auditor(Component):
             ended = set(await self._storage.segments.released_in(part.digest))
             asked = dict.fromkeys(part.ids[i] for i in indexes_of(known.held) if part.blocks[i][2].claim not in ended)
             if elsewhere := await self._storage.store.missing(list(asked)):
-                block = elsewhere[self._draw(len(elsewhere))]
+                block = elsewhere[self._random_below(len(elsewhere))]
                 with self._copies.asking() as asking:
                     if await self._survey.sends(node, block):
                         return 0
-                    await self._damage.strike({node: {block}}, asking)
+                    await self._damage.record_missing({node: {block}}, asking)
                 return int(known.confirmed > 0 and not self._peers.members.has_inherited(node, part))
         return 0
 
-    async def _note(self, part: ClaimPart, node: NodeId, answer: HeldBlocks, asking: OpenQuestion) -> None:
+    async def _record_answer(self, part: ClaimPart, node: NodeId, answer: HeldBlocks, asking: PendingQuery) -> None:
         await self._survey.record(part.digest, {node: answer})
         if lost := {part.ids[index] for index in indexes_of(answer.asked & ~answer.held)}:
             self._replicator.check([part.digest])
-            await self._damage.strike({node: lost}, asking)
+            await self._damage.record_missing({node: lost}, asking)
 
     def _now(self) -> float:
         return asyncio.get_running_loop().time()

@@ -56,7 +56,7 @@ _log = logging.getLogger(__name__)
 _MEMBER_SECONDS: Final = 600.0
 """The timeout for all queries to one node together, since a faulty node could send an endless listing."""
 _LACKING: Final = (Grade.SHORT, Grade.ALONE)
-_PASSED_MAX: Final = 1 << 18
+_IGNORED_PARTS_MAX: Final = 1 << 18
 _RANGES: Final = """
 CREATE TABLE ranges(claim BLOB, part BLOB, first INTEGER, blocks INTEGER, copies INTEGER, PRIMARY KEY(claim, part))
     WITHOUT ROWID;
@@ -105,14 +105,14 @@ class Census(Component):
         super().__init__(context)
         self._peers = peers
         self._releases = releases
-        self._worker = PeriodicWorker(self._look, pause=None, log=_log, failure="could not look for copies")
+        self._worker = PeriodicWorker(self._poll_holders, pause=None, log=_log, failure="could not look for copies")
         self._ranges: Database | None = None
         """An index from claims to their blocks in claim parts. It is a temporary database, as there may be millions."""
         self._parts: dict[bytes, WatchedPart] = {}
         self._short: dict[bytes, list[Fault]] = {}
         """The replication faults that the temporary table `short` currently reflects, by claim part digest."""
         self._counting = asyncio.Lock()
-        self._passed = set[bytes]()
+        self._ignored_parts = set[bytes]()
         """The digests of claim parts that other nodes listed but that need no monitoring, and are not fetched again."""
         self._met = set[NodeId]()
         self._idle = asyncio.Event()
@@ -123,14 +123,14 @@ class Census(Component):
         """The nodes that were online at the start of the last poll."""
         self._missed: list[NodeId] = []
         """The nodes that were offline at the start of the last poll."""
-        self._looked_at = self._asked_all_at = self._rest_until = self._glance_until = -math.inf
-        self._glance = (False, False)
+        self._looked_at = self._asked_all_at = self._rest_until = self._fault_summary_until = -math.inf
+        self._fault_summary = (False, False)
         self.heard: dict[NodeId, bytes | None] = {}
         """The nodes that answered the last poll. The owner's computers map to their catalog head's digest before it."""
         self.empty_catalogs: dict[NodeId, bytes] = {}
         """For each of the owner's other computers, the hash of the catalog heads that it last reported as empty."""
 
-    def met(self, node: NodeId) -> None:
+    def on_connected(self, node: NodeId) -> None:
         """Mark a reconnected node to be polled again, because it may have lost its copies meanwhile."""
         self._met.add(node)
 
@@ -149,13 +149,15 @@ class Census(Component):
         """
         if not self.other_heads():
             return True
-        has_faults, is_being_copied = self._glance_at_faults()
+        has_faults, is_being_copied = self._cached_fault_summary()
         doubtful = doubtful or has_faults or self._tried != self.heard.keys()
         pause = self._timing.confirm_returned if doubtful else self._timing.confirm
         if is_being_copied and not self.unanswered():
             # The computer that stored the files is making the copies, and its counts change quickly.
             pause = min(pause, self._timing.hedge)
-        changed = not self._is_recent() or self._there() - (self._tried - self._met) or self._absent() != self._missed
+        changed = (
+            not self._is_recent() or self._online_nodes() - (self._tried - self._met) or self._absent() != self._missed
+        )
         if (changed or loop_time() >= self._looked_at + pause) and loop_time() >= self._rest_until:
             if self._idle.is_set():
                 self._idle.clear()
@@ -163,16 +165,16 @@ class Census(Component):
             await wait_at_most(self._timing.hedge, self._idle)
         return self._is_recent()
 
-    def _glance_at_faults(self) -> tuple[bool, bool]:
+    def _cached_fault_summary(self) -> tuple[bool, bool]:
         """Return whether any claim is unsafe, and whether a computer with under-replicated claims is online.
 
         The result is cached briefly, because it takes a pass over all claim parts, and a command may ask for each file.
         """
-        if loop_time() >= self._glance_until:
+        if loop_time() >= self._fault_summary_until:
             faults = self.faults()
-            self._glance = bool(faults), any(one.grade in _LACKING and one.home in self.heard for one in faults)
-            self._glance_until = loop_time() + self._timing.hedge
-        return self._glance
+            self._fault_summary = bool(faults), any(one.grade in _LACKING and one.home in self.heard for one in faults)
+            self._fault_summary_until = loop_time() + self._timing.hedge
+        return self._fault_summary
 
     def confirming(self) -> set[NodeId]:
         """Return the nodes that have listed their claims since the other computers' heads last changed."""
@@ -191,7 +193,7 @@ class Census(Component):
         own = {self._config.node, members.chain.own.device, *members.chain.own.ended}
         return {head.device: head.digest for head, _ in members.own_newest() if head.entries and head.device not in own}
 
-    def _there(self) -> set[NodeId]:
+    def _online_nodes(self) -> set[NodeId]:
         return set(self._peers.liveness.present()).intersection(self._peers.links.within_reach())
 
     def _absent(self) -> list[NodeId]:
@@ -282,7 +284,9 @@ class Census(Component):
             return Replication(grade, remote, one.copies, waived=waived)
 
         for digest, part, one in ranges:
-            if (kind := (digest, _kind_of(one, [*part.held.values(), *part.holders(statuses).values()]))) not in alike:
+            if (
+                kind := (digest, _grade_cache_key(one, [*part.held.values(), *part.holders(statuses).values()]))
+            ) not in alike:
                 alike[kind] = grade_range(part, one)
             new = alike[kind]
             before, known = found.get(one.claim, (new, 0))
@@ -342,7 +346,7 @@ class Census(Component):
         """Return a bitmask of the blocks with unreleased claims for each monitored claim part that has any."""
         return {digest: sum(part.claimed.values()) for digest, part in self._parts.items() if part.claimed}
 
-    async def strike(self, claims: Sequence[bytes], lacking: Mapping[NodeId, Set[BlockId]]) -> None:
+    async def record_missing(self, claims: Sequence[bytes], lacking: Mapping[NodeId, Set[BlockId]]) -> None:
         """Record that nodes lack blocks of the given claims. The next poll asks those nodes again."""
         rows = await self._on_disk(self._ranges.among, _ASKED, claims) if self._ranges else []
         for digest in sorted({digest for _, digest, *_ in rows if isinstance(digest, bytes)}):
@@ -367,23 +371,23 @@ class Census(Component):
 
     # --- asking
 
-    async def _look(self) -> None:
+    async def _poll_holders(self) -> None:
         try:
-            began, heads, there = loop_time(), self.other_heads(), self._there()
+            began, heads, there = loop_time(), self.other_heads(), self._online_nodes()
             met, self._met = self._met, set()
             absent = self._absent()
             has_changed = absent != self._missed  # copies that were surplus may count now
             everything = began >= self._asked_all_at + self._timing.confirm
             lists: dict[NodeId, set[bytes]] = {}
             for node in sorted(there):
-                async with _patiently(node):
+                async with _tolerating_failure(node):
                     lists[node] = await self._list(node)
             here = await self._watch_parts()
             faulty = {fault.part for fault in self.faults()}
             changed = await self._ask(self._config.node, here, here if everything or has_changed else faulty)
             heard = set[NodeId]()
             for node, listed in lists.items():
-                async with _patiently(node):
+                async with _tolerating_failure(node):
                     changed |= await self._ask(
                         node, listed, listed if everything or has_changed or node in met else faulty
                     )
@@ -391,11 +395,11 @@ class Census(Component):
             for node in there - heard:
                 await self._ask(node, set(), set())
             due = here if everything or met or has_changed else changed | faulty
-            await self._share_knowledge(sorted(due), heard, absent)
+            await self._collect_reports(sorted(due), heard, absent)
             await self._learn_releases(changed & {fault.part for fault in self.faults()}, sorted(heard))
             self.heard = {node: heads.get(node) for node in heard}
             self._heads, self._tried, self._looked_at = heads, there, loop_time()
-            self._missed, self._glance_until = absent, -math.inf
+            self._missed, self._fault_summary_until = absent, -math.inf
             self._asked_all_at = began if everything else self._asked_all_at
             self._rest_until = loop_time() + min(rest_after(loop_time() - began), self._timing.confirm_returned)
         finally:
@@ -405,13 +409,13 @@ class Census(Component):
         """Return the digests of the owner's claim parts on a node, and store any new parts of the other computers."""
         session, owner = await self._peers.links.session(node), self._config.owner
         known, timeout = set(await self._storage.store.parts(owner)), self._timing.ask
-        without = self._passed.union(await self._storage.store.parts())
+        without = self._ignored_parts.union(await self._storage.store.parts())
         async for part in fetch_parts(session, self._config.network, owner, without=without, timeout=timeout):
             if part.owner == owner and part.home != self._config.node:
                 await self._storage.store.claim(part)
                 known.add(part.digest)
-            elif len(self._passed) < _PASSED_MAX:
-                self._passed.add(part.digest)
+            elif len(self._ignored_parts) < _IGNORED_PARTS_MAX:
+                self._ignored_parts.add(part.digest)
         return {digest async for digest in list_parts(session, owner, timeout=timeout) if digest in known}
 
     async def _watch_parts(self) -> set[bytes]:
@@ -488,7 +492,7 @@ class Census(Component):
             raise ProtocolError("A node sent an unexpected answer when asked for blocks.")
         return bits_of(reply.indexes)
 
-    async def _share_knowledge(self, digests: Sequence[bytes], heard: Set[NodeId], absent: Sequence[NodeId]) -> None:
+    async def _collect_reports(self, digests: Sequence[bytes], heard: Set[NodeId], absent: Sequence[NodeId]) -> None:
         """Ask the computer that stored each claim part who holds it; failing that, ask all the owner's computers."""
         computers, unreported = sorted(self._peers.members.other_computers() & heard), set(digests)
         for node in computers:
@@ -506,7 +510,7 @@ class Census(Component):
         if not self._peers.features.can(node, GROWTH):  # capsa 0.1.0
             return reported
         asked = sorted(silent.union(*(self._parts[digest].held for digest in digests)))
-        async with _patiently(node):
+        async with _tolerating_failure(node):
             for some, nodes in product(batched(digests, SUMMED_MAX), batched(asked, HOLDERS_MAX)):
                 reply = await self._peers.links.ask(node, GetPartHolders(tuple(some), tuple(nodes)))
                 if not isinstance(reply, PartHolders) or len(reply.reports) != len(some):
@@ -527,7 +531,7 @@ class Census(Component):
 
 
 @asynccontextmanager
-async def _patiently(node: NodeId) -> AsyncIterator[None]:
+async def _tolerating_failure(node: NodeId) -> AsyncIterator[None]:
     """Limit the time for the queries to one node, and log and suppress their errors and timeouts."""
     try:
         async with asyncio.timeout(_MEMBER_SECONDS):
@@ -536,7 +540,7 @@ async def _patiently(node: NodeId) -> AsyncIterator[None]:
         _log.debug("node %s did not say what it has of other computers: %s", node.hex()[:8], error)
 
 
-def _kind_of(claim: ClaimRange, holdings: Sequence[int]) -> Hashable:
+def _grade_cache_key(claim: ClaimRange, holdings: Sequence[int]) -> Hashable:
     """Return a cache key with everything that a claim's grade depends on. Most claims of a claim part share one."""
     every = (1 << claim.blocks) - 1
     held = tuple([bits >> claim.first & every for bits in holdings])

@@ -22,7 +22,7 @@ from capsa.errors import CapsaError, NoSpaceError, NotFoundError, ProtocolError,
 from capsa.net.session import Session
 from capsa.node.blocks.fetcher import Fetcher
 from capsa.node.blocks.placement import Placement
-from capsa.node.blocks.sender import BlockSender, Refusals
+from capsa.node.blocks.sender import BackoffList, BlockSender
 from capsa.node.blocks.transfers import TransferTotals
 from capsa.node.context import Component, NodeContext
 from capsa.node.copies.survey import NONCE_SIZE
@@ -33,12 +33,12 @@ _log = logging.getLogger(__name__)
 _WINDOW_SECONDS: Final = 300.0
 """The time over which `CopyProgress` measures the rate."""
 _STEP_SECONDS: Final = 5.0
-_TELLING: Final = 8 * 1024 * 1024
+_ESTIMATE_SIZE_MIN: Final = 8 * 1024 * 1024
 """The bytes that must be sent before the remaining time is estimated, because the first bytes are slow.
 
-For a small job, one `_SHARE`th of the remaining bytes is enough.
+For a small job, one `_ESTIMATE_DIVISOR`th of the remaining bytes is enough.
 """
-_SHARE: Final = 50
+_ESTIMATE_DIVISOR: Final = 50
 
 
 class _PausedError(Exception):
@@ -99,19 +99,19 @@ class CopySender(Component):
 
     # --- as a holder
 
-    def takers(self, refusals: Refusals, owner: OwnerId | None = None) -> set[NodeId]:
+    def takers(self, refusals: BackoffList, owner: OwnerId | None = None) -> set[NodeId]:
         """Return the nodes that currently accept copies of an owner's blocks, or of everyone's if `owner` is None."""
         if self._blocks.is_background_paused:
             return set()
         return (self._placement.takers() & self._blocks.willing()) - refusals.nodes(owner)
 
     def choose(
-        self, part: ClaimPart, needs: Mapping[int, Need], refusals: Refusals, without: Set[NodeId] = frozenset()
+        self, part: ClaimPart, needs: Mapping[int, Need], refusals: BackoffList, without: Set[NodeId] = frozenset()
     ) -> Plan:
         """Plan which nodes receive which blocks of a claim part, skipping refusing nodes and those in `without`."""
         return plan(needs, self.takers(refusals, part.owner) - without)
 
-    async def send(self, delivery: Delivery, planned: Plan, refusals: Refusals) -> None:
+    async def send(self, delivery: Delivery, planned: Plan, refusals: BackoffList) -> None:
         """Upload the planned local blocks to one node after another. Nodes that refuse are added to `refusals`."""
         for node, indexes in planned.items():
             error = await self._deliver(delivery, node, indexes, as_home=False)
@@ -119,7 +119,7 @@ class CopySender(Component):
                 _log.debug("node %s refused copies: %s", node.hex()[:8], error.message)
                 refusals.add(node, delivery.part.owner)
             elif error is not None:
-                self._blocks.notice_failure(node, error)
+                self._blocks.record_failure(node, error)
 
     # --- as a holder or as the owner's node
 
@@ -151,7 +151,7 @@ class CopySender(Component):
 
         async def deliver(node: NodeId, indexes: Sequence[int]) -> None:
             if (error := await self._deliver(delivery, node, indexes, as_home=True)) is not None:
-                self._blocks.notice_failure(node, error, pages=delivery.part.is_of_pages)
+                self._blocks.record_failure(node, error, pages=delivery.part.is_of_pages)
 
         planned = plan(needs, takers, hand_off=True)
         async with asyncio.TaskGroup() as group:
@@ -296,4 +296,8 @@ class CopyProgress:
             return 0
         then, before = self._samples[0]
         sent = self.sent - before
-        return round(self.left * (now - then) / sent) if sent and sent >= min(_TELLING, self.left // _SHARE) else 0
+        return (
+            round(self.left * (now - then) / sent)
+            if sent and sent >= min(_ESTIMATE_SIZE_MIN, self.left // _ESTIMATE_DIVISOR)
+            else 0
+        )

@@ -21,7 +21,7 @@ from capsa.node.context import Component, NodeContext
 from capsa.node.copies.census import Census
 from capsa.node.copies.replicator import Replicator
 from capsa.node.peer_stack import PeerStack
-from capsa.node.state.copies import HeldBlocks, OpenQuestion
+from capsa.node.state.copies import HeldBlocks, PendingQuery
 
 
 class KnownDamage(Component):
@@ -35,17 +35,17 @@ class KnownDamage(Component):
         self._replicator = replicator
         self._census = census
 
-    async def strike(self, lacking: Mapping[NodeId, Set[BlockId]], asking: OpenQuestion) -> None:
+    async def record_missing(self, lacking: Mapping[NodeId, Set[BlockId]], asking: PendingQuery) -> None:
         """Remove blocks that nodes reported as missing from all their recorded receipts, and schedule the repair.
 
         `asking` identifies the query that found the loss, so that receipts that arrived after it began stay valid.
         """
         claims = await self._claims_on(sorted(set[BlockId]().union(*lacking.values())))
-        await self._census.strike(claims, lacking)
+        await self._census.record_missing(claims, lacking)
         async for part in self._parts_of(claims):
             missing = {node: _bits_in(part, blocks) for node, blocks in lacking.items()}
             for node, bits in missing.items():
-                self._replicator.discount(node, part.digest, indexes_of(bits))
+                self._replicator.retract_receipts(node, part.digest, indexes_of(bits))
             held = await self._on_disk(self._copies.held, part.digest)
             lost = {node: held.get(node, 0) & bits for node, bits in missing.items()}
             if answers := {node: HeldBlocks(bits, 0, asking) for node, bits in lost.items() if bits}:

@@ -124,14 +124,14 @@ class Inheritance(Component):
             except (IntegrityError, NotFoundError):
                 await self._survey.record(digest, {node: HeldBlocks(held[node], 0)})
 
-    async def may_gain(self, part: ClaimPart, takers: Set[NodeId]) -> bool:
+    async def can_add_copy(self, part: ClaimPart, takers: Set[NodeId]) -> bool:
         """Whether this disk or a node in `takers` could store a missing copy, which justifies a costly `recount`."""
         short = set(await self._on_disk(self._copies.under_replicated_claims, part.digest))
         lacking = bits_of(index for index, (_, _, item) in enumerate(part.blocks) if item.claim in short)
         held = await self._on_disk(self._copies.held, part.digest)
         return any(lacking & ~held.get(node, 0) for node in takers) or bool(await self._fitting(part, short))
 
-    async def bring_home(self, part: ClaimPart, claims: Set[ClaimId]) -> int:
+    async def fetch_local_copies(self, part: ClaimPart, claims: Set[ClaimId]) -> int:
         """Download local copies of adopted, under-replicated claims, as far as the spare disk space allows.
 
         Returns the total size of the blocks that were requested.
@@ -147,7 +147,7 @@ class Inheritance(Component):
         await self._fetcher.fetch_into(self._store, blocks, at_once=_FETCHED_AT_ONCE, skipping=skipping)
         # Snapshots claim the same blocks, including snapshots that this node has made in the meantime.
         for digest in (part.digest, *await self._storage.segments.parts_sharing(part.digest, ids)) if ids else ():
-            await self.count_here(digest)
+            await self.record_local_copies(digest)
         return sum(sizes.values())
 
     async def _fitting(self, part: ClaimPart, claims: Set[ClaimId]) -> list[ClaimItem]:
@@ -167,7 +167,7 @@ class Inheritance(Component):
         adopted = await self._on_disk(self._offloaded.adopted, digest)
         return adopted.intersection(await self._on_disk(self._copies.under_replicated_claims, digest))
 
-    async def count_here(self, digest: bytes) -> None:
+    async def record_local_copies(self, digest: bytes) -> None:
         """Record a local copy for each adopted, under-replicated claim of a claim part whose blocks are all local."""
         if (wanted := await self._wanted_here(digest)) and (part := await self._storage.readable_part(digest)):
             async with self._storage.offloading:

@@ -19,7 +19,7 @@ from capsa.core.ids import NodeId
 from capsa.errors import CapsaError
 from capsa.net.rpc import Answer
 from capsa.net.session import Handlers, Session
-from capsa.node.blocks.sender import Refusals
+from capsa.node.blocks.sender import BackoffList
 from capsa.node.context import Component, NodeContext
 from capsa.node.copies.inheritance import Inheritance
 from capsa.node.copies.inventories import fetch_parts
@@ -70,7 +70,7 @@ class InheritanceSearch(Component):
         self._beginning = _Beginning()
         self._asking = False
         self._failures = Counter[NodeId]()
-        self._failed = Refusals(self._timing.replicate)
+        self._failed = BackoffList(self._timing.replicate)
         self._revisited_at = -math.inf
         self.handlers: Handlers = {ListStranded: self._list_stranded, Disregard: self._disregard}
 
@@ -94,7 +94,7 @@ class InheritanceSearch(Component):
         statuses = self._peers.liveness.holders()
         return [node for node in self.unasked if statuses.get(node) is not HolderStatus.LOST]
 
-    def awaits_sleepers(self) -> bool:
+    def awaits_offline_nodes(self) -> bool:
         """Whether a node that was not queried yet is only briefly offline. It may have copies, or a newer catalog."""
         statuses = self._peers.liveness.holders()
         return any(statuses.get(node) is HolderStatus.OFFLINE for node in self.unasked)
@@ -224,7 +224,7 @@ class InheritanceSearch(Component):
 
     async def _list_stranded(self, session: Session, message: ListStranded, payload: memoryview) -> Answer:
         digest = message.after
-        while not self.under_way and not self.awaits_sleepers():
+        while not self.under_way and not self.awaits_offline_nodes():
             digest, claims = await self._on_disk(self._copies.without_copies, digest)
             if not digest or await self._inherited(digest):
                 return Stranded(digest, tuple(claims)), ()

@@ -124,7 +124,7 @@ class InventorySums(Component):
         root = root_of(sums)
         return Sums(root, b"" if root == message.root else sums), ()
 
-    async def tell_parts(self, session: Session, message: GetPartSums, payload: memoryview) -> Answer:
+    async def answer_part_sums(self, session: Session, message: GetPartSums, payload: memoryview) -> Answer:
         """Answer a peer's request for the current inventory checksums of individual claim parts."""
         async with self._asked:  # a small request costs much: others keep their share of the processor
             return PartSums(pack_sums(await self._segments.sums_of(message.parts))), ()

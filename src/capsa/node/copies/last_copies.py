@@ -15,10 +15,10 @@ from capsa.core.copies.holder_status import LONG_ABSENT, HolderStatus, indexes_o
 from capsa.core.copies.plan import Need, Plan, plan
 from capsa.core.ids import NodeId
 from capsa.node.blocks.placement import Placement
-from capsa.node.blocks.sender import Refusals
+from capsa.node.blocks.sender import BackoffList
 from capsa.node.context import Component, NodeContext
 from capsa.node.copies.copy_sender import CopySender, Delivery
-from capsa.node.copies.survey import Survey, in_turns
+from capsa.node.copies.survey import Survey, iterate_cooperatively
 from capsa.node.peer_stack import PeerStack
 from capsa.node.periodic import PeriodicWorker
 from capsa.node.uptime import UptimeHistory
@@ -38,9 +38,9 @@ class LastCopies(Component):
         self._survey = survey
         self._sender = sender
         self._uptime = UptimeHistory(context, peers)
-        self._made_up = set[NodeId]()
+        self._handled_nodes = set[NodeId]()
         """The offline nodes, expected back only after this node shuts down, whose blocks have already been handled."""
-        self._refusals = Refusals()
+        self._refusals = BackoffList()
         """The nodes that failed to accept extra copies during the current absence of other holders."""
 
     async def run(self) -> None:
@@ -53,16 +53,16 @@ class LastCopies(Component):
         try:
             await self._uptime.observe()
         finally:  # a disk that takes nothing new may hold last copies
-            await self._look()
+            await self._add_extra_copies()
 
-    async def _look(self) -> None:
-        late = self._uptime.back_late()
-        self._made_up &= late
+    async def _add_extra_copies(self) -> None:
+        late = self._uptime.returning_too_late()
+        self._handled_nodes &= late
         if not late:
             self._refusals.clear()
         able = self._placement.spacious() & self._sender.takers(self._refusals)
         receivers = {node for node in able if self._uptime.stays(node)}
-        if late > self._made_up and receivers:
+        if late > self._handled_nodes and receivers:
             own = set(await self._on_disk(self._state.copies.known_parts))
             whole = True
             for digest in await self._storage.store.parts():
@@ -70,7 +70,7 @@ class LastCopies(Component):
                     found = self._find_own(part, late) if digest in own else self._find_held(part, late, receivers)
                     whole &= await self._send(part, plan(await found, receivers))
             if whole:
-                self._made_up = late
+                self._handled_nodes = late
 
     async def _find_own(self, part: ClaimPart, late: Set[NodeId]) -> dict[int, Need]:
         """Return the blocks of this node's claim part whose remote holders are all in `late`, judging by receipts.
@@ -104,7 +104,7 @@ class LastCopies(Component):
             return {}
         alone = {
             index: Need(1, (), layout.order(index))
-            async for index in in_turns(await self._survey.claimed_here(part))
+            async for index in iterate_cooperatively(await self._survey.claimed_here(part))
             if set(layout.picks(index)) <= {self._config.node, *late}
         }
         asked = {  # its receiver may have it from the last time

@@ -33,7 +33,7 @@ _KEPT: Final = "file count"
 _KEPT_SIZE_MAX: Final = 1024 * 1024
 
 
-class LastCount(Component):
+class LastFileCount(Component):
     """Stores the last check of the catalog's files against the claims, and applies it to revoked computers' claims."""
 
     def __init__(self, context: NodeContext, peers: PeerStack, census: Census, search: InheritanceSearch) -> None:
@@ -82,7 +82,7 @@ class LastCount(Component):
                 with suppress(DiskError, NoSpaceError):
                     await self._save_value(_KEPT, self._kept)
 
-    async def tell_holders(self, session: Session, message: GetPartHolders, payload: memoryview) -> Answer:
+    async def answer_part_holders(self, session: Session, message: GetPartHolders, payload: memoryview) -> Answer:
         """Tell another computer of the owner which nodes hold some claim parts, and whether the catalog has no files.
 
         While that computer's keys are locked, it cannot read the catalog to find out.

@@ -91,22 +91,25 @@ class Offloader(Component):
         # By the end of the first pause, other nodes have been met.
         self._worker = PeriodicWorker(self._review, pause=self._timing.mend, log=_log, failure=failure)
         self._visits = PeriodicWorker(
-            self._use_visits, pause=self._timing.replicate, log=_log, failure="dropping local copies postponed"
+            self._resume_for_online_holders,
+            pause=self._timing.replicate,
+            log=_log,
+            failure="dropping local copies postponed",
         )
         self._unproven = set[bytes]()
         """The digests of the claim parts whose local blocks cannot be deleted until more holders have proven them."""
         self._reviewed: dict[bytes, dict[NodeId, int]] = {}
         """For each claim part, the block bitmasks of the holders that were online when it was last examined."""
         self._present_holders: dict[NodeId, int] = {}
-        self._carried: dict[bytes, int] = {}
+        self._staged_sizes: dict[bytes, int] = {}
         """For each claim part, the bytes that are staged locally until an offline node returns to receive a copy."""
-        self._turn = context.storage.offloading
+        self._lock = context.storage.offloading
         self._relied_on: bytes = b""
         """The digest of the claim part that is being offloaded right now.
 
         Holders may not delete its blocks meanwhile.
         """
-        self.in_doubt = frozenset[BlockId]()
+        self.pending_deletion = frozenset[BlockId]()
         """Blocks that may be about to be deleted here: another computer of the owner must not rely on them now."""
         self.targets: TargetsAsHolders | None = None
         self.handlers: Handlers = {Offload: self._offload, offload.TellRoom: self._tell_room}
@@ -127,19 +130,19 @@ class Offloader(Component):
                 await self._review_part(digest)
         except CapsaError as error:
             _log.warning("offloaded files are still on this disk: %s", error.message)
-        await self._return_short()
+        await self._fetch_back_under_replicated()
 
     async def _review_part(self, digest: bytes) -> None:
         self._unproven.discard(digest)
         with suppress(IntegrityError, NotFoundError):  # a damaged part is fetched from other nodes
             part = await self._storage.load_part(digest)
-            await self._carry(part)
-            async with self._turn:
+            await self._stage_for_offline_nodes(part)
+            async with self._lock:
                 if self._offloaded.drops_local_copies:
                     await self._drop_local_copies(part)
                 await self._free(part)
 
-    async def _use_visits(self) -> None:
+    async def _resume_for_online_holders(self) -> None:
         """Resume offloading as soon as a holder comes online or receives blocks, as it may leave again soon."""
         if not self._offloaded.drops_local_copies:
             return
@@ -151,7 +154,7 @@ class Offloader(Component):
             return
         due = self._unproven.union(await self._on_disk(self._copies.under_replicated_parts))
         due.intersection_update(await self._on_disk(self._offloaded.parts))
-        self._carried = {digest: size for digest, size in self._carried.items() if digest in due}
+        self._staged_sizes = {digest: size for digest, size in self._staged_sizes.items() if digest in due}
         reviewed = {}
         for digest in sorted(due):
             held = await self._on_disk(self._copies.held, digest)
@@ -160,13 +163,13 @@ class Offloader(Component):
                 await self._review_part(digest)
         self._reviewed, self._present_holders = reviewed, holders
 
-    async def _carry(self, part: ClaimPart) -> None:
+    async def _stage_for_offline_nodes(self, part: ClaimPart) -> None:
         """Temporarily download under-replicated blocks whose missing copy only a currently offline node can store.
 
         This applies to files without a local copy. The replicator uploads the blocks when that node returns. Together,
         such blocks use at most half of the spare disk space.
         """
-        self._carried.pop(part.digest, None)
+        self._staged_sizes.pop(part.digest, None)
         without_local_copy, recent = (
             await self._replicator.claims_without_local_copy(part.digest),
             self._liveness.seen_within(offload.PROOF_SECONDS),
@@ -184,28 +187,28 @@ class Offloader(Component):
             is_short = item.claim in without_local_copy and len(holders | (takers & present)) < item.copies
             if is_short and expected - holders and (holders & present or block not in missing):
                 wanted[block] = item.claim
-        self._carried[part.digest] = sum(part.sizes[block] for block in wanted.keys() - missing)
-        space, chosen = (await self._store.room_to_spare() - sum(self._carried.values())) // 2, []
+        self._staged_sizes[part.digest] = sum(part.sizes[block] for block in wanted.keys() - missing)
+        space, chosen = (await self._store.room_to_spare() - sum(self._staged_sizes.values())) // 2, []
         for block, claim in wanted.items():
             if block in missing and (space := space - part.sizes[block]) >= 0:
                 chosen.append((block, claim))
-                self._carried[part.digest] += part.sizes[block]
+                self._staged_sizes[part.digest] += part.sizes[block]
         if chosen:
             await self._fetcher.fetch_into(self._store, chosen, at_once=_FETCHED_AT_ONCE, skipping=_NOT_GIVEN)
             self._replicator.check([part.digest])
 
-    async def _return_short(self) -> None:
+    async def _fetch_back_under_replicated(self) -> None:
         """Restore the local copies of under-replicated offloaded files, if no node accepts their missing copies."""
         short = set[ClaimId]()
         parts = await self._on_disk(self._offloaded.parts)
         for digest in parts:
-            if self._replicator.tried_in_vain(digest):
+            if self._replicator.is_repair_stuck(digest):
                 lacking = await self._on_disk(self._copies.under_replicated_claims, digest)
                 offloaded = await self._on_disk(self._offloaded.of_part, digest)
                 absent = await self._on_disk(self._offloaded.never_here, digest)
                 short |= (offloaded - absent) & set(lacking)
         for digest in parts if short else ():
-            async with self._turn:
+            async with self._lock:
                 if claims := short & await self._on_disk(self._offloaded.of_part, digest):
                     with suppress(UnreachableError):  # the rest comes when its holders are back
                         await self._fetch_back(await self._storage.load_part(digest), claims)
@@ -250,7 +253,7 @@ class Offloader(Component):
                     left = await self.targets.evict(part, claims)
                 short = tuple(place for place, claim in enumerate(message.claims) if claim in left)
                 return OffloadReply(number + 1, size, short=short), ()
-            async with asyncio.timeout(_STEP_SECONDS), self._turn:
+            async with asyncio.timeout(_STEP_SECONDS), self._lock:
                 match message.step:
                     case OffloadStep.SPREAD:
                         found = await self._spread(part, ranges)
@@ -352,7 +355,7 @@ class Offloader(Component):
         if not wanted:
             return 0, {}
         indexes = [index for index, block in enumerate(part.ids) if block in wanted]
-        self._relied_on, self.in_doubt = part.digest, frozenset(wanted)
+        self._relied_on, self.pending_deletion = part.digest, frozenset(wanted)
         try:
             goals = {
                 index: goal.before_drop for index in indexes if (goal := wanted[part.ids[index]]).without_local_copy
@@ -368,7 +371,7 @@ class Offloader(Component):
                 keeping |= their_claims
             await self._segments.give_up(free, self._config.owner, sorted(keeping))
         finally:
-            self._relied_on, self.in_doubt = b"", frozenset()
+            self._relied_on, self.pending_deletion = b"", frozenset()
         short = {index: proven[index] for block, index in places.items() if not wanted[block].may_drop(proven[index])}
         return sum(sizes[block] for block in free), short
 
@@ -427,7 +430,7 @@ class Offloader(Component):
 
     async def take_back(self, part: ClaimPart, claims: set[ClaimId]) -> None:
         """Restore the local copies of those given claims that were offloaded."""
-        async with self._turn:
+        async with self._lock:
             if offloaded := claims & await self._on_disk(self._offloaded.of_part, part.digest):
                 await self._fetch_back(part, offloaded)
 

@@ -28,17 +28,17 @@ from capsa.core.copies.plan import Need, Plan, sum_once
 from capsa.core.ids import ID_SIZE, BlockId, NodeId, OwnerId
 from capsa.core.members.features import GROWTH, REPAIR
 from capsa.errors import CapsaError, NoSpaceError, ProtocolError, RefusedError
-from capsa.node.blocks.sender import Refusals
+from capsa.node.blocks.sender import BackoffList
 from capsa.node.context import Component, NodeContext
 from capsa.node.copies.copy_sender import CopyProgress, CopySender, Delivery
 from capsa.node.copies.inventories import InventoryComparer
 from capsa.node.copies.releases import PendingReleases
-from capsa.node.copies.survey import Findings, Survey, in_turns
+from capsa.node.copies.survey import Findings, Survey, iterate_cooperatively
 from capsa.node.peer_stack import PeerStack
 from capsa.node.periodic import PeriodicWorker
 
 _log = logging.getLogger(__name__)
-_MADE_UP: Final = "made up for"
+_REPLACED_NODES_KEY: Final = "made up for"
 """The `state.db` key for the ids of the lost nodes whose copies have all been replaced."""
 _OUTDATED_TIMES: Final = 24 * 7
 """How many audit intervals to skip a node with an old release, after it failed to keep an owner's copies."""
@@ -82,12 +82,12 @@ class OrphanRepair(Component):
         self._sender = sender
         self._releases = releases
         self._comparer = InventoryComparer(context, peers)
-        self._refusals = Refusals(self._timing.confirm)
+        self._refusals = BackoffList(self._timing.confirm)
         self._lost: set[NodeId] = set()
         """The nodes that counted as lost in the previous round."""
         self._takers: set[NodeId] = set()
         """The nodes that accepted blocks at the time of the last full scan."""
-        self._made_up: set[NodeId] = set()
+        self._replaced_nodes: set[NodeId] = set()
         """The lost nodes whose copies have all been replaced, as saved in `state.db`."""
         self._looked_at = -math.inf
         self._unfinished = False
@@ -100,21 +100,21 @@ class OrphanRepair(Component):
         """Bytes of copies made since the node started, by owner."""
         self._repairing = asyncio.Lock()
         self._worker = PeriodicWorker(
-            self._attend, pause=self._timing.replicate, log=_log, failure="copies for offline owners postponed"
+            self._run_round, pause=self._timing.replicate, log=_log, failure="copies for offline owners postponed"
         )
-        self._hurried: dict[OwnerId, asyncio.Event] = {}
+        self._urgent: dict[OwnerId, asyncio.Event] = {}
         """The owners with a pending request for immediate repair, each with the event that signals its completion."""
-        self._in_a_hurry = False
+        self._is_urgent = False
 
     async def open(self) -> None:
         """Load the saved list of lost nodes whose copies have all been replaced."""
-        packed = await self._on_disk(self._state.value, _MADE_UP) or b""
-        self._lost = self._made_up = {NodeId(packed[at : at + ID_SIZE]) for at in range(0, len(packed), ID_SIZE)}
+        packed = await self._on_disk(self._state.value, _REPLACED_NODES_KEY) or b""
+        self._lost = self._replaced_nodes = {NodeId(packed[at : at + ID_SIZE]) for at in range(0, len(packed), ID_SIZE)}
 
-    async def hurry(self, owner: OwnerId) -> None:
+    async def repair_urgently(self, owner: OwnerId) -> None:
         """Repair the owner's blocks for which this node is responsible immediately, and wait until that is done."""
         if self._config.serving:  # else nothing runs that would do it
-            done = self._hurried.setdefault(owner, asyncio.Event())
+            done = self._urgent.setdefault(owner, asyncio.Event())
             self._worker.wake()
             await done.wait()
 
@@ -129,19 +129,19 @@ class OrphanRepair(Component):
 
     # --- which parts are due
 
-    async def _attend(self) -> None:
-        hurried, self._hurried = self._hurried, {}
-        self._in_a_hurry = bool(hurried)
+    async def _run_round(self) -> None:
+        hurried, self._urgent = self._urgent, {}
+        self._is_urgent = bool(hurried)
         try:
             for owner in hurried:
                 await self._repair(await self._store.parts(owner), as_first=True)
             if not hurried:
-                await self._look()
+                await self._scan()
         finally:
             for done in hurried.values():
                 done.set()
 
-    async def _look(self) -> None:
+    async def _scan(self) -> None:
         """Run one round of repair, over all claim parts or only a random sample.
 
         All are checked when a node has been lost, and when an unfinished repair may be able to continue.
@@ -157,9 +157,9 @@ class OrphanRepair(Component):
             self._looked_at = now
             self._unfinished = not await self._repair(self._sample(await self._store.parts()))
         self._lost = lost
-        if lost != self._made_up and not (self._unfinished or self._waiting):
-            await self._on_disk(self._state.set_value, _MADE_UP, b"".join(sorted(lost)))
-            self._made_up = lost
+        if lost != self._replaced_nodes and not (self._unfinished or self._waiting):
+            await self._on_disk(self._state.set_value, _REPLACED_NODES_KEY, b"".join(sorted(lost)))
+            self._replaced_nodes = lost
 
     def _sample(self, parts: Sequence[bytes]) -> list[bytes]:
         drawn = {int.from_bytes(self._entropy.take(8), "big") % len(parts) for _ in range(_SAMPLED if parts else 0)}
@@ -188,7 +188,7 @@ class OrphanRepair(Component):
         layout = self._survey.layout(part)
         if self._peers.members.is_own(part) or layout.home not in LONG_ABSENT:
             return None
-        return [index async for index in in_turns(range(len(part.ids))) if node in layout.picks(index)]
+        return [index async for index in iterate_cooperatively(range(len(part.ids))) if node in layout.picks(index)]
 
     # --- which of their blocks lack copies
 
@@ -251,7 +251,7 @@ class OrphanRepair(Component):
                     if shortage.planned:
                         due.append((shortage.least, shortage.size(seen), digest))
             whole &= not due  # whether the copies were kept is checked next time
-            if self._peers.liveness.vanished() and not self._in_a_hurry:  # if it is cut off, the others have theirs
+            if self._peers.liveness.vanished() and not self._is_urgent:  # if it is cut off, the others have theirs
                 due = [line for line in due if line[0] == 1]
             left = sum(size for _, size, _ in due)
             self.progress.begin(left)
@@ -277,7 +277,7 @@ class OrphanRepair(Component):
 
     async def _send(self, shortage: Shortage) -> bool:
         """Have the planned copies sent; return whether no receiver failed."""
-        part, at_once = shortage.part, self._in_a_hurry or shortage.least == 1
+        part, at_once = shortage.part, self._is_urgent or shortage.least == 1
         delivery = Delivery(part, share=1.0 if at_once else self._config.repair_share, progress=self.progress)
         await self._sender.send(delivery, shortage.planned, self._refusals)
         for node in shortage.planned.keys() - delivery.failed:

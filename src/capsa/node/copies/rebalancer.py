@@ -33,7 +33,7 @@ from capsa.errors import CapsaError, RefusedError
 from capsa.net.rpc import Answer
 from capsa.net.session import Handlers, Session
 from capsa.node.blocks.pause import Pause
-from capsa.node.blocks.sender import Refusals
+from capsa.node.blocks.sender import BackoffList
 from capsa.node.context import Component, NodeContext
 from capsa.node.copies.copy_sender import CopySender, Delivery
 from capsa.node.copies.survey import Layout, Survey
@@ -66,7 +66,7 @@ class Backlog(Struct):
         return self.looked and not self.moving
 
 
-class _Elsewhere(Struct, frozen=True):
+class _RemoteCopies(Struct, frozen=True):
     """The result of checking which local blocks of a claim part have enough copies on other nodes."""
 
     ready: Sequence[int]
@@ -80,7 +80,7 @@ class _Elsewhere(Struct, frozen=True):
     holders: Mapping[int, Set[NodeId]]
     """The nodes that proved each block, by index."""
 
-    def only_ready(self, indexes: Set[int]) -> _Elsewhere:
+    def only_ready(self, indexes: Set[int]) -> _RemoteCopies:
         """Return a result in which only ready blocks with these indexes may be deleted, and the rest is needed."""
         ready = [index for index in self.ready if index in indexes]
         return replace(self, ready=ready, needed=sorted({*self.needed, *self.ready} - {*ready}))
@@ -102,9 +102,9 @@ class Rebalancer(Component):
         self._worker = PeriodicWorker(
             self._rebalance, pause=first, log=_log, failure="moving copies to other nodes postponed"
         )
-        self._refusals = Refusals()
+        self._refusals = BackoffList()
         """Nodes that refused an owner's blocks in the current pass, for example because they evicted that owner too."""
-        self._in_doubt = frozenset[BlockId]()
+        self._pending_deletion = frozenset[BlockId]()
         """Blocks that may be about to be deleted here."""
         self.evicted: set[OwnerId] = set()
         self._stuck = set[OwnerId]()
@@ -152,7 +152,7 @@ class Rebalancer(Component):
         stuck = tuple(owner for owner, size in sizes.items() if size and owner in self._stuck)
         return Evicted(tuple(OwnerSize(owner, size) for owner, size in sizes.items()), stuck), ()
 
-    def check_welcome(self, owner: OwnerId) -> None:
+    def check_not_evicted(self, owner: OwnerId) -> None:
         """Raise `RefusedError` for an owner who was evicted."""
         if self.departure is not None:
             raise RefusedError("This node leaves the network, and stores nothing more.", "Other nodes do.")
@@ -161,7 +161,7 @@ class Rebalancer(Component):
 
     def is_leaving(self, block: BlockId) -> bool:
         """Whether a local block is about to disappear, so that other nodes must not count this copy."""
-        return block in self._in_doubt or (self.departure is not None and block in self.departure.left_behind)
+        return block in self._pending_deletion or (self.departure is not None and block in self.departure.left_behind)
 
     # --- which parts are due
 
@@ -205,7 +205,7 @@ class Rebalancer(Component):
         for digest in parts:
             if self._pause.is_on or (surplus and not self._is_fuller_than(_ROOMY_PERCENT)):
                 break
-            with _staying():
+            with _skipping_on_error():
                 part = await self._storage.load_part(digest)
                 is_own = part.home == self._config.node or part.owner == self._config.owner
                 if not is_own and (size := await self._move(part, surplus=surplus)):
@@ -233,7 +233,7 @@ class Rebalancer(Component):
                 return
             if (part := await self._storage.readable_part(digest)) is not None:
                 if part.owner != self._config.owner and await self._survey.claimed_here(part):
-                    with _staying():
+                    with _skipping_on_error():
                         await self._move(part, surplus=False)
                 stuck += _size_of_new(part, await self._leave_behind(part, departure), seen)
             departure.moving = max(0, departure.moving - size)
@@ -241,7 +241,7 @@ class Rebalancer(Component):
 
     # --- which blocks may go
 
-    async def _find_elsewhere(self, part: ClaimPart, among: Container[BlockId], *, surplus: bool) -> _Elsewhere:
+    async def _find_elsewhere(self, part: ClaimPart, among: Container[BlockId], *, surplus: bool) -> _RemoteCopies:
         """Check which local blocks of a claim part have enough proven copies on other nodes to be deleted.
 
         Only blocks in `among` are checked. If `surplus` is true, blocks that placement assigns to this node must stay.
@@ -255,7 +255,7 @@ class Rebalancer(Component):
             wanted = {i: one for i, one in wanted.items() if self._config.node not in order(i)[: one.before_drop]}
         return await self._prove(part, layout, here, wanted)
 
-    async def _find_left_behind(self, part: ClaimPart) -> _Elsewhere:
+    async def _find_left_behind(self, part: ClaimPart) -> _RemoteCopies:
         """Check the remote copies of the blocks that a departing node keeps on disk until it has left.
 
         Such blocks are retained after a release, are used by other claims too, or belong to another computer of this
@@ -273,7 +273,7 @@ class Rebalancer(Component):
 
     async def _prove(
         self, part: ClaimPart, layout: Layout, here: Sequence[int], wanted: Mapping[int, Redundancy]
-    ) -> _Elsewhere:
+    ) -> _RemoteCopies:
         """Ask for fresh proofs of the blocks in `wanted`, and classify the local blocks as deletable or needed.
 
         `here` lists the indexes of all local blocks. Those that are not in `wanted` are always needed.
@@ -286,12 +286,12 @@ class Rebalancer(Component):
             if not one.may_drop(len(holders[index]))
         }
         ready = [index for index in wanted if index not in needs]
-        return _Elsewhere(ready, sorted({*here} - {*ready}), needs, layout.home is HolderStatus.PRESENT, holders)
+        return _RemoteCopies(ready, sorted({*here} - {*ready}), needs, layout.home is HolderStatus.PRESENT, holders)
 
     @asynccontextmanager
     async def _handed_over(
-        self, part: ClaimPart, find: Callable[[], Awaitable[_Elsewhere]], *, send: bool = True
-    ) -> AsyncIterator[_Elsewhere]:
+        self, part: ClaimPart, find: Callable[[], Awaitable[_RemoteCopies]], *, send: bool = True
+    ) -> AsyncIterator[_RemoteCopies]:
         """Upload a claim part's missing copies to other nodes, and yield which local blocks can then be deleted.
 
         Blocks that seem deletable are proven a second time. During that check and within the context, this node denies
@@ -301,7 +301,7 @@ class Rebalancer(Component):
         failed = set[NodeId]()
         while True:
             found = await find()
-            self._in_doubt = frozenset(_blocks_at(part, found.ready))
+            self._pending_deletion = frozenset(_blocks_at(part, found.ready))
             try:
                 if found.ready:
                     found = (await find()).only_ready(set(found.ready))
@@ -309,7 +309,7 @@ class Rebalancer(Component):
                     yield found
                     return
             finally:
-                self._in_doubt = frozenset()
+                self._pending_deletion = frozenset()
             delivery = Delivery(part, share=self._config.repair_share)
             await self._sender.send(delivery, planned, self._refusals)
             failed |= delivery.failed
@@ -319,7 +319,7 @@ class Rebalancer(Component):
 
     async def _move(self, part: ClaimPart, *, surplus: bool) -> int:
         """Delete a part's blocks that other nodes hold, unless another claim needs them; return the bytes freed."""
-        if surplus and not self._can_tell(part.home):
+        if surplus and not self._can_notify(part.home):
             return 0
         find = partial(self._find_elsewhere, part, part.sizes, surplus=surplus)
         async with self._handed_over(part, find, send=not surplus) as found:
@@ -328,14 +328,14 @@ class Rebalancer(Component):
             # Other claims of the owner may want more copies of the same blocks.
             for digest in await self._storage.segments.parts_sharing(part.digest, sorted(free)):
                 other = await self._storage.load_part(digest)
-                if surplus and not self._can_tell(other.home):
+                if surplus and not self._can_notify(other.home):
                     return 0
                 sharing = await self._find_elsewhere(other, free, surplus=surplus)
                 free -= _blocks_at(other, sharing.needed)
                 parts.append((other, sharing))
             if free:
                 for each, elsewhere in parts:
-                    await self._let_go(
+                    await self._prepare_deletion(
                         each, elsewhere, [index for index, block in enumerate(each.ids) if block in free]
                     )
                 claims = [item.claim for each, _ in parts for item in each.items]
@@ -354,11 +354,11 @@ class Rebalancer(Component):
         caller must then deny that it holds them. After any failure, the result is empty.
         """
         try:
-            free, surveyed = set(await self._store.claimed(sorted(blocks))), list[tuple[ClaimPart, _Elsewhere]]()
+            free, surveyed = set(await self._store.claimed(sorted(blocks))), list[tuple[ClaimPart, _RemoteCopies]]()
             sharing = await self._storage.segments.parts_sharing(part.digest, sorted(blocks))
             for digest in await self._on_disk(self._state.copies.unknown, sharing):
                 other = await self._storage.load_part(digest)
-                if not self._peers.members.is_own(other) and self._can_tell(other.home):
+                if not self._peers.members.is_own(other) and self._can_notify(other.home):
                     found = await self._find_elsewhere(other, free, surplus=True)
                     free -= _blocks_at(other, found.needed)
                     surveyed.append((other, found))
@@ -366,7 +366,7 @@ class Rebalancer(Component):
                     free.difference_update(other.ids)
             for other, found in surveyed if hand_over else ():
                 if indexes := [index for index in found.ready if other.ids[index] in free]:
-                    await self._let_go(other, found, indexes)
+                    await self._prepare_deletion(other, found, indexes)
         except CapsaError as error:
             _log.debug("blocks that another computer claims stay here for now: %s", error.message)
             return set(), set()
@@ -380,7 +380,7 @@ class Rebalancer(Component):
             new = [index for index in found.ready if part.ids[index] not in departure.left_behind]
             if new:
                 try:
-                    await self._let_go(part, found, new)
+                    await self._prepare_deletion(part, found, new)
                 except CapsaError as error:
                     _log.debug("an owner's node still needs this node: %s", error.message)
                     needed.update(new)
@@ -389,7 +389,7 @@ class Rebalancer(Component):
             departure.left_behind -= _blocks_at(part, needed)
             return needed
 
-    async def _let_go(self, part: ClaimPart, found: _Elsewhere, indexes: Sequence[int]) -> None:
+    async def _prepare_deletion(self, part: ClaimPart, found: _RemoteCopies, indexes: Sequence[int]) -> None:
         """Prepare to delete blocks: send the claim part to their other holders, and notify the owner's node.
 
         Raises if any step fails, in which case the blocks must be kept.
@@ -401,14 +401,14 @@ class Rebalancer(Component):
         for node, some in held.items():
             await self._sender.share_part(part, node, some)
         if found.counts_home:
-            await self._tell_home(part, indexes)
+            await self._notify_owner_node(part, indexes)
 
-    def _can_tell(self, home: NodeId) -> bool:
+    def _can_notify(self, home: NodeId) -> bool:
         """Whether an owner's node is lost, or can be notified that this node is deleting its copies."""
         lost = self._peers.liveness.holders().get(home, HolderStatus.LOST) is HolderStatus.LOST
         return lost or self._peers.features.can(home, REPAIR)
 
-    async def _tell_home(self, part: ClaimPart, indexes: Sequence[int]) -> None:
+    async def _notify_owner_node(self, part: ClaimPart, indexes: Sequence[int]) -> None:
         """Notify the owner's node that blocks will be deleted here. Raises if it objects, as for offloaded blocks."""
         session = await self._peers.links.session(part.home)
         if self._peers.features.can(part.home, REPAIR):  # an older one offloads nothing
@@ -416,7 +416,7 @@ class Rebalancer(Component):
 
 
 @contextmanager
-def _staying() -> Iterator[None]:
+def _skipping_on_error() -> Iterator[None]:
     """Log and suppress an error in moving one claim part, so that one unreachable owner does not block the others."""
     try:
         yield

@@ -43,7 +43,7 @@ class PendingReleases(Component):
         self._peers = peers
         self._sender = sender
         self._worker = PeriodicWorker(
-            self._hand_on, pause=self._timing.replicate, log=_log, failure="releases postponed"
+            self._deliver_queued, pause=self._timing.replicate, log=_log, failure="releases postponed"
         )
         self._waiting_since = math.inf
         """The event loop time since which releases have been waiting for catalog pages to be replicated."""
@@ -226,17 +226,17 @@ class PendingReleases(Component):
         news = Learned(heads=tuple(newest)).news()
         return await self._peers.gossiper.spread(news) if newest and self._peers.links.connected() else 0
 
-    async def _hand_on(self) -> None:
+    async def _deliver_queued(self) -> None:
         if await self._on_disk(self._claims.withheld):
             await self.release_withheld(told=await self._spread_head())
         for _, signed in await self._on_disk(self._claims.queued_releases, self._config.node):
             await self._release_here(ReleaseNote.parse(signed, self._config.network))
         owed = await self._on_disk(self._claims.owed_releases)
         for node in filter(owed.__contains__, self._peers.links.within_reach()):
-            await self._hand_to(node)
+            await self._deliver_to(node)
         await self._request_due_reviews()
 
-    async def _hand_to(self, node: NodeId) -> None:
+    async def _deliver_to(self, node: NodeId) -> None:
         for digest, signed in await self._on_disk(self._claims.queued_releases, node):
             try:
                 await self._peers.links.ask(node, Release(signed))

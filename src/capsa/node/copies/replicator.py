@@ -24,9 +24,9 @@ from capsa.errors import (
     NotFoundError,
     ProtocolError,
 )
-from capsa.node.blocks.arrivals import Arrivals
+from capsa.node.blocks.arrivals import IncomingBlocks
 from capsa.node.blocks.placement import Placement
-from capsa.node.blocks.sender import BlockSender, Refusals
+from capsa.node.blocks.sender import BackoffList, BlockSender
 from capsa.node.context import Component, NodeContext
 from capsa.node.copies.copy_sender import CopyProgress, CopySender, Delivery
 from capsa.node.copies.inheritance import Inheritance
@@ -50,7 +50,7 @@ class Replicator(Component):
         peers: PeerStack,
         placement: Placement,
         blocks: BlockSender,
-        arrivals: Arrivals,
+        arrivals: IncomingBlocks,
         survey: Survey,
         sender: CopySender,
         inheritance: Inheritance,
@@ -72,16 +72,16 @@ class Replicator(Component):
         self._replicating: set[bytes] = set()
         self._asked: dict[bytes, set[NodeId]] = {}
         """For each claim part, the nodes that its last attempt used without failure. A retry waits for a new node."""
-        self._gave: dict[bytes, set[NodeId]] = {}
+        self._receipt_signers: dict[bytes, set[NodeId]] = {}
         """For each claim part, the nodes that signed any receipt for it. They are asked again even if they are full."""
         self._of_pages = set[bytes]()
         """The digests of the under-replicated claim parts that cover catalog pages, which even full nodes accept."""
-        self._gave_up = Refusals(_GAVE_UP_SECONDS)
+        self._gave_up = BackoffList(_GAVE_UP_SECONDS)
         """For each claim part, the nodes that chose to delete its blocks, and would delete them again if resent."""
         self._deliveries: dict[bytes, Delivery] = {}
         """For each claim part, the running upload whose receipts have not been recorded yet."""
-        self._has_attended = asyncio.Event()
-        self._hurried: dict[bytes, int] = {}
+        self._urgent_repair_finished = asyncio.Event()
+        self._urgent: dict[bytes, int] = {}
         """The claim parts that await an urgent repair, each with the number of times that it was requested."""
         self._revisited = set[bytes]()
         """The claim parts that get one more repair attempt, even if no new node is available."""
@@ -92,7 +92,7 @@ class Replicator(Component):
         """
         self.progress = CopyProgress()
         """The progress of background repairs. Uploads for running puts are not included."""
-        self.awaits_sleepers: Callable[[], bool] = lambda: False
+        self.awaits_offline_nodes: Callable[[], bool] = lambda: False
         """Returns whether briefly offline nodes may hold a revoked computer's blocks, whose repair then waits."""
         self._counted = False
 
@@ -122,7 +122,7 @@ class Replicator(Component):
         self._asked.pop(digest, None)
         self.wake()
 
-    def discount(self, node: NodeId, digest: bytes, indexes: Iterable[int]) -> bool:
+    def retract_receipts(self, node: NodeId, digest: bytes, indexes: Iterable[int]) -> bool:
         """Remove blocks from a node's receipts in a running upload of a claim part; return whether one is running."""
         if (delivery := self._deliveries.get(digest)) is None:
             return False
@@ -131,13 +131,13 @@ class Replicator(Component):
             self._asked.pop(digest, None)
         return True
 
-    def hurry(self, parts: Iterable[bytes]) -> None:
+    def repair_urgently(self, parts: Iterable[bytes]) -> None:
         """Repair the given claim parts before all others, and without throttling."""
         parts = tuple(parts)
-        for node in self._blocks.refusing() if parts and not self._hurried else ():
-            self._blocks.met(node)  # the owner may be repairing because that node has just made room
+        for node in self._blocks.refusing() if parts and not self._urgent else ():
+            self._blocks.clear_refusals(node)  # the owner may be repairing because that node has just made room
         for digest in parts:
-            self._hurried[digest] = self._hurried.get(digest, 0) + 1
+            self._urgent[digest] = self._urgent.get(digest, 0) + 1
         self._revisited.update(parts)
         self.check(parts)
 
@@ -145,20 +145,20 @@ class Replicator(Component):
         """Repair all under-replicated claim parts urgently, and wait for the result. Does nothing during a pause."""
         if self._blocks.is_background_paused:
             return
-        self.hurry(await self._on_disk(self._copies.under_replicated_parts))
-        while self._hurried:
-            self._has_attended.clear()
-            if not await wait_at_most(_STALL_SECONDS, self._has_attended):
+        self.repair_urgently(await self._on_disk(self._copies.under_replicated_parts))
+        while self._urgent:
+            self._urgent_repair_finished.clear()
+            if not await wait_at_most(_STALL_SECONDS, self._urgent_repair_finished):
                 return
 
     @property
-    def hurrying(self) -> bool:
+    def has_urgent_repairs(self) -> bool:
         """Whether any urgent repair is still pending."""
-        return bool(self._hurried)
+        return bool(self._urgent)
 
-    def tried_in_vain(self, part: bytes) -> bool:
+    def is_repair_stuck(self, part: bytes) -> bool:
         """Whether a claim part's last repair left copies missing, and no new node is available to take them."""
-        return part in self._asked and part not in self._replicating and not self._can_gain(part)
+        return part in self._asked and part not in self._replicating and not self._is_worth_retrying(part)
 
     async def claims_without_local_copy(self, digest: bytes) -> set[ClaimId]:
         """Return the claims of a claim part that have no local copy, and need no extra remote copy in its place."""
@@ -224,12 +224,12 @@ class Replicator(Component):
         there = self._placement.takers() | (self._placement.full() if pages else set())
         counting = self._without_lost(held)
         # What holders lost need not be made again in a hurry, while others have it.
-        in_a_hurry = digest in self._hurried or not 0 < len(counting) < len(held)
+        in_a_hurry = digest in self._urgent or not 0 < len(counting) < len(held)
         delivery = self._deliveries[digest] = Delivery(
             part,
             share=1.0 if in_a_hurry else self._config.repair_share,
             progress=None if digest in self._replicating else self.progress,
-            is_requested=digest in self._replicating or digest in self._hurried,
+            is_requested=digest in self._replicating or digest in self._urgent,
         )
         try:
             asked = await self._collect_receipts(delivery, claims, counting, offloaded)
@@ -246,7 +246,7 @@ class Replicator(Component):
             self._asked.pop(digest, None)  # a holder was revoked before its receipt was recorded: `check` missed that
         if digest in self._asked:  # else copies were lost meanwhile: all nodes are asked again
             self._asked[digest] = (there & asked & still_there) - delivery.failed
-        self._gave[digest] = self._gave.get(digest, set()) | delivery.holders
+        self._receipt_signers[digest] = self._receipt_signers.get(digest, set()) | delivery.holders
         return {item.claim: copies.get(item.claim) or Redundancy(item.copies).status(0, 0) for item in part.items}
 
     async def _drop_like_their_files(self, part: ClaimPart, copies: Mapping[ClaimId, CopyStatus]) -> bool:
@@ -294,7 +294,7 @@ class Replicator(Component):
             index: counting_holders((n for n, bits in held.items() if bits >> index & 1), statuses, at_home=one.at_home)
             for index, one in wanted.items()
         }
-        gave = self._gave.get(part.digest, set())
+        gave = self._receipt_signers.get(part.digest, set())
         having = await self._survey.find(part, {claim for claim in offloaded if claim in claims})
         # The owner's other remaining computers get offloaded blocks last, and only at a command's request, because two
         # of them would pass the blocks back and forth.
@@ -352,30 +352,34 @@ class Replicator(Component):
         self._counted = self._counted or await self._on_disk(self._copies.are_counted)
         if not self._counted:
             return  # the auditor wakes this worker afterwards
-        hurried = self._hurried.copy()
+        hurried = self._urgent.copy()
         parts = await self._on_disk(self._copies.under_replicated_parts)
         self._of_pages = await self._on_disk(self._copies.under_replicated_pages) if parts else set()
         if self._liveness.vanished():  # if it is this node that is cut off, the others have all that they had
             waiting = await self._on_disk(self._copies.parts_that_can_wait, self._liveness.holders())
-            parts = [digest for digest in parts if digest in self._hurried or digest not in waiting]
+            parts = [digest for digest in parts if digest in self._urgent or digest not in waiting]
         self._asked = {digest: self._asked[digest] for digest in parts if digest in self._asked}
-        self._gave = {digest: self._gave[digest] for digest in parts if digest in self._gave}
+        self._receipt_signers = {
+            digest: self._receipt_signers[digest] for digest in parts if digest in self._receipt_signers
+        }
         self._gave_up.clear(but=set(parts))
         for digest in hurried.keys() - set(parts):
-            self._attended(digest, hurried[digest])
+            self._finish_urgent_repair(digest, hurried[digest])
         parts, seen = [digest for digest in parts if not self._has_to_wait(digest)], set[BlockId]()
-        self.progress.begin(sum([await self._missing_size(digest, seen) for digest in parts if self._can_gain(digest)]))
+        self.progress.begin(
+            sum([await self._missing_size(digest, seen) for digest in parts if self._is_worth_retrying(digest)])
+        )
         try:
-            for digest in sorted(parts, key=lambda digest: digest not in self._hurried):
-                if self._hurried and digest not in self._hurried:
+            for digest in sorted(parts, key=lambda digest: digest not in self._urgent):
+                if self._urgent and digest not in self._urgent:
                     # Urgent claim parts have arrived meanwhile, and have already triggered the next round.
                     return
-                times = self._hurried.get(digest, 0)
+                times = self._urgent.get(digest, 0)
                 try:
-                    if self._can_gain(digest) and not self._has_to_wait(digest):
+                    if self._is_worth_retrying(digest) and not self._has_to_wait(digest):
                         await self._complete_part(digest)
                 finally:
-                    self._attended(digest, times)
+                    self._finish_urgent_repair(digest, times)
         finally:
             self.progress.begin(0)
 
@@ -393,17 +397,17 @@ class Replicator(Component):
             part, claims, counting, takers=len(self._placement.takers()), offloaded=offloaded, seen=seen
         )
 
-    def _attended(self, digest: bytes, times: int) -> None:
+    def _finish_urgent_repair(self, digest: bytes, times: int) -> None:
         """Mark a claim part's urgent repair as done, unless it was requested again after the count `times` was read."""
-        if self._hurried.get(digest) == times:
-            del self._hurried[digest]
-            self._has_attended.set()
+        if self._urgent.get(digest) == times:
+            del self._urgent[digest]
+            self._urgent_repair_finished.set()
 
     def _has_to_wait(self, digest: bytes) -> bool:
         """Whether an automatic pause holds a part back. It does not if the owner has asked for its repair."""
-        return self._blocks.is_background_paused and not self._blocks.is_paused and digest not in self._hurried
+        return self._blocks.is_background_paused and not self._blocks.is_paused and digest not in self._urgent
 
-    def _can_gain(self, digest: bytes) -> bool:
+    def _is_worth_retrying(self, digest: bytes) -> bool:
         """Whether retrying a claim part's repair may help, because a new node is available or a retry was requested."""
         takers = self._blocks.takers(pages=digest in self._of_pages) - self._gave_up.nodes(digest)
         is_due = digest in self._revisited or bool(takers - self._asked.get(digest, set()))
@@ -423,7 +427,7 @@ class Replicator(Component):
         if self._members.is_inherited(part):
             await self._complete_inherited(part)
             return
-        await self._inheritance.count_here(digest)  # a snapshot may show files that were inherited since
+        await self._inheritance.record_local_copies(digest)  # a snapshot may show files that were inherited since
         claims = await self._on_disk(self._copies.under_replicated_claims, digest)
         if await self._on_disk(self._copies.unknown, [digest]):  # it was lost when copies were counted
             released = {item.claim for item in part.items} - set(claims)
@@ -431,7 +435,7 @@ class Replicator(Component):
         await self._send_missing(part, set(claims))
         if self._members.chain.foreign:
             # An old disk image adopts its own later claims from a target, which may lack some of their blocks.
-            await self._inheritance.bring_home(part, set(claims))
+            await self._inheritance.fetch_local_copies(part, set(claims))
 
     async def _complete_inherited(self, part: ClaimPart) -> None:
         """Repair a revoked computer's claim part, preferably by making a local copy, which needs no upload.
@@ -440,17 +444,17 @@ class Replicator(Component):
         the blocks that none of them accepts are downloaded.
         """
         takers = self._blocks.takers(pages=part.is_of_pages)
-        hurried = part.digest in self._hurried
-        is_worth_it = hurried or await self._inheritance.may_gain(part, takers)
+        hurried = part.digest in self._urgent
+        is_worth_it = hurried or await self._inheritance.can_add_copy(part, takers)
         claims = await self._inheritance.recount(part) if is_worth_it else set()
         if 2 * (self.progress.left + self.progress.sent) <= self._storage.store.free:
-            size = await self._inheritance.bring_home(part, claims)
+            size = await self._inheritance.fetch_local_copies(part, claims)
             self.progress.left = max(0, self.progress.left - size)
         short = await self._on_disk(self._copies.under_replicated_claims, part.digest)
-        if self.awaits_sleepers() and not hurried:
+        if self.awaits_offline_nodes() and not hurried:
             claims = set()
         await self._send_missing(part, claims.intersection(short))
-        await self._inheritance.bring_home(part, claims)
+        await self._inheritance.fetch_local_copies(part, claims)
 
     async def _send_missing(self, part: ClaimPart, claims: Collection[ClaimId]) -> None:
         held = await self._on_disk(self._copies.held, part.digest)

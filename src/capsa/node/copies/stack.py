@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 
 from capsa.net.session import Session
-from capsa.node.blocks.arrivals import Arrivals
+from capsa.node.blocks.arrivals import IncomingBlocks
 from capsa.node.blocks.fetcher import Fetcher
 from capsa.node.blocks.pause import MachineProbe, Pause
 from capsa.node.blocks.placement import Placement
@@ -21,7 +21,7 @@ from capsa.node.copies.inheritance import Inheritance
 from capsa.node.copies.inheritance_search import InheritanceSearch
 from capsa.node.copies.inventories import InventorySums
 from capsa.node.copies.last_copies import LastCopies
-from capsa.node.copies.last_count import LastCount
+from capsa.node.copies.last_count import LastFileCount
 from capsa.node.copies.offload import Offloader
 from capsa.node.copies.orphans import OrphanRepair
 from capsa.node.copies.rebalancer import Rebalancer
@@ -42,20 +42,20 @@ class ReplicationStack:
         self.pause = Pause(context, probe)
         self.pause.on_resumed = self._accept_again
         self.sender = sender = BlockSender(context, peers, placement, transfers, self.pause)
-        self.arrivals = Arrivals(context, sender, transfers)
+        self.arrivals = IncomingBlocks(context, sender, transfers)
         self.survey = survey = Survey(context, peers, placement, fetcher)
         copy_sender = CopySender(context, peers.links, placement, fetcher, sender, transfers)
         self.releases = PendingReleases(context, peers, sender)
         self.inheritance = inheritance = Inheritance(context, peers, survey, fetcher, copy_sender, self.releases)
         self.replicator = Replicator(context, peers, placement, sender, self.arrivals, survey, copy_sender, inheritance)
         self.inheritance_search = InheritanceSearch(context, peers, inheritance, self.replicator)
-        self.replicator.awaits_sleepers = self.inheritance_search.awaits_sleepers
+        self.replicator.awaits_offline_nodes = self.inheritance_search.awaits_offline_nodes
         peers.members.on_change = self.inheritance_search.wake
         self.sums = InventorySums(context)
         self.census = Census(context, peers, self.releases)
-        self.last_count = LastCount(context, peers, self.census, self.inheritance_search)
+        self.last_count = LastFileCount(context, peers, self.census, self.inheritance_search)
         self.damage = KnownDamage(context, peers, self.replicator, self.census)
-        fetcher.on_lacking = self.damage.strike
+        fetcher.on_lacking = self.damage.record_missing
         self.auditor = Auditor(
             context, peers, placement, survey, self.replicator, inheritance, self.damage, self.releases
         )
@@ -70,11 +70,11 @@ class ReplicationStack:
         self._listeners = peers.listeners
         self._peers = peers
 
-    def met(self, session: Session) -> None:
+    def on_connected(self, session: Session) -> None:
         """Notify the replication jobs that a peer has connected, so that work that waited for it continues."""
-        self.sender.met(session.peer.node)
-        self.auditor.met(session.peer.node)
-        self.census.met(session.peer.node)
+        self.sender.clear_refusals(session.peer.node)
+        self.auditor.on_connected(session.peer.node)
+        self.census.on_connected(session.peer.node)
         self.replicator.wake()
         self.releases.wake()
         self.inheritance_search.wake()

@@ -334,7 +334,7 @@ class Survey(Component):
         return True
 
 
-async def in_turns(indexes: Iterable[int]) -> AsyncIterator[int]:
+async def iterate_cooperatively(indexes: Iterable[int]) -> AsyncIterator[int]:
     """Yield indexes, and let other tasks run in between: placing all blocks of a part takes long."""
     for index in indexes:
         if not index % _PLACED_AT_ONCE:

@@ -29,7 +29,7 @@ class NodeFeatures(Component):
         self._said: dict[NodeId, Collection[str]] = {}
         """The features that each node announced in its last handshake."""
 
-    def met(self, session: Session) -> None:
+    def on_connected(self, session: Session) -> None:
         """Record the features from a peer's handshake. In a large network, a node may stay online without a session."""
         if session.hello is not None:
             self._said[session.peer.node] = session.hello.features

@@ -35,7 +35,7 @@ from capsa.runtime import concurrently, loop_time, wait_at_most
 
 _log = logging.getLogger(__name__)
 _EXCHANGE_ROUNDS = 4
-_HEARING_ROUNDS = 64
+_SYNC_ROUNDS_MAX = 64
 """The maximum number of gossip exchanges in a full sync with one node. The largest allowed state needs far fewer."""
 _ASKED_AT_ONCE: Final = 64
 """The maximum number of nodes with which a full sync runs concurrently."""
@@ -69,7 +69,7 @@ class Gossiper(Component):
         """The bootstrap addresses from the invite or contact card, until a member has answered at one of them."""
         self._answered: dict[str, NodeId] = {}
         """The node that last answered at each bootstrap address."""
-        self._heard_out: set[NodeId] = set()
+        self._synced_nodes: set[NodeId] = set()
         self._streams: dict[NodeId, tuple[float, int]] = {}
         """For each peer, when it last sent a catalog head, and how many it has sent in quick succession."""
         self._caught_up = asyncio.Event()
@@ -81,7 +81,7 @@ class Gossiper(Component):
         if session.peer.admitted:
             self.prober.opened(session)
             self._links.changed()
-            if session.peer.node not in self._heard_out or not self._members.table.probing:
+            if session.peer.node not in self._synced_nodes or not self._members.table.probing:
                 self._opened.put_nowait(session)
 
     async def answer(self, session: Session, sync: Sync) -> Sync:
@@ -153,7 +153,7 @@ class Gossiper(Component):
             session = self._pool.sessions.get(node) or await self._links.session(node)
         except CapsaError:
             return False
-        for _ in range(_HEARING_ROUNDS):
+        for _ in range(_SYNC_ROUNDS_MAX):
             learned = await self._exchange(session)
             if learned is None:
                 return False
@@ -178,7 +178,7 @@ class Gossiper(Component):
 
     async def _take_own_heads(self, node: NodeId, offer: Sync, heads: dict[bytes, Head]) -> None:
         """Fetch this owner's catalog heads in one shard of a node's gossip state, and add them to `heads` by digest."""
-        for _ in range(_HEARING_ROUNDS):
+        for _ in range(_SYNC_ROUNDS_MAX):
             came = [head for head in heads.values() if within(head.digest, offer.shard, offer.shards)]
             marks = [HeadMark(head.owner, head.device, head.sequence, head.digest) for head in came]
             reply = await self._links.ask(node, replace(offer, head_marks=(*marks, *offer.head_marks)[:LIST_MAX]))
@@ -230,13 +230,13 @@ class Gossiper(Component):
     async def run(self) -> None:
         """Ping peers, exchange gossip, forward updates and dial the bootstrap addresses, until cancelled."""
         async with asyncio.TaskGroup() as group:
-            group.create_task(self.prober.run(group, self._look_around))
+            group.create_task(self.prober.run(group, self._on_tick))
             group.create_task(self._exchange_with_new(group))
             group.create_task(self._exchange_with_random())
             group.create_task(self._pass_on_news(group))
             group.create_task(self._dial_bootstrap(group))
 
-    def _look_around(self) -> None:
+    def _on_tick(self) -> None:
         """Check whether the initial sync is complete, and disconnect revoked nodes.
 
         This runs regularly, because a revocation can also arrive in a handshake, without any gossip message.
@@ -245,7 +245,7 @@ class Gossiper(Component):
         self._end_revoked()
 
     def _look_whether_caught_up(self) -> None:
-        if self._members.admitted and self.settled() and self._heard_out >= self._pool.sessions.keys():
+        if self._members.admitted and self.settled() and self._synced_nodes >= self._pool.sessions.keys():
             self._caught_up.set()
 
     async def _exchange_with_new(self, group: asyncio.TaskGroup) -> None:
@@ -273,18 +273,18 @@ class Gossiper(Component):
             self.prober.heard(session)
             news = await self._take_in(reply.body, session)
             for offer in self._members.gossip.offers(reply.body):
-                news = await self._compare_names(offer, session) or news
+                news = await self._reconcile_shard(offer, session) or news
         except CapsaError as error:
             _log.debug("could not exchange lists of members with %s: %s", session.remote, error.message)
             return None
         finally:
-            if session.peer.node not in self._heard_out:
-                self._heard_out.add(session.peer.node)
+            if session.peer.node not in self._synced_nodes:
+                self._synced_nodes.add(session.peer.node)
                 self._members.ticks.note_change()
         self._look_whether_caught_up()
         return news
 
-    async def _compare_names(self, say: Sync, session: Session) -> bool:
+    async def _reconcile_shard(self, say: Sync, session: Session) -> bool:
         """Reconcile a shard of gossip with a peer by exchanging ids and missing values; return if any were new."""
         news = False
         sent: set[bytes] = set()
@@ -329,7 +329,7 @@ class Gossiper(Component):
                     self._late.add(node)
                 elif node != source:
                     self._telling.add(node)
-                    group.create_task(self._tell_in_turn(news, node))
+                    group.create_task(self._send_updates(news, node))
 
     def _some_connected(self) -> list[NodeId]:
         """Return the nodes to forward gossip to: all connected nodes, or a random subset in a large network."""
@@ -338,7 +338,7 @@ class Gossiper(Component):
             return connected
         return Lots(self._entropy.take(16)).shuffled(connected)[:FANOUT]
 
-    async def _tell_in_turn(self, news: Sync, node: NodeId) -> None:
+    async def _send_updates(self, news: Sync, node: NodeId) -> None:
         """Send news to a node, then all later news in one exchange, so that none piles up for a slow node."""
         try:
             there = await self._tell(news, node)
@@ -381,15 +381,15 @@ class Gossiper(Component):
         if not sessions:
             return self._members.bootstrap()
         missing = [one for one in self._config.named if self._answered.get(one) not in sessions]
-        return [*missing, *sorted(self._leads)] if self._may_be_on_island() else missing
+        return [*missing, *sorted(self._leads)] if self._may_be_partitioned() else missing
 
-    def _may_be_on_island(self) -> bool:
+    def _may_be_partitioned(self) -> bool:
         """Whether the network may be partitioned: no known member has any of the unanswered bootstrap addresses."""
-        if not self._leads or not self._heard_out >= self._pool.sessions.keys():
+        if not self._leads or not self._synced_nodes >= self._pool.sessions.keys():
             return False
         return all(self._leads.isdisjoint(self._members.addresses(node)) for node in self._members.others())
 
-    async def call_on(self, node: NodeId, addresses: Sequence[str]) -> bool:
+    async def dial_joiner(self, node: NodeId, addresses: Sequence[str]) -> bool:
         """Dial a node that may wait to be admitted, and cannot reach this one; return whether it is connected then."""
         async with asyncio.TaskGroup() as group:
             dials = {group.create_task(self._dial(address)) for address in addresses}
@@ -403,7 +403,7 @@ class Gossiper(Component):
         try:
             session = await self._pool.meet(address)
             if not session.peer.admitted:
-                await self._let_in(session, address)
+                await self._wait_for_admission(session, address)
                 session = await self._pool.meet(address)
             self._answered[address] = session.peer.node
             if session.peer.admitted:
@@ -420,7 +420,7 @@ class Gossiper(Component):
             self._untried.discard(address)
             self._members.ticks.note_change()
 
-    async def _let_in(self, session: Session, address: str) -> None:
+    async def _wait_for_admission(self, session: Session, address: str) -> None:
         """Wait while a node that is no member's yet asks to be admitted; it ends the session then."""
         self._untried.discard(address)
         _, pause = self._retry_at.get(address, (0.0, self._timing.dial_retry))

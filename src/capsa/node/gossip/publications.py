@@ -48,7 +48,7 @@ _ROUNDS_MAX: Final = 64
 """The maximum number of messages in one exchange of publications, which is enough for all that a node may store."""
 
 
-class PublicationKeeper(Component):
+class PublicationExchange(Component):
     """Stores each member's newest signed list of published folders, and synchronises these lists with other nodes."""
 
     def __init__(self, context: NodeContext, pool: Pool, members: Members) -> None:

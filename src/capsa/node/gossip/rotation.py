@@ -32,7 +32,7 @@ from capsa.node.members.secrets import NetworkSecrets
 from capsa.runtime import concurrently
 
 _log = logging.getLogger(__name__)
-_PATIENCE = 64
+_BACKOFF_INTERVALS_MAX = 64
 """The longest backoff between requests for a missing network secret, as a multiple of the gossip interval."""
 
 
@@ -59,10 +59,10 @@ class SecretExchange(Component):
         """Fetch missing network secrets, and close sessions that use expired ones, until cancelled."""
         pause, lacked = 1, tuple[bytes, ...]()
         while True:
-            await self._keep_heard()
+            await self._save_confirmed()
             self._end_sessions()
             missing = self._secrets.missing()
-            pause, lacked = (min(2 * pause, _PATIENCE) if missing == lacked else 1), missing
+            pause, lacked = (min(2 * pause, _BACKOFF_INTERVALS_MAX) if missing == lacked else 1), missing
             if missing:
                 await self._ask(missing)
             for _ in range(pause):
@@ -70,9 +70,9 @@ class SecretExchange(Component):
                 if self._secrets.missing() != lacked:
                     break
 
-    async def _keep_heard(self) -> None:
+    async def _save_confirmed(self) -> None:
         try:
-            await self._secrets.keep_heard()
+            await self._secrets.save_confirmed()
         except CapsaError as error:  # it is still remembered
             _log.warning("cannot keep the network's new secret: %s", error.message)
 
@@ -84,7 +84,7 @@ class SecretExchange(Component):
                 session.retire()
 
     async def _ask(self, missing: Sequence[bytes]) -> None:
-        able = self._able()
+        able = self._supporting_nodes()
         if not able:
             return
         node = able[int.from_bytes(self._entropy.take(4), "big") % len(able)]
@@ -98,7 +98,7 @@ class SecretExchange(Component):
         except CapsaError as error:
             _log.debug("got no secret from node %s: %s", node.hex()[:8], error.message)
 
-    def _able(self) -> list[NodeId]:
+    def _supporting_nodes(self) -> list[NodeId]:
         return sorted(node for node in self._pool.sessions if self._features.can(node, SECRETS))
 
     async def tell(self, session: Session, message: GetSecrets, payload: memoryview) -> Answer:
@@ -110,7 +110,7 @@ class SecretExchange(Component):
     async def take(self, session: Session, message: TakeSecret, payload: memoryview) -> Answer:
         """Accept a new network secret that a member sends."""
         self._secrets.hear(session.peer, message.secret)
-        await self._keep_heard()
+        await self._save_confirmed()
         return Pong(), ()
 
     async def change(self, session: Session, message: ChangeSecret, payload: memoryview) -> Answer:
@@ -126,7 +126,9 @@ class SecretExchange(Component):
             await self._gossiper.publish([message.statement])
             self._end_sessions()
             if message.secret:
-                taken = sum(await concurrently(self._hand_to(node, message.secret) for node in self._able()))
+                taken = sum(
+                    await concurrently(self._hand_to(node, message.secret) for node in self._supporting_nodes())
+                )
         order, outdated = self._secrets.order, self._features.without(SECRETS)
         return SecretChanged(self._secrets.held[0], taken, outdated, order.newest[0], order.final), ()
 

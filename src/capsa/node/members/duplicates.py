@@ -21,7 +21,7 @@ from capsa.node.settings import NodeConfig
 
 ANSWER_SECONDS: Final = 3.0
 """How long a suspected duplicate process has to prove that it is alive. Otherwise the older session is closed."""
-BESIDE_SECONDS: Final = 30.0
+OVERLAP_SECONDS: Final = 30.0
 """How long the older of two sessions with duplicate processes stays open, so that both processes can read."""
 _PAIRS_MAX: Final = 256
 
@@ -44,7 +44,7 @@ class Duplicates:
         self.found = False
         """Whether another process with our device key has proven that it runs beside this one."""
 
-    def check_alone(self) -> None:
+    def check_no_duplicate(self) -> None:
         """Raise `RefusedError` if a clone of this data directory is running, since neither may then store anything."""
         if self.found:
             raise RefusedError(
@@ -96,12 +96,12 @@ class Duplicates:
         """Ask the suspected duplicates, until cancelled."""
         async with asyncio.TaskGroup() as group:
             while True:
-                group.create_task(self._settle(*await self._suspects.get()))
+                group.create_task(self._check_suspect(*await self._suspects.get()))
 
-    async def _settle(self, old: Session, new: Session) -> None:
+    async def _check_suspect(self, old: Session, new: Session) -> None:
         node = new.peer.node
         try:
-            await self._confront(node, old, new)
+            await self._exchange_proofs(node, old, new)
             self._keep_beside(node, old)
         except CapsaError as error:  # it was a restart, as a rule
             _log.debug("node %s has no duplicate: %s", node.hex()[:8], error.message)
@@ -114,9 +114,9 @@ class Duplicates:
         if node in self._beside:
             self._beside[node].retire()
         self._beside[node] = old
-        asyncio.get_running_loop().call_later(BESIDE_SECONDS, old.retire)
+        asyncio.get_running_loop().call_later(OVERLAP_SECONDS, old.retire)
 
-    async def _confront(self, node: NodeId, old: Session, new: Session) -> None:
+    async def _exchange_proofs(self, node: NodeId, old: Session, new: Session) -> None:
         """Send each of two duplicate processes the other's proof that it is alive. Raises if either does not answer."""
         assert old.hello is not None and new.hello is not None
         first = await self._ask(old, new.hello.boot, b"")

@@ -36,7 +36,7 @@ from capsa.errors import DiskError, HomeError, IntegrityError, NoSpaceError
 from capsa.node.context import Component, NodeContext
 from capsa.node.floods import FloodGuard
 from capsa.node.members.offers import OFFER, OfferedHeads
-from capsa.node.members.own_chain import ChainKeeper
+from capsa.node.members.own_chain import CatalogChainStore
 from capsa.node.periodic import Ticks
 from capsa.node.state.claims import NEWEST, PageChange
 from capsa.runtime import loop_time, wait_uncancelled
@@ -84,7 +84,7 @@ class Members(Component):
         """The failure detector: which nodes are there."""
         self._listed: dict[NodeId, Record] | None = None
         self._orders: tuple[set[NodeId], Orders] | None = None
-        self._owed: list[Learned] = []
+        self._unsaved: list[Learned] = []
         self._floors = Floors()
         self._folds = Folds()
         self._leads: tuple[str, ...] = ()
@@ -96,7 +96,7 @@ class Members(Component):
         self._revoked: frozenset[NodeId] | None = None
         self._homes: dict[NodeId, NodeId] | None = None
         """A cache that maps a catalog's device id to the id of the computer that writes that catalog."""
-        self.chain = ChainKeeper(context)
+        self.chain = CatalogChainStore(context)
         self.offers = OfferedHeads(context)
         self.floods = FloodGuard(config.owner, self.name_of)
         self._warned: set[InviteConflict | Chain] = set()
@@ -112,14 +112,14 @@ class Members(Component):
         if stored := await self._load_value(_FOLDS, _StoredFolds, size_max=_FOLDS_SIZE_MAX):
             published = await self._on_disk(self._state.value, NEWEST) or b""
             self._folds = Folds(published, {fold.head: fold.entries for fold in stored.folds})
-        values = [value for blob in (*statements, *records, *heads) if (value := self._recalled(blob)) is not None]
+        values = [value for blob in (*statements, *records, *heads) if (value := self._parse_saved(blob)) is not None]
         await self._on_disk(self.chain.recall, [value for value in values if isinstance(value, Head)])
         self.gossip.learn(statements=[*self._config.credentials, *self.chain.own.statements])
         self._note(self.gossip.take(values))
         self._warn()
-        await self._forget_outdone(values)
+        await self._delete_superseded(values)
 
-    def _recalled(self, blob: bytes) -> Value | None:
+    def _parse_saved(self, blob: bytes) -> Value | None:
         """Parse and verify a saved gossip value, which an older release may have stored unparsed; None if invalid."""
         try:
             value = check_value(blob, self._config.network)
@@ -129,7 +129,7 @@ class Members(Component):
             _log.warning("ignored an invalid value in state.db")
         return value
 
-    async def _forget_outdone(self, values: Sequence[Value]) -> None:
+    async def _delete_superseded(self, values: Sequence[Value]) -> None:
         """Delete superseded gossip values from `state.db`.
 
         A currently excluded owner's catalog heads are kept, because they may be the last copies if that owner returns.
@@ -142,7 +142,7 @@ class Members(Component):
         newest_records = {record.signed for record in self.gossip.records()}
         outdone |= {digest_of(v.signed) for v in values if isinstance(v, Record) and v.signed not in newest_records}
         try:
-            await self._on_disk(self._noting(heads, self._state.forget), outdone)
+            await self._on_disk(self._with_head_history(heads, self._state.forget), outdone)
         # Outdated values only waste some disk space.
         except (NoSpaceError, DiskError) as error:
             _log.warning("could not remove outdated values from state.db: %s", error.message)
@@ -350,7 +350,7 @@ class Members(Component):
 
     # --- learning
 
-    async def add_leads(self, addresses: Sequence[str]) -> None:
+    async def add_bootstrap_addresses(self, addresses: Sequence[str]) -> None:
         """Add a contact card's addresses to the bootstrap addresses, and save them if the disk allows."""
         self._leads = tuple(dict.fromkeys((*addresses, *self._leads)))[:_LEADS_MAX]
         self.ticks.note_change()
@@ -403,7 +403,7 @@ class Members(Component):
                 values = {**values, _FOLDS: encode(stored)}
             job = asyncio.ensure_future(
                 self._on_disk(
-                    self._noting([head], self._state.publish),
+                    self._with_head_history([head], self._state.publish),
                     head.digest,
                     head.signed,
                     claims,
@@ -430,7 +430,7 @@ class Members(Component):
         learned = self.gossip.absorb(Sync(statements=tuple(statements)))
         self._note(learned)
         self._warn()
-        self._owed.append(learned)
+        self._unsaved.append(learned)
 
     async def close(self) -> None:
         """Save any gossip that is only in memory, because of a handshake, a cancelled exchange or a full disk."""
@@ -447,12 +447,12 @@ class Members(Component):
         self._note(learned)
         if learned.statements or learned.heads:
             self._warn()
-        self._owed.append(learned)
+        self._unsaved.append(learned)
         async with self._saving:
-            count, owed = len(self._owed), _joined(self._owed)
+            count, owed = len(self._unsaved), _joined(self._unsaved)
             if owed or owed.gone:
                 await self._store(owed)
-            del self._owed[:count]
+            del self._unsaved[:count]
         return learned
 
     async def _store(self, learned: Learned) -> None:
@@ -465,10 +465,10 @@ class Members(Component):
         heads = [(head.digest, head.signed) for head in learned.heads]
         replaced = (head.digest for head in learned.replaced if head.owner != self._config.owner)
         gone = [digest for digest in (*learned.gone, *replaced) if not self.gossip.keeps(digest)]
-        learnt = self._noting(learned.heads, self._state.learnt)
+        learnt = self._with_head_history(learned.heads, self._state.learnt)
         await self._on_disk(learnt, statements, records, heads, self._floors.sequences, gone)
 
-    def _noting(self, heads: Sequence[Head], write: Callable[P, None]) -> Callable[P, None]:
+    def _with_head_history(self, heads: Sequence[Head], write: Callable[P, None]) -> Callable[P, None]:
         """Wrap a database write so that its transaction also adds the newest of `heads` to the catalog history."""
         mine = [head for head in heads if self._storage.capacity or head.owner == self._config.owner]
         best = newest((*self.gossip.heads(), *mine)) if mine else {}

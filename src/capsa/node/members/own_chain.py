@@ -21,7 +21,7 @@ _SIZE_MAX: Final = 1024 * 1024
 _log = logging.getLogger(__name__)
 
 
-class ChainKeeper(Component):
+class CatalogChainStore(Component):
     """Persists the state of this node's catalog history, and detects heads signed by clones of its data directory.
 
     Hold the lock `changing` while changing that state.

@@ -98,7 +98,7 @@ class NetworkSecrets(Component):
             if len(self._heard) > _HEARD_MAX:
                 del self._heard[next(iter(self._heard))]
 
-    async def keep_heard(self) -> None:
+    async def save_confirmed(self) -> None:
         """Save the secrets from peers that a statement has since confirmed. Raises `NoSpaceError` or `DiskError`."""
         if self._heard:
             named = [secret for secret in self._heard.values() if commit(self._network, secret) in self.order.ranks]

@@ -17,7 +17,7 @@ _SIZE_MAX: Final = 8 * 1024 * 1024
 _log = logging.getLogger(__name__)
 
 
-class AddressKeeper(Component):
+class AddressBookStore(Component):
     """Saves and restores the connection pool's record of the addresses at which other nodes have answered."""
 
     def __init__(self, context: NodeContext) -> None:

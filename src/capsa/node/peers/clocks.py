@@ -40,7 +40,7 @@ class Clocks(Component):
         self._greet = greet
         self._readings: dict[NodeId, _ClockReading] = {}
 
-    def met(self, session: Session) -> None:
+    def on_connected(self, session: Session) -> None:
         """Note the clock in the hello of a new session."""
         if session.hello is not None and session.peer.admitted:
             self._note(session.peer.node, session.hello)

@@ -127,6 +127,6 @@ def supports(session: Session, feature: str) -> bool:
     return session.hello is not None and feature in session.hello.features
 
 
-def came_in(session: Session) -> bool:
+def is_inbound(session: Session) -> bool:
     """Whether the other side dialled this node directly."""
     return not session.dialled and not is_relayed(session.remote)

@@ -32,7 +32,7 @@ from capsa.net.rpc import Answer
 from capsa.net.session import Session
 from capsa.node.context import Component, NodeContext
 from capsa.node.members.membership import Members
-from capsa.node.peers.links import Links, came_in, supports
+from capsa.node.peers.links import Links, is_inbound, supports
 from capsa.runtime import loop_time
 
 NONCE_SIZE: Final = 16
@@ -40,9 +40,9 @@ IDLE_MAX: Final = 32
 """The number of idle sessions that stay open in a large network. Other nodes are redialled when needed."""
 IDLE_SECONDS: Final = 10.0
 """The time without traffic after which a session is idle. If a session ends sooner, its peer may have failed."""
-CAME_IN_MAX: Final = 1024
+INBOUND_SESSIONS_MAX: Final = 1024
 """The number of sessions up to which idle inbound ones stay open, because their peers may be behind NAT."""
-FOR_OTHERS_MAX: Final = 8
+INDIRECT_PROBES_MAX: Final = 8
 """The maximum number of concurrent indirect probes that this node makes on behalf of other nodes."""
 
 _log = logging.getLogger(__name__)
@@ -126,7 +126,7 @@ class Prober(Component):
     async def _ping(self, node: NodeId) -> None:
         try:
             session = await self._links.session(node)
-            await self._ask_whether_there(session)
+            await self._ping_session(session)
         except CapsaError as error:
             _log.debug("node %s does not answer: %s", node.hex()[:8], error.message)
             self._members.table.missed(node)
@@ -136,7 +136,7 @@ class Prober(Component):
                 self.tried.add(node)
                 self._members.ticks.note_change()
 
-    async def _ask_whether_there(self, session: Session, nonce: bytes = b"") -> bytes:
+    async def _ping_session(self, session: Session, nonce: bytes = b"") -> bytes:
         """Ping a peer in the form that its release supports; return its signature of `nonce`, or empty bytes."""
         node, timeout = session.peer.node, self._timing.ask
         if not supports(session, PROBES):
@@ -177,11 +177,11 @@ class Prober(Component):
         target = NodeId(message.target)
         if target == self._config.node or self._members.roster.owner_of(target) is None:
             raise NotFoundError("That is no member's node that this one could ask.")
-        if target in self._for_others or len(self._for_others) >= FOR_OTHERS_MAX:
+        if target in self._for_others or len(self._for_others) >= INDIRECT_PROBES_MAX:
             raise BusyError("This node probes too many others already.")
         self._for_others.add(target)
         try:
-            proof = await self._ask_whether_there(await self._links.session(target), message.nonce)
+            proof = await self._ping_session(await self._links.session(target), message.nonce)
         except CapsaError:
             return ProbedFor(False), ()
         finally:
@@ -200,7 +200,7 @@ class Prober(Component):
         """Whether the idle session with a node stays open in any case: one side may be unable to dial again."""
         session = self._pool.sessions.get(node)
         inbound = session is not None and not session.dialled
-        return not self._config.dialable or (inbound and len(self._pool.sessions) <= CAME_IN_MAX)
+        return not self._config.dialable or (inbound and len(self._pool.sessions) <= INBOUND_SESSIONS_MAX)
 
     def _close_idle(self) -> None:
         """Close the longest idle sessions beyond `IDLE_MAX`, provided that either side could reopen them.
@@ -209,7 +209,7 @@ class Prober(Component):
         others need them.
         """
         sessions = self._pool.sessions.values()
-        if not self._config.dialable or not any(came_in(session) for session in sessions):
+        if not self._config.dialable or not any(is_inbound(session) for session in sessions):
             return
         idle = [session for session in sessions if self._is_idle(session)]
         for session in sorted(idle, key=lambda one: one.used_at)[: max(0, len(idle) - IDLE_MAX)]:

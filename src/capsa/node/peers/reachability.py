@@ -15,7 +15,7 @@ from capsa.net.rpc import Answer
 from capsa.net.session import Session
 from capsa.node.context import Component, NodeContext
 from capsa.node.members.membership import Members
-from capsa.node.peers.links import came_in, supports
+from capsa.node.peers.links import is_inbound, supports
 from capsa.runtime import concurrently, wait_at_most
 
 ASK_AGAIN_SECONDS: Final = 1800.0
@@ -47,7 +47,7 @@ class Reachability(Component):
 
     def opened(self, session: Session) -> None:
         """Mark this node as reachable if a member has opened a new session by dialling it directly."""
-        if session.peer.admitted and came_in(session):
+        if session.peer.admitted and is_inbound(session):
             self._found = _YES
 
     def moved(self) -> None:
@@ -60,7 +60,7 @@ class Reachability(Component):
         first = _FIRST_TICKS * self._timing.tick
         pause = first
         while self._config.serving and self._config.dialable:
-            if not any(map(came_in, self._pool.sessions.values())):
+            if not any(map(is_inbound, self._pool.sessions.values())):
                 self._found = await self._ask() or self._found
             pause = min(2 * pause, ASK_AGAIN_SECONDS) if self._found == _UNKNOWN else ASK_AGAIN_SECONDS
             if await wait_at_most(pause, self._moved):

@@ -82,7 +82,7 @@ SELECT DISTINCT digest FROM carray(?1) AS asked CROSS JOIN receipts ON node = as
 """
 
 
-class OpenQuestion:
+class PendingQuery:
     """Tracks the receipts that change while a query to holders is in flight, so that stale answers can be ignored."""
 
     def __init__(self) -> None:
@@ -97,14 +97,14 @@ class HeldBlocks(Struct, frozen=True):
     """A bitmask of the blocks that the node was asked about, by their index in the claim part."""
     held: int
     """A bitmask of the blocks that the node has."""
-    asking: OpenQuestion | None = None
+    asking: PendingQuery | None = None
     """The query that this answers.
 
     Blocks whose records changed during it are ignored, as the node may have them now.
     """
 
 
-class PartHeld(Struct, frozen=True):
+class PartHolding(Struct, frozen=True):
     """The record of which blocks of one claim part a node holds."""
 
     digest: bytes
@@ -128,7 +128,7 @@ class CopyRecords:
 
     def __init__(self, database: Database) -> None:
         self.database = database
-        self._asking: set[OpenQuestion] = set()
+        self._asking: set[PendingQuery] = set()
         self._rule = CopyRule()
 
     # --- what a part is known by
@@ -246,12 +246,12 @@ class CopyRecords:
         return [_range(line) for line in self.database.rows(_CLAIMS_OF, self._number(digest))]
 
     @contextmanager
-    def asking(self) -> Iterator[OpenQuestion]:
+    def asking(self) -> Iterator[PendingQuery]:
         """Track changes to receipts during a query to holders, so that `note` can ignore outdated answers.
 
         Enter the context before sending the query.
         """
-        asking = OpenQuestion()
+        asking = PendingQuery()
         self._asking.add(asking)
         try:
             yield asking
@@ -294,7 +294,7 @@ class CopyRecords:
         self,
         node: NodeId,
         held: Mapping[bytes, int],
-        asking: OpenQuestion,
+        asking: PendingQuery,
         digests: Iterable[bytes],
         statuses: Mapping[NodeId, HolderStatus],
     ) -> None:
@@ -316,11 +316,11 @@ class CopyRecords:
         rows = self.database.rows("SELECT node, sum(blocks) FROM receipts GROUP BY node")
         return {NodeId(node): int(str(blocks)) for node, blocks in rows if isinstance(node, bytes)}
 
-    def parts_of(self, node: NodeId) -> list[PartHeld]:
+    def parts_of(self, node: NodeId) -> list[PartHolding]:
         """Return the parts of which a node has blocks."""
         sql = "SELECT digest, held, confirmed FROM receipts JOIN parts ON number=part WHERE node=? ORDER BY number"
         rows = self.database.rows(sql, node)
-        return [PartHeld(bytes(a), unpack_bits(b), float(str(c))) for a, b, c in rows if isinstance(a, bytes)]
+        return [PartHolding(bytes(a), unpack_bits(b), float(str(c))) for a, b, c in rows if isinstance(a, bytes)]
 
     def statuses(
         self,
@@ -442,7 +442,7 @@ class CopyRecords:
         sql = "SELECT 1 FROM claims WHERE copies=0 AND claim NOT IN (SELECT claim FROM offloaded) LIMIT 1"
         return bool(self.database.rows(sql))
 
-    def has_asleep(self, statuses: Mapping[NodeId, HolderStatus]) -> bool:
+    def has_blocks_only_offline(self, statuses: Mapping[NodeId, HolderStatus]) -> bool:
         """Whether any block has remote copies only on nodes that are currently offline."""
         silent = [node for node, status in statuses.items() if status in SILENT]
         parts = "SELECT DISTINCT part FROM receipts WHERE node IN carray(?1)"

@@ -36,7 +36,7 @@ class Database:
         """Close the connection."""
         self._connection.close()
 
-    def count_on(self, reserve: Reserve) -> None:
+    def set_reserve(self, reserve: Reserve) -> None:
         """Let writes use this reserve when the disk is full."""
         self._reserve = reserve
 

@@ -26,7 +26,7 @@ _AT_ONCE_MAX: Final = 65_536
 _log = logging.getLogger(__name__)
 
 
-class _Pause(Struct, frozen=True):
+class _Backoff(Struct, frozen=True):
     """Until when a block that could not be fetched is left alone, and for how long after the next failure."""
 
     until: float
@@ -52,7 +52,7 @@ class BlockRepairer(Component):
             self.mend, pause=self._timing.mend, log=_log, failure="repair of damaged blocks postponed"
         )
         self._known = 0
-        self._pauses: dict[BlockId, _Pause] = {}
+        self._pauses: dict[BlockId, _Backoff] = {}
 
     def wake(self) -> None:
         """Look for damaged blocks at once."""
@@ -71,20 +71,20 @@ class BlockRepairer(Component):
         mended = 0
         try:
             for block in damaged:
-                mended += await self._mend_one(block)
+                mended += await self._repair_block(block)
         finally:
             self._known = len(damaged) - mended
             if mended:
                 _log.warning("%d damaged blocks on this disk were repaired", mended)
                 await self._storage.guests.measure()
 
-    async def _mend_one(self, block: BlockId) -> bool:
+    async def _repair_block(self, block: BlockId) -> bool:
         """Try to download a damaged block again, and return whether it was repaired.
 
         Raises `NoSpaceError` and `DiskError`, because they would affect all other blocks too.
         """
         loop = asyncio.get_running_loop()
-        pause = self._pauses.get(block, _Pause(0.0, self._timing.mend))
+        pause = self._pauses.get(block, _Backoff(0.0, self._timing.mend))
         if loop.time() < pause.until or self._node_pause.reason is not None:
             return False
         try:
@@ -94,7 +94,7 @@ class BlockRepairer(Component):
             raise
         except CapsaError as error:
             _log.debug("a damaged block could not be repaired: %s", error.message)
-            self._pauses[block] = _Pause(loop.time() + pause.seconds, min(2 * pause.seconds, PAUSE_SECONDS_MAX))
+            self._pauses[block] = _Backoff(loop.time() + pause.seconds, min(2 * pause.seconds, PAUSE_SECONDS_MAX))
             return False
         await asyncio.sleep(len(found) / RATE)
         return True

@@ -38,7 +38,7 @@ EMPTYING_SECONDS: Final = 300.0
 """The time limit for one request to empty the bin. After it, the node replies even if work remains."""
 _AT_ONCE: Final = 1024
 """The number of blocks collected in one step. Puts and claims can proceed between the steps."""
-_IN_VAIN_MAX: Final = 3
+_STALLED_PASSES_MAX: Final = 3
 """How many passes in a row may make no progress, because of concurrent puts or claims, before collection stops."""
 _ACTIVE_MANY: Final = 8192
 _UNCONFIRMED: Final = "unconfirmed binning"
@@ -116,9 +116,9 @@ class Collector(Component):
 
     async def run(self) -> None:
         """Collect every `Timing.collect`, and compact, until cancelled."""
-        await concurrently([self._tend(), self._compactor.run()])
+        await concurrently([self._collect_periodically(), self._compactor.run()])
 
-    async def _tend(self) -> None:
+    async def _collect_periodically(self) -> None:
         every = self._timing.collect
         due = loop_time() + min(every, FIRST_SECONDS)
         while True:
@@ -154,12 +154,12 @@ class Collector(Component):
             async with self._collecting:
                 await self._note_clock()
                 # Delete first, because moving blocks to the bin needs some disk space.
-                if discarding and (blocks := await self._discard_ripe()):
+                if discarding and (blocks := await self._delete_expired()):
                     _log.info("%d unclaimed blocks were deleted", blocks)
                     await self._storage.guests.measure()
                 await self._former_members.look(self._clocks.allowance)
                 await self._storage.segments.settle_pending()
-                await self._each(self._collectable, self._bin, self._clocks.allowance)
+                await self._process_in_batches(self._collectable, self._bin, self._clocks.allowance)
                 if discarding:
                     await self._thin_old_heads()
         except CapsaError as error:
@@ -185,23 +185,25 @@ class Collector(Component):
     async def _collectable(self, now: float, retained: bool) -> list[BlockId]:
         return await self._store.collectable(now, retained=retained)
 
-    async def _discard_ripe(self) -> int:
+    async def _delete_expired(self) -> int:
         await self._count_time()
 
         async def find(now: float, retained: bool) -> list[BlockId]:
-            return await self._store.binned(await self._ripe(now), retained=retained)
+            return await self._store.binned(await self._expiry_cutoff(now), retained=retained)
 
-        return await self._each(find, self._discard, self._clocks.allowance)
+        return await self._process_in_batches(find, self._discard, self._clocks.allowance)
 
     async def _thin_old_heads(self) -> None:
-        ripe = await self._ripe(now := self._clock.now())
+        ripe = await self._expiry_cutoff(now := self._clock.now())
         if (allowed := self._clocks.allowance(now)) is not Allowance.NOTHING:
             if allowed is not Allowance.ALL:  # a clock that no other confirms may have jumped
                 ripe = min(ripe, now - 2 * self._timing.bin)
             ripe = min(ripe, now - self.longest_target_bin())
             await self._on_disk(self._state.old_heads.thin, now, ripe)
 
-    async def _each(self, find: _Find, do: _Do, allow: Callable[[float], Allowance], until: float = math.inf) -> int:
+    async def _process_in_batches(
+        self, find: _Find, do: _Do, allow: Callable[[float], Allowance], until: float = math.inf
+    ) -> int:
         """Apply `do` in batches to all blocks that `find` returns, and return the number of blocks processed.
 
         Stops early at the event loop time `until`. Also stops if the result of `allow` has changed since the blocks
@@ -226,13 +228,13 @@ class Collector(Component):
                 moved += len(some)
             done += moved
             in_vain = 0 if moved else in_vain + 1
-            if in_vain == _IN_VAIN_MAX or moved == len(blocks) < COLLECTED_MAX:
+            if in_vain == _STALLED_PASSES_MAX or moved == len(blocks) < COLLECTED_MAX:
                 return done
 
     async def _bin(self, blocks: Sequence[BlockId], now: float, allowed: Allowance) -> None:
         if allowed is not Allowance.ALL:
             await self._count_time()
-            await self._remember((await self._recalled()).binning(now, self._timing.bin))
+            await self._save_unconfirmed((await self._load_unconfirmed()).binning(now, self._timing.bin))
         await self._store.bin(blocks, now)
 
     async def _discard(self, blocks: Sequence[BlockId], now: float, allowed: Allowance) -> None:
@@ -240,9 +242,9 @@ class Collector(Component):
 
     # --- binning at times that no other node confirmed
 
-    async def _ripe(self, now: float) -> float:
+    async def _expiry_cutoff(self, now: float) -> float:
         """Return the Unix time before which blocks must have gone to the bin to be discarded at `now`."""
-        ripe = (await self._recalled()).ripe(now, self._timing.bin)
+        ripe = (await self._load_unconfirmed()).ripe(now, self._timing.bin)
         if self._has_other_owners():
             return ripe
         return max(ripe, (await self._clock_history()).ripe(now, self._timing.bin))
@@ -262,15 +264,15 @@ class Collector(Component):
 
     async def _count_time(self) -> None:
         """Add the elapsed running time to the timers of blocks that entered the bin under an unconfirmed clock."""
-        before, passed = await self._recalled(), loop_time()
+        before, passed = await self._load_unconfirmed(), loop_time()
         after = before.passed(passed - self._counted_until, self._timing.bin)
         self._counted_until = passed
         if before.slots:
-            await self._remember(after)
+            await self._save_unconfirmed(after)
         else:
             self._unconfirmed = after
 
-    async def _recalled(self) -> Unconfirmed:
+    async def _load_unconfirmed(self) -> Unconfirmed:
         if self._unconfirmed is None:
             kept = await self._on_disk(self._state.value, _UNCONFIRMED)
             try:
@@ -280,7 +282,7 @@ class Collector(Component):
                 self._unconfirmed = Unconfirmed().binning(0.0, self._timing.bin)
         return self._unconfirmed
 
-    async def _remember(self, unconfirmed: Unconfirmed) -> None:
+    async def _save_unconfirmed(self, unconfirmed: Unconfirmed) -> None:
         if unconfirmed != self._unconfirmed:
             await self._save_value(_UNCONFIRMED, unconfirmed)
             self._unconfirmed = unconfirmed
@@ -342,10 +344,10 @@ class Collector(Component):
         async with self._collecting:
             await self._storage.segments.settle_pending()
             size_bytes = (await self._store.stats()).size_bytes
-            blocks = await self._each(self._collectable, self._discard, allow, until)
+            blocks = await self._process_in_batches(self._collectable, self._discard, allow, until)
             before = await self._store.stats()
             size_bytes = max(0, size_bytes - before.size_bytes)
-            blocks += await self._each(find_binned, self._discard, allow, until)
+            blocks += await self._process_in_batches(find_binned, self._discard, allow, until)
             after = await self._store.stats()
             size_bytes += max(0, before.binned_size_bytes - after.binned_size_bytes)
             if blocks:

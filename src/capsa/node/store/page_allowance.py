@@ -29,7 +29,7 @@ _KEY: Final = "allowance "
 _KEPT_SIZE_MAX: Final = 64 * (ALLOWANCE // _CHARGE_MIN)
 
 
-class _Kept(Struct, frozen=True, array_like=True):
+class _StoredCharges(Struct, frozen=True, array_like=True):
     sizes: tuple[tuple[bytes, int], ...]
 
 
@@ -39,13 +39,13 @@ class PageAllowance(Component):
     def __init__(self, context: NodeContext) -> None:
         super().__init__(context)
         self._store = self._storage.store
-        self._turn = asyncio.Lock()
+        self._lock = asyncio.Lock()
 
     async def put(self, owner: OwnerId, claim: ClaimId, batch: BlockBatch, refusal: NoSpaceError) -> None:
         """Store blocks that a quota refused if they are catalog pages within the allowance, or raise `refusal`."""
         if not is_page_claim(claim) or any(len(data) > _BLOCK_SIZE_MAX for _, data in batch):
             raise refusal
-        async with self._turn:
+        async with self._lock:
             await self._charge(owner, {block: len(data) for block, data in batch}, refusal)
             await self._store.put_pages(claim, batch)
 
@@ -60,7 +60,7 @@ class PageAllowance(Component):
             return
         if not part.is_of_pages or any(size > _BLOCK_SIZE_MAX for _, size, _ in part.blocks):
             raise refusal
-        async with self._turn:
+        async with self._lock:
             await self._charge(part.owner, {part.digest: len(part.signed)}, refusal)
             await self._store.claim(part)
 
@@ -73,7 +73,7 @@ class PageAllowance(Component):
             raise refusal
         key = _KEY + owner.hex()
         kept = await self._on_disk(self._state.value, key)
-        taken = dict(decode(_Kept, kept, size_max=_KEPT_SIZE_MAX).sizes) if kept else {}
+        taken = dict(decode(_StoredCharges, kept, size_max=_KEPT_SIZE_MAX).sizes) if kept else {}
         new = {name: max(size, _CHARGE_MIN) for name, size in sizes.items() if name not in taken}
         if not new:
             return
@@ -83,4 +83,4 @@ class PageAllowance(Component):
             taken = {name: size for name, size in taken.items() if name not in gone}
             if sum(taken.values()) + sum(new.values()) > ALLOWANCE:
                 raise refusal
-        await self._save_value(key, _Kept(tuple((taken | new).items())))
+        await self._save_value(key, _StoredCharges(tuple((taken | new).items())))

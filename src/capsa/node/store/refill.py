@@ -72,7 +72,7 @@ class Refiller(Component):
         self._left_out_at = -math.inf
         self._asked = set[NodeId]()
         """The members that any refill since this node's start has asked, with success or not."""
-        self._crowded: set[BlockStore] = set()
+        self._full_stores: set[BlockStore] = set()
         """The views of the store that ran out of space in this refill. Own and others' blocks have different limits."""
 
     async def run(self) -> None:
@@ -89,7 +89,7 @@ class Refiller(Component):
         if self._members.others() and await self._new_foreign_heads():  # without members, these came from a target
             return True
         left_out = await self._on_disk(self._state.value, _LEFT_OUT) or b""
-        return self._config.serving and any(map(left_out.count, self._there() - self._asked))
+        return self._config.serving and any(map(left_out.count, self._reachable_nodes() - self._asked))
 
     async def is_catching_up(self) -> bool:
         """Whether this node was restored from a disk image, and has yet to fetch its later claims from other nodes."""
@@ -104,14 +104,14 @@ class Refiller(Component):
 
     async def _refill_if_due(self) -> None:
         self._worker.pause = self._timing.replicate  # should this fail
-        await self._look_over()
+        await self._mark_missing_blocks()
         if await self.is_due():
             await self._refill()
         self._worker.pause = self._timing.mend
 
-    async def _look_over(self) -> None:
+    async def _mark_missing_blocks(self) -> None:
         """After a recovery that may have forgotten blocks, mark as damaged those that belong here and are missing."""
-        recovered = (stats := await self._store.stats()).recovered and _noted(stats)
+        recovered = (stats := await self._store.stats()).recovered and _recovery_marker(stats)
         if not recovered or await self._on_disk(self._state.value, _LOOKED_OVER) == recovered:
             return
         for digest in await self._store.parts():
@@ -151,7 +151,7 @@ class Refiller(Component):
             return True
         if not self._members.others():
             return False
-        if stats.recovered and await self._on_disk(self._state.value, _RECOVERED) != _noted(stats):
+        if stats.recovered and await self._on_disk(self._state.value, _RECOVERED) != _recovery_marker(stats):
             return True
         if await self._new_foreign_heads():
             return True
@@ -160,20 +160,24 @@ class Refiller(Component):
             return True
         left_out = await self._on_disk(self._state.value, _LEFT_OUT) or b""
         # A member that was away is asked as soon as it is back: it may have the only copy of something.
-        due = self._there() if now >= self._left_out_at + _AGAIN_SECONDS else self._there() - self._asked
+        due = (
+            self._reachable_nodes()
+            if now >= self._left_out_at + _AGAIN_SECONDS
+            else self._reachable_nodes() - self._asked
+        )
         return any(map(left_out.count, due))
 
     async def _refill(self) -> None:
         if not await self._on_disk(self._state.value, REFILLING):
             await self._on_disk(self._state.set_value, REFILLING, b"yes")
-        recovered, lost = _noted(await self._store.stats()), await self._store.lost_parts()
+        recovered, lost = _recovery_marker(await self._store.stats()), await self._store.lost_parts()
         heads = await self._new_foreign_heads()
         asked, tries = set[NodeId](), Counter[NodeId]()
         pause, left_out = self._timing.dial_retry, set[NodeId]()
-        self._crowded.clear()
-        while not asked or self._there() - asked:
+        self._full_stores.clear()
+        while not asked or self._reachable_nodes() - asked:
             connected = self._links.within_reach()
-            for node in sorted({*connected, *self._there()} - asked):
+            for node in sorted({*connected, *self._reachable_nodes()} - asked):
                 tries[node] += 1
                 if node in connected:
                     if await self._take_from(node):
@@ -186,7 +190,7 @@ class Refiller(Component):
                     left_out.add(node)
             await asyncio.sleep(pause)
         await self._take_uncounted()
-        if self._crowded:
+        if self._full_stores:
             _log.warning("some blocks that belong here were not fetched: there is too little space")
             left_out |= asked
         left_out |= set(self._members.others()) - asked
@@ -228,7 +232,7 @@ class Refiller(Component):
         heads = str(len(self._members.chain.foreign) or "").encode()
         return heads if heads and await self._on_disk(self._state.value, _RESTORED) != heads else b""
 
-    def _there(self) -> set[NodeId]:
+    def _reachable_nodes(self) -> set[NodeId]:
         """Return the other nodes that are currently reachable."""
         return self._links.reachable() & set(self._members.others())
 
@@ -272,7 +276,7 @@ class Refiller(Component):
             async with self._claim_recovery.taking(part) as ended:
                 return await self._keep(part, store, ended, lost=lost)
         except NoSpaceError:
-            self._crowded.add(store)
+            self._full_stores.add(store)
             with suppress(NoSpaceError):
                 await self._claim_unclaimed(part, store)
             return True
@@ -293,7 +297,7 @@ class Refiller(Component):
         if not wanted and not self._members.is_own(part) and not await self._has_unclaimed(part.ids):
             return True
         missing = set(await self._store.missing([block for block, _ in wanted]))
-        if not missing or store not in self._crowded:
+        if not missing or store not in self._full_stores:
             size = sum({block: size for block, size, _ in part.blocks if block in missing}.values())
             async with self._limits.fetching(part.owner, size) as has_room:
                 if has_room:
@@ -333,6 +337,6 @@ class Refiller(Component):
         return len(await self._store.claimed(here)) < len(here)
 
 
-def _noted(stats: StoreStats) -> bytes:
+def _recovery_marker(stats: StoreStats) -> bytes:
     """Encode the time of the block store's last recovery as a value for `state.db`."""
     return str(stats.recovered).encode()

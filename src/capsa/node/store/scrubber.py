@@ -59,21 +59,21 @@ class Scrubber(Component):
     async def scrub_until(self, until: float) -> None:
         """Read without pauses until no pass is due, or until the loop's time `until`."""
         while loop_time() < until:
-            await self._go_on()
+            await self._scrub_next()
             if not (await self.progress()).under_way:
                 return
-        await self._note(await self.progress())
+        await self._update_progress(await self.progress())
 
     async def _step(self) -> None:
         self._worker.pause = _FAILED_SECONDS  # unless the step succeeds
-        self._worker.pause = await self._go_on()
+        self._worker.pause = await self._scrub_next()
 
-    async def _go_on(self) -> float:
+    async def _scrub_next(self) -> float:
         """Scrub the next portion of the store if a pass is due, and return the seconds until the next step."""
         progress, period = self._count_time(await self.progress()), self._timing.scrub
         idle = progress.due_in(period, self._config.node)
         if idle:
-            await self._note(progress)
+            await self._update_progress(progress)
             return min(idle, _IDLE_SECONDS_MAX)
         if not progress.under_way:
             progress = progress.begun(self._clock.now())
@@ -81,7 +81,7 @@ class Scrubber(Component):
         rate = progress.rate(held, period, RATE_MIN if self._storage.bucket is None else METERED_RATE_MIN)
         looked = await self._store.scrub(progress.position, int(max(rate, RATE_MIN) * STEP_SECONDS))
         progress = progress.stepped(looked.position, looked.size_bytes, len(looked.damaged), self._clock.now())
-        await self._note(progress, at_once=bool(looked.damaged) or not progress.under_way)
+        await self._update_progress(progress, at_once=bool(looked.damaged) or not progress.under_way)
         if looked.damaged:
             _log.warning("scrubbing found %d damaged blocks", len(looked.damaged))
             self._found()
@@ -93,7 +93,7 @@ class Scrubber(Component):
         self._counted_until = passed
         return progress
 
-    async def _note(self, progress: ScrubProgress, *, at_once: bool = True) -> None:
+    async def _update_progress(self, progress: ScrubProgress, *, at_once: bool = True) -> None:
         """Update the scrubbing progress, and save it if `at_once` is true or the last save was long enough ago."""
         now = loop_time()
         self._progress = progress

@@ -91,9 +91,11 @@ class TargetCollector(Component):
 
     # --- when deleting is safe
 
-    def is_due(self, site: TargetConnection, update: Progress) -> bool:
+    def is_due(self, connection: TargetConnection, update: Progress) -> bool:
         """Whether a collection should follow an update: not if this computer lacks data, or its catalog may be old."""
-        return is_upkeep_due(self._clock.now(), self._registry.get(site.id).last_collection) and self._is_safe(update)
+        return is_upkeep_due(self._clock.now(), self._registry.get(connection.id).last_collection) and self._is_safe(
+            update
+        )
 
     def _is_safe(self, update: Progress) -> bool:
         return not (update.lacking or update.elsewhere or update.was_ahead or self._may_have_old_catalog())
@@ -105,15 +107,17 @@ class TargetCollector(Component):
         is_behind = any(device in known or not members.is_revoked(own, device) for device in members.behind())
         return is_behind or any(owner == own for owner, _ in members.open_forks())
 
-    async def _find_hindrance(self, site: TargetConnection, store: TargetStore, states: States) -> Hindrance | None:
+    async def _find_hindrance(
+        self, connection: TargetConnection, store: TargetStore, states: States
+    ) -> Hindrance | None:
         """Return why nothing may be deleted before the bin's period has passed; None if that is safe.
 
         This does not rely on an update, because the update of a full target ends before it has looked at all data.
         """
-        record = self._registry.get(site.id)
-        if damage := await self._find_damage(site, store, states):
+        record = self._registry.get(connection.id)
+        if damage := await self._find_damage(connection, store, states):
             return damage
-        if site.was_ahead or (states.newest and str(states.newest.name) not in (record.state, *record.taken)):
+        if connection.was_ahead or (states.newest and str(states.newest.name) not in (record.state, *record.taken)):
             return Hindrance("the target has a backup that this computer has not taken in yet")
         if self._may_have_old_catalog() or await self._updater.still_listed():
             return Hindrance("this computer's catalog may be out of date")
@@ -121,7 +125,7 @@ class TargetCollector(Component):
             return Hindrance("this computer lacks some of its data")
         return None
 
-    async def _find_damage(self, site: TargetConnection, store: TargetStore, states: States) -> Hindrance | None:
+    async def _find_damage(self, connection: TargetConnection, store: TargetStore, states: States) -> Hindrance | None:
         """Return the damage that hides which blocks a recovery from a target needs; None if there is no such damage.
 
         Until an update has finished, no block may then go to the bin or be deleted, not even after the bin's period.
@@ -132,10 +136,10 @@ class TargetCollector(Component):
                 advise(
                     "Give the target more space, or check its disk. If {file} stays unreadable, delete that file, and "
                     "run `capsa target sync`.",
-                    file=f"{FOLDER}/{site.id}/{states.rejected_newer[0]}",
+                    file=f"{FOLDER}/{connection.id}/{states.rejected_newer[0]}",
                 ),
             )
-        spent = self._registry.get(site.id).spent
+        spent = self._registry.get(connection.id).spent
         if (await _find_listed(states)).difference(await store.parts(self._config.owner), spent):
             return Hindrance(
                 "the target has lost a record of the data that its last backup needs",
@@ -147,15 +151,15 @@ class TargetCollector(Component):
             )
         return None
 
-    async def _has_all_parts(self, site: TargetConnection, store: TargetStore, states: States) -> bool:
+    async def _has_all_parts(self, connection: TargetConnection, store: TargetStore, states: States) -> bool:
         """Whether a target has lost no claim part. The blocks of a lost part seem unclaimed, and may be needed."""
-        return not (await store.lost_parts() or await self._find_damage(site, store, states))
+        return not (await store.lost_parts() or await self._find_damage(connection, store, states))
 
-    async def _note_clock(self, site: TargetConnection, now: float) -> ClockHistory:
+    async def _note_clock(self, connection: TargetConnection, now: float) -> ClockHistory:
         """Add a collection at `now` to the history of the clock for a target, and return that history."""
-        record = self._registry.get(site.id)
+        record = self._registry.get(connection.id)
         history = (record.clock if record.clock.last else ClockHistory(last=record.last_collection)).seen(now)
-        await self._registry.change(site.id, clock=history)
+        await self._registry.change(connection.id, clock=history)
         return history
 
     async def _is_clock_confirmed(self) -> bool:
@@ -188,11 +192,11 @@ class TargetCollector(Component):
             with suppress(IntegrityError, NotFoundError):
                 yield self._storage.parse_part(await store.part(digest))
 
-    async def examine_bin(self, site: TargetConnection) -> BinContents:
+    async def examine_bin(self, connection: TargetConnection) -> BinContents:
         """Return what emptying a target's bin would delete, once the target has all releases. Nothing is written."""
         is_clock_confirmed, now = await self._is_clock_confirmed(), self._clock.now()
-        async with self._updater.writing(site) as (store, _, states):
-            found = BinContents(await self._find_hindrance(site, store, states))
+        async with self._updater.writing(connection) as (store, _, states):
+            found = BinContents(await self._find_hindrance(connection, store, states))
             sizes, retained = dict[BlockId, int](), set[BlockId]()
             blocks_of = defaultdict[ClaimId, set[BlockId]](set)
             async for part in self._read_parts(store, await store.parts(self._config.owner)):
@@ -221,17 +225,19 @@ class TargetCollector(Component):
 
     # --- a full target
 
-    async def held_back(self, site: TargetConnection, after: bytes) -> HeldBack:
+    async def held_back(self, connection: TargetConnection, after: bytes) -> HeldBack:
         """Return a page of released claims that a target still keeps, and its catalogs that may need them."""
         owner = self._config.owner
-        async with self._updater.writing(site, compare=False) as (store, _, states):
+        async with self._updater.writing(connection, compare=False) as (store, _, states):
             claims = await store.open_claims(owner, after, LIST_MAX)
             released = await self._storage.segments.released(owner, claims) - await self._updater.still_listed()
         found = [one for one in (states.newest, await states.last_complete()) if one] if released else []
         catalogs = tuple(dict.fromkeys(state.heads for _, state in found))
         return HeldBack(catalogs, tuple(sorted(released)), claims[-1] if claims else b"")
 
-    async def make_room(self, site: TargetConnection, releases: Collection[ReleaseNote], progress: Progress) -> None:
+    async def make_room(
+        self, connection: TargetConnection, releases: Collection[ReleaseNote], progress: Progress
+    ) -> None:
         """Prepare a full target for garbage collection, if that is safe: free its reserved space, and write releases.
 
         The next update reserves the space again.
@@ -239,11 +245,11 @@ class TargetCollector(Component):
         if not self._is_safe(progress):
             return
         # The spool would take the reserve's space. It may also have the last copy of a part that the target has lost.
-        await self.drop_unwritten(site)
-        async with self._updater.writing(site, compare=False) as (store, prefix, states):
-            if await self._find_damage(site, store, states):
+        await self.drop_unwritten(connection)
+        async with self._updater.writing(connection, compare=False) as (store, prefix, states):
+            if await self._find_damage(connection, store, states):
                 return
-            await free_reserve(site.requests, prefix)
+            await free_reserve(connection.requests, prefix)
             for note in releases:
                 await store.release(note)
             await store.settle_pending()
@@ -253,7 +259,7 @@ class TargetCollector(Component):
             with suppress(NoSpaceError):  # what is in its bin already may go all the same
                 await store.flush()
 
-    async def drop_unwritten(self, site: TargetConnection) -> None:
+    async def drop_unwritten(self, connection: TargetConnection) -> None:
         """Discard the spooled writes that did not fit on a full target, without resetting the timers of its bin.
 
         `TargetConnection.drop_unwritten` rebuilds the index, and a rebuilt index errs on the side of keeping: it
@@ -263,12 +269,12 @@ class TargetCollector(Component):
         """
         before, now = None, self._clock.now()
         with suppress(CapsaError):  # the spool must be dropped in any case
-            async with self._updater.writing(site, compare=False) as (store, _, _):
+            async with self._updater.writing(connection, compare=False) as (store, _, _):
                 before = await self._find_unclaimed(store, retained=True)
-        await site.drop_unwritten()
+        await connection.drop_unwritten()
         if before is None or max(len(before.binned), len(before.waiting)) >= _BLOCKS_MAX:
             return
-        async with self._updater.writing(site, compare=False) as (store, _, states):
+        async with self._updater.writing(connection, compare=False) as (store, _, states):
             await store.settle_pending()
             by_time, doubted_at = defaultdict[int, list[BlockId]](list), (await store.stats()).recovered
             for block in await self._find_unneeded(await store.collectable(now, limit=_BLOCKS_MAX)):
@@ -277,14 +283,14 @@ class TargetCollector(Component):
             for since, blocks in by_time.items():
                 with suppress(RefusedError):  # then their period starts with the next collection
                     await store.bin(blocks, since)
-            if await self._has_all_parts(site, store, states):
+            if await self._has_all_parts(connection, store, states):
                 unclaimed = await store.collectable(now, retained=False, limit=_BLOCKS_MAX)
                 deleted = (block for block in unclaimed if block not in before.binned and block not in before.waiting)
-                await self._discard(site, store, await self._find_unneeded(deleted), now)
+                await self._discard(connection, store, await self._find_unneeded(deleted), now)
 
     # --- deleting
 
-    async def collect(self, site: TargetConnection, bin_days: int, progress: Progress, task: Task) -> None:
+    async def collect(self, connection: TargetConnection, bin_days: int, progress: Progress, task: Task) -> None:
         """Run garbage collection on a target right after an update, if that update's `progress` shows it to be safe.
 
         `task` says what is deleted besides the blocks whose period in the bin has passed.
@@ -292,49 +298,51 @@ class TargetCollector(Component):
         if not self._is_safe(progress):
             return
         is_clock_confirmed, now = await self._is_clock_confirmed(), self._clock.now()
-        ripe = (await self._note_clock(site, now)).ripe(now, bin_days * DAY)
-        async with self._updater.writing(site) as (store, prefix, states):
-            if await self._find_damage(site, store, states):
+        ripe = (await self._note_clock(connection, now)).ripe(now, bin_days * DAY)
+        async with self._updater.writing(connection) as (store, prefix, states):
+            if await self._find_damage(connection, store, states):
                 return
             with suppress(NoSpaceError):  # a full target takes no marker, from no process
                 await store.hold()
-            if task is not Task.COLLECT and await self._find_hindrance(site, store, states):
+            if task is not Task.COLLECT and await self._find_hindrance(connection, store, states):
                 task = Task.COLLECT
             binned_before = math.inf if task is Task.EMPTY else ripe
             expired = await store.binned(binned_before, retained=is_clock_confirmed, limit=_BLOCKS_MAX)
-            await self._discard(site, store, expired, now)
+            await self._discard(connection, store, expired, now)
             if task is not Task.COLLECT:
-                early = await self._find_early(site, store, states, only_unlisted=task is Task.DROP_UNLISTED)
-                await self._discard(site, store, early, now + PENDING_SECONDS)  # no claim part is on its way for them
-            await self._note_spent_parts(site, store, states)
+                early = await self._find_early(connection, store, states, only_unlisted=task is Task.DROP_UNLISTED)
+                await self._discard(
+                    connection, store, early, now + PENDING_SECONDS
+                )  # no claim part is on its way for them
+            await self._note_spent_parts(connection, store, states)
             with suppress(NoSpaceError):
-                await self._updater.unlist_spent_parts(site, store, states)
+                await self._updater.unlist_spent_parts(connection, store, states)
             while freed := await store.compact():
                 progress.freed += freed
             with suppress(NoSpaceError):  # the spool keeps it for the next update
                 await store.flush()
             for name in await states.outdated(now=now, ripe=binned_before):
-                await site.requests.delete(str(name))
-            await self._delete_unfinished(site, prefix)
-            await self._delete_orphaned_parity(site, prefix)
-            await self._registry.change(site.id, last_collection=int(now), size=await store.size())
+                await connection.requests.delete(str(name))
+            await self._delete_unfinished(connection, prefix)
+            await self._delete_orphaned_parity(connection, prefix)
+            await self._registry.change(connection.id, last_collection=int(now), size=await store.size())
         if progress.is_finished:
-            await self._delete_unused_prefixes(site, prefix, ripe)
+            await self._delete_unused_prefixes(connection, prefix, ripe)
 
-    async def _note_spent_parts(self, site: TargetConnection, store: TargetStore, states: States) -> None:
+    async def _note_spent_parts(self, connection: TargetConnection, store: TargetStore, states: States) -> None:
         """Record the fully released claim parts that a target's states still list, so that their removal is no loss."""
         listed = await _find_listed(states)
-        spent = listed & {*self._registry.get(site.id).spent, *await store.spent_parts(sorted(listed))}
-        await self._registry.change(site.id, spent=tuple(sorted(spent)))
+        spent = listed & {*self._registry.get(connection.id).spent, *await store.spent_parts(sorted(listed))}
+        await self._registry.change(connection.id, spent=tuple(sorted(spent)))
 
     async def _find_early(
-        self, site: TargetConnection, store: TargetStore, states: States, *, only_unlisted: bool
+        self, connection: TargetConnection, store: TargetStore, states: States, *, only_unlisted: bool
     ) -> list[BlockId]:
         """Return the unclaimed, never retained blocks that may be deleted from a target before the bin's period ends.
 
         If `only_unlisted` is true, return only blocks that no finished update has ever listed.
         """
-        if not await self._has_all_parts(site, store, states):
+        if not await self._has_all_parts(connection, store, states):
             return []
         unclaimed = await self._find_unclaimed(store, retained=False)
         blocks = {*unclaimed.binned, *unclaimed.waiting}
@@ -354,7 +362,7 @@ class TargetCollector(Component):
         return find_never_listed(there, at_home, listed, names)
 
     async def _discard(
-        self, site: TargetConnection, store: TargetStore, blocks: Sequence[BlockId], as_of: float
+        self, connection: TargetConnection, store: TargetStore, blocks: Sequence[BlockId], as_of: float
     ) -> None:
         """Delete blocks that are unclaimed on a target at the Unix time `as_of`, unless this computer claims them.
 
@@ -362,24 +370,24 @@ class TargetCollector(Component):
         """
         places = self._storage.tier.places
         for some in batched(blocks, LIST_MAX):
-            relied_on = [block for block, targets in (await places.find(some)).items() if site.id in targets]
-            await places.remove(site.id, relied_on)  # first: from now on, a put stores them again
+            relied_on = [block for block, targets in (await places.find(some)).items() if connection.id in targets]
+            await places.remove(connection.id, relied_on)  # first: from now on, a put stores them again
             again = await self._segments.covered(some, self._config.owner)
-            await places.add(site.id, {one: len(await store.get(one)) for one in again.intersection(relied_on)})
+            await places.add(connection.id, {one: len(await store.get(one)) for one in again.intersection(relied_on)})
             await store.discard([block for block in some if block not in again], as_of)
 
-    async def _delete_unfinished(self, site: TargetConnection, prefix: str) -> None:
+    async def _delete_unfinished(self, connection: TargetConnection, prefix: str) -> None:
         """Delete the files that were being written when the disk was pulled."""
         for folder in (STATES, f"{prefix}/{OBJECTS}", f"{prefix}/{WRITERS}", f"{prefix}/{RESERVE}"):
             await delete_files(
-                site.requests, folder, lambda name: name.endswith(UNFINISHED) and prefix_of(name) == prefix
+                connection.requests, folder, lambda name: name.endswith(UNFINISHED) and prefix_of(name) == prefix
             )
 
-    async def _delete_orphaned_parity(self, site: TargetConnection, prefix: str) -> None:
+    async def _delete_orphaned_parity(self, connection: TargetConnection, prefix: str) -> None:
         """Delete the parity files on a target that are half written, or whose protected files no longer exist."""
-        if not site.address.kind.has_parity:
+        if not connection.address.kind.has_parity:
             return
-        requests = site.requests
+        requests = connection.requests
         for folder, originals in ((f"{prefix}/{SIDECARS}", f"{prefix}/{OBJECTS}"), (SPARES, STATES)):
             with suppress(BucketRefusedError):  # trouble with parity never fails a backup
                 # In this order, because a parity file is written after the file that it protects.
@@ -388,24 +396,24 @@ class TargetCollector(Component):
                     if prefix_of(path) == prefix and protected_path(path) not in existing:
                         await requests.delete(path)
 
-    async def _delete_unused_prefixes(self, site: TargetConnection, used: str, ripe: float) -> None:
+    async def _delete_unused_prefixes(self, connection: TargetConnection, used: str, ripe: float) -> None:
         """Delete the obsolete stores of this computer and its predecessors, whose data is all in the store in use."""
         if not (others := self._updater.own_prefixes() - {used}):
             return
-        taken = self._registry.get(site.id).taken
-        for prefix, states in (await site.states(others)).authentic.items():
+        taken = self._registry.get(connection.id).taken
+        for prefix, states in (await connection.states(others)).authentic.items():
             if states.newest is None or states.has_unreadable_newer:  # that state may list data that was not taken in
                 continue
             if states.newest.name.time <= ripe and str(states.newest.name) in taken:
-                async with site.using(prefix) as store:
+                async with connection.using(prefix) as store:
                     if await store.partial_objects():  # a read error has hidden data, which was not taken in
                         continue
                 for folder in (OBJECTS, WRITERS, RESERVE):
-                    await delete_files(site.requests, f"{prefix}/{folder}")
+                    await delete_files(connection.requests, f"{prefix}/{folder}")
                 for name in states.up_to_newest():
-                    await site.requests.delete(str(name))
-                await self._delete_orphaned_parity(site, prefix)
-                await site.forget([prefix])
+                    await connection.requests.delete(str(name))
+                await self._delete_orphaned_parity(connection, prefix)
+                await connection.forget([prefix])
 
 
 async def _find_listed(states: States) -> set[bytes]:

@@ -55,7 +55,7 @@ class LossRecord(Protocol):
         """Return the names of the newest states that the target should have."""
         ...
 
-    async def strike(self, target: str, blocks: Sequence[BlockId]) -> None: ...
+    async def record_missing(self, target: str, blocks: Sequence[BlockId]) -> None: ...
 
     async def note_emptied(self, target: str) -> None: ...
 
@@ -103,12 +103,12 @@ class TargetConnection(Component):
 
         That blocks garbage collection until a further update has run.
         """
-        self.rests_until = -math.inf
+        self.next_update_at = -math.inf
         """The event loop time before which the target is not updated automatically.
 
         Plugging it in again resets this.
         """
-        self.rest_s = REST_SECONDS_MIN
+        self.update_delay_s = REST_SECONDS_MIN
         """The seconds to wait after a complete update of a disk before it is updated automatically again."""
         self.copied_early = 0
         """The bytes written to the target since its last update, which the next update includes in its report."""
@@ -118,7 +118,7 @@ class TargetConnection(Component):
         """Where missing blocks are reported. None for another member's target, of which no record is kept."""
         self.parity: ParityRecords | None = None
         """Where parity corrections and missing parity are recorded. None for another member's target."""
-        self.turn = asyncio.Lock()
+        self.write_lock = asyncio.Lock()
         """The lock that a task must hold while it writes to the target."""
         self._folder = f"targets/{target}{suffix}"
         self._key = key
@@ -142,7 +142,7 @@ class TargetConnection(Component):
         self._absent_until = -math.inf
         self._prefixes: Sequence[str] | None = None
         """The prefixes that readers search; None until the states were listed."""
-        self._struck = set[BlockId]()
+        self._reported_losses = set[BlockId]()
         """The damaged blocks that have already been reported since the target was last located or updated."""
         self._has_new_listing = False
         """Whether a store was opened since the last `report_losses`. Its listing may have missed an object."""
@@ -202,22 +202,22 @@ class TargetConnection(Component):
             failure = error
         if found is None or found.id != self.id:
             others = await self._places.elsewhere(self.address)
-            for address, found in zip(others, await concurrently(map(self._glance, others)), strict=True):
+            for address, found in zip(others, await concurrently(map(self._try_descriptor, others)), strict=True):
                 if found is not None and found.id == self.id:
                     self.move_to(address)
                     break
         is_quick = isinstance(failure, AbsentError) and not self.address.kind.uses_network
         self._absent_until = loop_time() + (_LOOK_AGAIN_SECONDS if is_quick else _TRY_AGAIN_SECONDS)
-        self._prefixes, self._struck = None, set()
+        self._prefixes, self._reported_losses = None, set()
         was_present, self.is_present = self.is_present, found is not None and found.id == self.id
         if found is None or not self.is_present:
             raise failure
         if not was_present:  # what is there now may be an older copy of the disk
-            self.rests_until, self.are_states_followed = -math.inf, False
+            self.next_update_at, self.are_states_followed = -math.inf, False
             self.reopen()
         return found
 
-    async def _glance(self, address: TargetAddress) -> Descriptor | None:
+    async def _try_descriptor(self, address: TargetAddress) -> Descriptor | None:
         with suppress(CapsaError):
             return await read_descriptor(self._places, address, is_glance=True)
         return None
@@ -225,7 +225,7 @@ class TargetConnection(Component):
     def move_to(self, address: TargetAddress) -> None:
         """Use another address from now on."""
         if address != self.address:
-            self.address, self.rests_until = address, -math.inf
+            self.address, self.next_update_at = address, -math.inf
             self.reopen()
 
     def reopen(self) -> None:
@@ -371,7 +371,7 @@ class TargetConnection(Component):
         except AbsentError:
             await self.locate()
             data = await self._search(block, own_prefix)
-        if data is None and block not in self._struck:
+        if data is None and block not in self._reported_losses:
             await self.report_losses([block], own_prefix)
         elif self._has_new_listing:
             with suppress(BucketError):  # a failed request is no loss, and must not cost the block that was read
@@ -455,12 +455,12 @@ class TargetConnection(Component):
         for prefix in list(self._open):
             async with self.using(prefix) as store:
                 damaged.update(await store.known_damaged())
-        lost = await self._find_missing(sorted(damaged.union(missed) - self._struck), own_prefix)
+        lost = await self._find_missing(sorted(damaged.union(missed) - self._reported_losses), own_prefix)
         if lost and self.losses is not None:
-            await self.losses.strike(self.id, lost)
+            await self.losses.record_missing(self.id, lost)
             if await self._is_emptied_bucket():
                 await self.losses.note_emptied(self.id)
-        self._struck |= damaged.intersection(lost)
+        self._reported_losses |= damaged.intersection(lost)
 
     async def _is_emptied_bucket(self) -> bool:
         """Whether a bucket has lost the whole target. The status looks at disks itself, but asks no bucket."""
@@ -470,7 +470,7 @@ class TargetConnection(Component):
 
     def forget_reported(self) -> None:
         """Report all losses again from now on: a block that an update has replaced may be lost a second time."""
-        self._struck = set()
+        self._reported_losses = set()
 
 
 def _replaced() -> BucketRefusedError:

@@ -58,44 +58,48 @@ class LocalCopyEviction(Component):
         self._registry = registry
         self._updater = updater
 
-    async def evict(self, sites: Sequence[TargetConnection], part: ClaimPart, claims: Set[ClaimId]) -> set[ClaimId]:
+    async def evict(
+        self, connections: Sequence[TargetConnection], part: ClaimPart, claims: Set[ClaimId]
+    ) -> set[ClaimId]:
         """Drop the local copy of some claims of a part as soon as that is safe; return those that still have it."""
         sizes = freed_blocks(part, claims, self._config.page_size)
         if not (here := {block: sizes[block] for block in await self._segments.present(list(sizes))}):
             return set()
         await self._places.add(NOWHERE, here)
-        for site in sites:
+        for connection in connections:
             with suppress(CapsaError):  # the update at the end of the backup reports why
-                await self._copy(site, part, here)
+                await self._copy(connection, part, here)
         await self._drop(list(here))
         left = set(await self._segments.present(list(here)))
         return {item.claim for item in part.items if not left.isdisjoint(item.ids)} & set(claims)
 
-    async def _copy(self, site: TargetConnection, part: ClaimPart, sizes: Mapping[BlockId, int]) -> None:
-        async with site.turn:
-            if site.id not in self._registry.records:  # it was removed meanwhile
+    async def _copy(self, connection: TargetConnection, part: ClaimPart, sizes: Mapping[BlockId, int]) -> None:
+        async with connection.write_lock:
+            if connection.id not in self._registry.records:  # it was removed meanwhile
                 return
-            await site.locate()
-            async with self._updater.writing(site, compare=False) as (store, _, _):
+            await connection.locate()
+            async with self._updater.writing(connection, compare=False) as (store, _, _):
                 await find_intact(store, sizes)  # the others are written again
                 blocks = await live_blocks(self._segments, part, self._clock.now())
-                await self._updater.copy_part(site, store, part, blocks, progress := Progress())
+                await self._updater.copy_part(connection, store, part, blocks, progress := Progress())
                 await store.flush()
-                site.copied_early += progress.copied
-                await self._places.add(site.id, {block: sizes[block] for block in await store.claimed(list(sizes))})
+                connection.copied_early += progress.copied
+                await self._places.add(
+                    connection.id, {block: sizes[block] for block in await store.claimed(list(sizes))}
+                )
 
-    async def catch_up(self, site: TargetConnection) -> None:
+    async def catch_up(self, connection: TargetConnection) -> None:
         """Delete the local copies that were kept only until this target had them. Call this right after its update."""
         after = b""
-        while sizes := await self._places.absent_from(site.id, after, LIST_MAX):
+        while sizes := await self._places.absent_from(connection.id, after, LIST_MAX):
             after = max(sizes)
-            async with self._updater.writing(site, compare=False) as (store, _, _):
+            async with self._updater.writing(connection, compare=False) as (store, _, _):
                 await store.flush()
                 there = await store.claimed(list(sizes))
                 last_copies = {block: sizes[block] for block in await self._segments.present(there)}
                 damaged = last_copies.keys() - await find_intact(store, last_copies)
                 there = [block for block in there if block not in damaged]
-            await self._places.add(site.id, {block: sizes[block] for block in there})
+            await self._places.add(connection.id, {block: sizes[block] for block in there})
             await self._drop(there)
             needed = await self._segments.covered(list(sizes), self._config.owner)
             await self._places.remove(NOWHERE, sizes.keys() - needed)
@@ -193,15 +197,15 @@ class LocalCopyEviction(Component):
         """Return the needed bytes that are on a target, and neither here nor on another one."""
         return sum([sum(sizes.values()) async for sizes in self._only_on(target)])
 
-    async def fetch_back(self, site: TargetConnection, progress: Progress) -> None:
+    async def fetch_back(self, connection: TargetConnection, progress: Progress) -> None:
         """Copy the blocks that only a target has to this disk; raises at the end if any of them is lost."""
-        if await self.size_only_on(site.id) > await self._storage.store.room_to_spare():
+        if await self.size_only_on(connection.id) > await self._storage.store.room_to_spare():
             raise NoSpaceError(
                 "Some of your files are only on this target, and do not fit on this computer.",
                 "Add another target first, and update it while both are connected.",
             )
         lost = 0
-        async for sizes in self._only_on(site.id):
+        async for sizes in self._only_on(connection.id):
             for block, size in sizes.items():
                 try:
                     data = await self._storage.store.get(block)

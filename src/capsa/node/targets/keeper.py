@@ -91,11 +91,13 @@ class TargetKeeper(Component, TaskOwner):
         maintenance.collector.longest_target_bin = self._longest_bin
         self._eviction = LocalCopyEviction(context, peers, replication.damage, registry, locations, self._updater)
         self.writes = TargetWrites(context, self, self._updater)
-        self.stream = TargetStream(context, registry, self._updater, self.site, self.spawn)
+        self.stream = TargetStream(context, registry, self._updater, self.connection, self.spawn)
         self._seeder = Seeder(context, peers, replication, maintenance)
-        self._sites: dict[str, TargetConnection] = {}
+        self._connections: dict[str, TargetConnection] = {}
         self._catching_up: dict[str, asyncio.Task[None]] = {}
-        self._worker = PeriodicWorker(self._look, pause=LOOK_SECONDS, log=_log, failure="updating targets postponed")
+        self._worker = PeriodicWorker(
+            self._poll_targets, pause=LOOK_SECONDS, log=_log, failure="updating targets postponed"
+        )
         self._storage.tier.read = self._read_relied_on
         replication.fetcher.read_targets = self.read
         replication.offloader.targets = self
@@ -118,36 +120,38 @@ class TargetKeeper(Component, TaskOwner):
             raise UnreachableError("This node is stopping.")
         return self._tasks.create_task(work)
 
-    def site(self, target: str) -> TargetConnection:
+    def connection(self, target: str) -> TargetConnection:
         """Return the shared connection to a target by its id. Raises `NotFoundError` if the id is unknown."""
         record = self.registry.get(target)
-        if target not in self._sites:
-            self._sites[target] = self.make_site(target, record.address)
-        return self._sites[target]
+        if target not in self._connections:
+            self._connections[target] = self.make_connection(target, record.address)
+        return self._connections[target]
 
-    def make_site(self, target: str, address: TargetAddress, suffix: str = "") -> TargetConnection:
+    def make_connection(self, target: str, address: TargetAddress, suffix: str = "") -> TargetConnection:
         """Create a new connection to one of this computer's targets, which records any losses that its reads find."""
-        site = TargetConnection(self._context, self.places, self.spawn, target, address, self.registry.key, suffix)
-        site.losses, site.parity = self.locations, self.parity
-        return site
+        connection = TargetConnection(
+            self._context, self.places, self.spawn, target, address, self.registry.key, suffix
+        )
+        connection.losses, connection.parity = self.locations, self.parity
+        return connection
 
-    async def _locate(self, site: TargetConnection) -> Descriptor:
+    async def _locate(self, connection: TargetConnection) -> Descriptor:
         """Find a target and return its descriptor, recording whether it was unreadable or unreachable."""
         try:
-            descriptor = await site.locate()
+            descriptor = await connection.locate()
         except CapsaError as error:
-            await self._note_attempt(site, error)
+            await self._note_attempt(connection, error)
             raise
-        await self._note_attempt(site, None)
+        await self._note_attempt(connection, None)
         return descriptor
 
-    async def _note_attempt(self, site: TargetConnection, error: CapsaError | None) -> None:
+    async def _note_attempt(self, connection: TargetConnection, error: CapsaError | None) -> None:
         """Record the outcome of an attempt to reach a target. A server that answers but lacks it causes a warning."""
         is_unreadable = isinstance(error, RemoteAbsentError) or not isinstance(error, AbsentError | EmptiedError | None)
         if not isinstance(error, OutOfReachError):  # an earlier warning stands until the server answers again
-            await self._note(site.id, is_unreadable=is_unreadable)
+            await self._note(connection.id, is_unreadable=is_unreadable)
         with suppress(DiskError, NoSpaceError):
-            await self.registry.note_reach(site.id, is_out_of_reach=isinstance(error, OutOfReachError))
+            await self.registry.note_reach(connection.id, is_out_of_reach=isinstance(error, OutOfReachError))
 
     async def _note(self, target: str, **fields: object) -> None:
         """Update fields of a target's record, ignoring a full or failed local disk."""
@@ -156,19 +160,19 @@ class TargetKeeper(Component, TaskOwner):
 
     # --- how they are
 
-    async def check_states(self, site: TargetConnection, *, use_cache: bool = False) -> None:
+    async def check_states(self, connection: TargetConnection, *, use_cache: bool = False) -> None:
         """Refresh the record of a target's contents from its state files, unless a task is writing to the target."""
-        await self._locate(site)
-        if not site.turn.locked():
-            async with site.turn:
-                await self.locations.follow_states(site, await site.states(use_cache=use_cache))
+        await self._locate(connection)
+        if not connection.write_lock.locked():
+            async with connection.write_lock:
+                await self.locations.follow_states(connection, await connection.states(use_cache=use_cache))
 
     async def describe(self, record: TargetRecord, *, look: bool = False) -> TargetLine:
-        site = self.site(record.id)
-        if look and not site.address.kind.uses_network:
+        connection = self.connection(record.id)
+        if look and not connection.address.kind.uses_network:
             with suppress(CapsaError, TimeoutError):
                 async with asyncio.timeout(self._timing.hedge):
-                    await self.check_states(site, use_cache=True)
+                    await self.check_states(connection, use_cache=True)
             record = self.registry.records.get(record.id, record)
         heads, listing = record.heads, record.listing
         if await self._misses_discovery(record):
@@ -178,13 +182,13 @@ class TargetKeeper(Component, TaskOwner):
         return TargetLine(
             record.id,
             record.name,
-            site.address,
+            connection.address,
             record.added,
             min(record.updated, listing.time) if listing and listing.fault and listing.time else record.updated,
             heads,
             is_current=await self.is_current(record),
-            is_present=site.is_present,
-            is_busy=site.turn.locked(),
+            is_present=connection.is_present,
+            is_busy=connection.write_lock.locked(),
             shares_disk=record.shares_disk,
             size=record.size + self.parity.size(record.id),
             only_there=record.only_there,
@@ -192,13 +196,13 @@ class TargetKeeper(Component, TaskOwner):
             failure=record.failure,
             lacks=record.lacks,
             may_lack_inherited=bool(self._inheritance_search.unasked) or await self._last_count.may_lack_catalogs(),
-            has_read_error=site.has_read_error,
+            has_read_error=connection.has_read_error,
             fault=record.fault,
             listed=None if listing is None else listing.time,
             has_data=bool(listing and listing.states) and not record.is_catalog_damaged,
             lacks_other_computers=self.lacks_other_computers(record),
-            is_out_of_reach=record.id in self.registry.out_of_reach and not site.is_present,
-            parity=self.parity.status(record.id) if site.address.kind.has_parity else ParityStatus(),
+            is_out_of_reach=record.id in self.registry.out_of_reach and not connection.is_present,
+            parity=self.parity.status(record.id) if connection.address.kind.has_parity else ParityStatus(),
         )
 
     def lacks_other_computers(self, record: TargetRecord) -> bool:
@@ -247,99 +251,103 @@ class TargetKeeper(Component, TaskOwner):
 
     async def work(self, task: Task, target: str, progress: Progress) -> None:
         """Carry out a task on one of this computer's targets. An error names the target."""
-        site, name = self.site(target), self.registry.get(target).name
+        connection, name = self.connection(target), self.registry.get(target).name
         try:
-            async with site.turn:
+            async with connection.write_lock:
                 if task in (Task.REMOVE, Task.ABANDON):
-                    await self._remove(site, progress, fetch_back=task is Task.REMOVE)
+                    await self._remove(connection, progress, fetch_back=task is Task.REMOVE)
                 elif task is Task.RECOVER:
-                    await self._recover(site, progress)
+                    await self._recover(connection, progress)
                 else:
-                    await self._update(site, task, progress)
+                    await self._update(connection, task, progress)
             await self._measure(even_if_unchanged=task.collects)
         except CapsaError as error:
-            raise _naming(error, name) from None
+            raise _with_target_name(error, name) from None
 
-    async def _recover(self, site: TargetConnection, progress: Progress) -> None:
-        await self._locate(site)
-        found, network = await site.states(salvaging=True), self._config.network
+    async def _recover(self, connection: TargetConnection, progress: Progress) -> None:
+        await self._locate(connection)
+        found, network = await connection.states(salvaging=True), self._config.network
         await self._recovered.note(Head.parse(signed, network) for _, state in found.newest for signed in state.heads)
-        await self.recovery.recover(site, progress)
-        await self.locations.note_recovery(site, found, progress.lacking)
+        await self.recovery.recover(connection, progress)
+        await self.locations.note_recovery(connection, found, progress.lacking)
         self._inheritance_search.wake()
 
-    async def _locate_for_writing(self, site: TargetConnection, progress: Progress) -> Descriptor:
+    async def _locate_for_writing(self, connection: TargetConnection, progress: Progress) -> Descriptor:
         """Find a target. Create an emptied bucket's target again under its id, so that what is left still counts."""
         with suppress(EmptiedError):
-            return await self._locate(site)
-        config, record, progress.found_fault = self._config, self.registry.get(site.id), Condition.EMPTIED
+            return await self._locate(connection)
+        config, record, progress.found_fault = self._config, self.registry.get(connection.id), Condition.EMPTIED
         descriptor = Descriptor(
             VERSION, record.id, record.name, config.owner.hex(), config.network.hex(), record.bin_days
         )
-        await create_target(Requests(self.places.open(site.address), self._clock, self._entropy), descriptor)
-        return await self._locate(site)
+        await create_target(Requests(self.places.open(connection.address), self._clock, self._entropy), descriptor)
+        return await self._locate(connection)
 
-    async def _update(self, site: TargetConnection, task: Task, progress: Progress) -> None:
-        name, offered = self.registry.get(site.id).name, list[ReleaseNote]()
+    async def _update(self, connection: TargetConnection, task: Task, progress: Progress) -> None:
+        name, offered = self.registry.get(connection.id).name, list[ReleaseNote]()
         if task.collects:
-            offered, site.offered = list(site.offered.values()), {}
-            progress.was_ahead = site.was_ahead
+            offered, connection.offered = list(connection.offered.values()), {}
+            progress.was_ahead = connection.was_ahead
         try:
-            descriptor = await self._locate_for_writing(site, progress)
-            progress.copied, site.copied_early = progress.copied + site.copied_early, 0
-            await self.registry.move(site.id, site.address)
+            descriptor = await self._locate_for_writing(connection, progress)
+            progress.copied, connection.copied_early = progress.copied + connection.copied_early, 0
+            await self.registry.move(connection.id, connection.address)
             # The descriptor is not authenticated, so it cannot shorten the period that this computer knows.
-            bin_days = max(descriptor.bin_days, self.registry.get(site.id).bin_days)
-            await self.registry.change(site.id, bin_days=bin_days)
+            bin_days = max(descriptor.bin_days, self.registry.get(connection.id).bin_days)
+            await self.registry.change(connection.id, bin_days=bin_days)
             try:
-                await self._updater.update(site, progress, upkeep=task is not Task.UPDATE, check=task is Task.CHECK)
+                await self._updater.update(
+                    connection, progress, upkeep=task is not Task.UPDATE, check=task is Task.CHECK
+                )
             except NoSpaceError:
                 if not task.collects or progress.was_ahead:
                     raise
-                await self.collector.make_room(site, offered, progress)
-                await self.collector.collect(site, bin_days, progress, task)
-                site.reopen()
-                await self._updater.update(site, progress, upkeep=True)
+                await self.collector.make_room(connection, offered, progress)
+                await self.collector.collect(connection, bin_days, progress, task)
+                connection.reopen()
+                await self._updater.update(connection, progress, upkeep=True)
             await self._eviction.rely_on_targets()
-            await self._eviction.catch_up(site)
-            await repair_descriptor(Requests(self.places.open(site.address), self._clock, self._entropy), descriptor)
+            await self._eviction.catch_up(connection)
+            await repair_descriptor(
+                Requests(self.places.open(connection.address), self._clock, self._entropy), descriptor
+            )
             if task.collects:
-                await self.collector.collect(site, bin_days, progress, task)
-            await self._updater.complete_parity(site)
-            await self._repair_late_damage(site, progress)
+                await self.collector.collect(connection, bin_days, progress, task)
+            await self._updater.complete_parity(connection)
+            await self._repair_late_damage(connection, progress)
         except AbsentError as error:
-            site.is_present = False
-            await self._note_attempt(site, error)
+            connection.is_present = False
+            await self._note_attempt(connection, error)
             raise
         except CapsaError as error:
-            await self._note_failure(site.id, _naming(error, name).message)
+            await self._note_failure(connection.id, _with_target_name(error, name).message)
             if isinstance(error, NoSpaceError):
                 with suppress(CapsaError):
-                    await self.collector.drop_unwritten(site)
-                    await self._updater.complete_parity(site, only_count=True)
+                    await self.collector.drop_unwritten(connection)
+                    await self._updater.complete_parity(connection, only_count=True)
             with suppress(CapsaError):
                 await self.borrowed.fetch_claimed()
             raise
         finally:
-            site.was_ahead = progress.was_ahead
-            site.rests_until = loop_time() + REST_SECONDS_MAX
-        if not (site.address.kind.uses_network or progress.lacking):
-            site.rests_until = loop_time() + site.rest_s
-        site.has_read_error = False
-        self.stream.note_updated(site.id)
-        progress.is_collection_due = self.collector.is_due(site, progress)
+            connection.was_ahead = progress.was_ahead
+            connection.next_update_at = loop_time() + REST_SECONDS_MAX
+        if not (connection.address.kind.uses_network or progress.lacking):
+            connection.next_update_at = loop_time() + connection.update_delay_s
+        connection.has_read_error = False
+        self.stream.note_updated(connection.id)
+        progress.is_collection_due = self.collector.is_due(connection, progress)
         if progress.lacks_claims:  # a failure would tell the status that the files are not on it, but they may be
-            await self._note_failure(site.id, "")
+            await self._note_failure(connection.id, "")
         elif progress.lacking:
-            await self._note_failure(site.id, self._describe_lack(name, progress))
+            await self._note_failure(connection.id, self._describe_lack(name, progress))
 
-    async def _repair_late_damage(self, site: TargetConnection, progress: Progress) -> None:
+    async def _repair_late_damage(self, connection: TargetConnection, progress: Progress) -> None:
         """Update a target once more if an eviction, a compaction or a reader has met damage since its update began."""
-        await site.report_losses(own_prefix=short_id(self._config.node))
-        if self.registry.get(site.id).is_damaged:
+        await connection.report_losses(own_prefix=short_id(self._config.node))
+        if self.registry.get(connection.id).is_damaged:
             progress.is_finished = False
-            await self._updater.update(site, progress)
-            await self._eviction.catch_up(site)
+            await self._updater.update(connection, progress)
+            await self._eviction.catch_up(connection)
 
     def _describe_lack(self, name: str, progress: Progress) -> str:
         if progress.awaited:
@@ -369,9 +377,9 @@ class TargetKeeper(Component, TaskOwner):
 
     async def held_back(self, target: str, after: bytes) -> HeldBack:
         """Return a page of released claims that a target still keeps, and its catalogs that may need them."""
-        site = self.site(target)
-        async with site.turn:
-            return await self.collector.held_back(site, after)
+        connection = self.connection(target)
+        async with connection.write_lock:
+            return await self.collector.held_back(connection, after)
 
     async def complete_heads(self, before: int) -> list[Head]:
         """Return the catalog heads of the targets' last complete backups, where only incomplete ones have followed.
@@ -379,10 +387,10 @@ class TargetKeeper(Component, TaskOwner):
         Only backups from before the Unix time `before` count. Targets keep these heads longer than a node does.
         """
         heads = list[Head]()
-        for site in map(self.site, list(self.registry.records)):
+        for connection in map(self.connection, list(self.registry.records)):
             with suppress(CapsaError):
-                await site.locate()
-                for states in (await site.states()).authentic.values():
+                await connection.locate()
+                for states in (await connection.states()).authentic.values():
                     found = await states.last_complete()
                     if found and found != states.newest and found.name.time < before:
                         heads += [Head.parse(signed, self._config.network) for signed in found.state.heads]
@@ -391,16 +399,16 @@ class TargetKeeper(Component, TaskOwner):
     def _longest_bin(self) -> float:
         return max((record.bin_days * DAY for record in self.registry.records.values()), default=0)
 
-    async def reach_back(self, before: int, ripe: int) -> list[bool]:
+    async def check_history_reaches(self, before: int, ripe: int) -> list[bool]:
         """Return, for each store on the targets, whether its history of states reaches back to the Unix time `before`.
 
         Stores that did not exist yet are omitted. An unreadable target counts as False.
         """
         kept = list[bool]()
-        for site in map(self.site, list(self.registry.records)):
+        for connection in map(self.connection, list(self.registry.records)):
             try:
-                await site.locate()
-                for states in (await site.states()).authentic.values():
+                await connection.locate()
+                for states in (await connection.states()).authentic.values():
                     names, complete = [one.name async for one in states.oldest_first()], await states.last_complete()
                     has_kept = reaches_back(names, complete.name if complete else None, before=before, ripe=ripe)
                     if names[0].time < before or not has_kept:
@@ -421,33 +429,34 @@ class TargetKeeper(Component, TaskOwner):
         """Return this computer's claims that would be lost if another one deleted its data from a target, in order."""
         return await self._eviction.without_copy_at_members(await self.borrowed.find_claims())
 
-    async def _check_before_removal(self, site: TargetConnection) -> None:
+    async def _check_before_removal(self, connection: TargetConnection) -> None:
         """Refresh the record of a target's contents. Raise if they stay unknown, and may include a last copy."""
         try:
-            await self._locate(site)
-            await self.locations.follow_states(site, await site.states())
+            await self._locate(connection)
+            await self.locations.follow_states(connection, await connection.states())
         except CapsaError as error:
-            record = self.registry.get(site.id)
+            record = self.registry.get(connection.id)
             if record.listing is None and record.updated and await self._eviction.has_claims_on_no_node():
-                message = f"{record.name} may have data that is on no computer. {_naming(error, record.name).message}"
+                reason = _with_target_name(error, record.name).message
+                message = f"{record.name} may have data that is on no computer. {reason}"
                 raise DiskError(message, error.advice) from None
 
-    async def _remove(self, site: TargetConnection, progress: Progress, *, fetch_back: bool) -> None:
+    async def _remove(self, connection: TargetConnection, progress: Progress, *, fetch_back: bool) -> None:
         if fetch_back:
-            await self._check_before_removal(site)
-            has_sole_claims = bool(await self.find_sole_claims(site.id))
+            await self._check_before_removal(connection)
+            has_sole_claims = bool(await self.find_sole_claims(connection.id))
             try:
-                await self._eviction.fetch_back(site, progress)
+                await self._eviction.fetch_back(connection, progress)
             except CapsaError:
                 if has_sole_claims:  # else the members have all that could not be fetched
                     raise
-        await self._eviction.give_up(site.id)
-        await self._note(site.id, listing=None)  # first, so that no process finds a listing without its rows
-        await self.locations.forget(site.id)
-        await self.registry.remove(site.id)
-        await self.parity.note_removed(site.id)
-        await site.forget()
-        del self._sites[site.id]
+        await self._eviction.give_up(connection.id)
+        await self._note(connection.id, listing=None)  # first, so that no process finds a listing without its rows
+        await self.locations.forget(connection.id)
+        await self.registry.remove(connection.id)
+        await self.parity.note_removed(connection.id)
+        await connection.forget()
+        del self._connections[connection.id]
         await self.places.close_idle(0)
 
     async def recover_other_store(self, address: TargetAddress, progress: Progress) -> None:
@@ -467,56 +476,60 @@ class TargetKeeper(Component, TaskOwner):
             raise NotFoundError(
                 "This is a target of this computer.", "Import it on the computer of a member who is to hold copies."
             )
-        site = TargetConnection(self._context, self.places, self.spawn, descriptor.id, address, b"")
-        await self._seeder.seed(site, descriptor, progress)
+        connection = TargetConnection(self._context, self.places, self.spawn, descriptor.id, address, b"")
+        await self._seeder.seed(connection, descriptor, progress)
 
     # --- catching up
 
-    async def _look(self) -> None:
+    async def _poll_targets(self) -> None:
         self.stream.drop_idle()
         for record in list(self.registry.records.values()):
-            site, running = self.site(record.id), self._catching_up.get(record.id)
+            connection, running = self.connection(record.id), self._catching_up.get(record.id)
             if (
                 self._config.serving
                 and not self._config.read_only
-                and not site.turn.locked()
+                and not connection.write_lock.locked()
                 and (running is None or running.done())
             ):
-                self._catching_up[record.id] = self.spawn(self._catch_up(site))
-            if not site.turn.locked():
-                await site.close_idle()
+                self._catching_up[record.id] = self.spawn(self._catch_up(connection))
+            if not connection.write_lock.locked():
+                await connection.close_idle()
         await self.places.close_idle(_CONNECTION_IDLE_SECONDS)
 
-    async def _catch_up(self, site: TargetConnection) -> None:
+    async def _catch_up(self, connection: TargetConnection) -> None:
         """Update an outdated target in the background: at once if it was just plugged in, otherwise after a delay."""
-        if site.address.kind.uses_network and self._pause.reason is not None:
+        if connection.address.kind.uses_network and self._pause.reason is not None:
             return  # a disk is updated all the same, because it may be plugged in for minutes only
         with suppress(CapsaError):  # the status shows it
-            record = self.registry.get(site.id)
+            record = self.registry.get(connection.id)
             is_daily = not 0 <= self._clock.now() - record.upkeep < UPKEEP_SECONDS
-            if site.address.kind.is_removable:
-                await site.locate()
-                if not site.are_states_followed:  # it may have been emptied while it was away
-                    async with site.turn:
-                        await self.locations.follow_states(site, await site.states())
-                    record = self.registry.get(site.id)
-            if loop_time() < site.rests_until or (await self.is_current(record) and not is_daily):
+            if connection.address.kind.is_removable:
+                await connection.locate()
+                if not connection.are_states_followed:  # it may have been emptied while it was away
+                    async with connection.write_lock:
+                        await self.locations.follow_states(connection, await connection.states())
+                    record = self.registry.get(connection.id)
+            if loop_time() < connection.next_update_at or (await self.is_current(record) and not is_daily):
                 return
-            site.rest_s = next_rest(site.rest_s, loop_time() - site.rests_until)
-            await self.work(Task.UPDATE, site.id, Progress())
-            if is_daily and not site.address.kind.uses_network and await self.is_current(self.registry.get(site.id)):
-                await self._scrub(site)
+            connection.update_delay_s = next_rest(connection.update_delay_s, loop_time() - connection.next_update_at)
+            await self.work(Task.UPDATE, connection.id, Progress())
+            if (
+                is_daily
+                and not connection.address.kind.uses_network
+                and await self.is_current(self.registry.get(connection.id))
+            ):
+                await self._scrub(connection)
 
-    async def _scrub(self, site: TargetConnection) -> None:
-        async with site.turn, self._updater.writing(site) as (store, _, states):
-            parity = ParityUpkeep.of(site, store, states)
-            position = await self._updater.scrub(store, self.registry.get(site.id).scrubbed, _SCRUB_SIZE, parity)
-            await self.registry.change(site.id, scrubbed=position)
+    async def _scrub(self, connection: TargetConnection) -> None:
+        async with connection.write_lock, self._updater.writing(connection) as (store, _, states):
+            parity = ParityUpkeep.of(connection, store, states)
+            position = await self._updater.scrub(store, self.registry.get(connection.id).scrubbed, _SCRUB_SIZE, parity)
+            await self.registry.change(connection.id, scrubbed=position)
             if parity:
                 await parity.complete()
             is_damaged = bool(await store.damaged())
         if is_damaged:
-            await self.work(Task.UPDATE, site.id, Progress())
+            await self.work(Task.UPDATE, connection.id, Progress())
 
     # --- for the local block store
 
@@ -527,7 +540,7 @@ class TargetKeeper(Component, TaskOwner):
 
     async def evict(self, part: ClaimPart, claims: Set[ClaimId]) -> set[ClaimId]:
         """Move the given claims' blocks to the targets; return the claims that still have a local copy."""
-        return await self._eviction.evict([self.site(target) for target in self.registry.records], part, claims)
+        return await self._eviction.evict([self.connection(target) for target in self.registry.records], part, claims)
 
     async def read(self, block: BlockId) -> Buffer | None:
         """Return a block from any target that is there, or None."""
@@ -548,20 +561,20 @@ class TargetKeeper(Component, TaskOwner):
         unread = list[CapsaError]()
         for record in records:
             try:
-                if (data := await self.site(record.id).read(block, short_id(self._config.node))) is not None:
+                if (data := await self.connection(record.id).read(block, short_id(self._config.node))) is not None:
                     return data
             except CapsaError as error:
                 # The status looks for disks itself, but would take an absent server for one that was searched in vain.
                 is_unplugged = isinstance(error, AbsentError) and record.address.kind.is_removable
-                self.site(record.id).has_read_error |= not is_unplugged
-                unread += [_naming(error, record.name)] * (record.id in having)
+                self.connection(record.id).has_read_error |= not is_unplugged
+                unread += [_with_target_name(error, record.name)] * (record.id in having)
         if unread:
             names = join([record.name for record in records if record.id in having])
             raise DiskError(f"A block that is needed is only on {names}. {unread[0].message}", unread[0].advice)
         raise NotFoundError("No target has a block that is needed.")
 
 
-def _naming(error: CapsaError, name: str) -> CapsaError:
+def _with_target_name(error: CapsaError, name: str) -> CapsaError:
     """Return an error of a target's store with the target's name as its subject, and with advice for a target."""
     message = error.message
     if isinstance(error, NoSpaceError) and message == "The disk is full.":

@@ -170,38 +170,38 @@ class TargetLocations(Component):
             return set()
         return {record.state, *(record.listing.states if record.listing else ())} - {""}
 
-    async def follow_states(self, site: TargetConnection, found: StateListing) -> None:
+    async def follow_states(self, connection: TargetConnection, found: StateListing) -> None:
         """Update the record of a target's contents if its newest state files have changed."""
-        record = self._registry.get(site.id)
+        record = self._registry.get(connection.id)
         listing = self._summarize(found.newest, _find_fault(record, found))
         if record.listing is None and record.updated:
-            await self._note_earlier_recovery(site, found)
+            await self._note_earlier_recovery(connection, found)
         if listing != record.listing:
-            await self._follow(site, found, record.listing, listing)
-        site.are_states_followed = True
+            await self._follow(connection, found, record.listing, listing)
+        connection.are_states_followed = True
 
-    async def _note_earlier_recovery(self, site: TargetConnection, found: StateListing) -> None:
+    async def _note_earlier_recovery(self, connection: TargetConnection, found: StateListing) -> None:
         """Infer which computers capsa 0.4.0 recovered from a target, from the store indexes that it left behind."""
-        used = await site.used_prefixes()
+        used = await connection.used_prefixes()
         signed = (head for name, state in found.newest if name.prefix in used for head in state.heads)
         await self._recovered.note(Head.parse(head, self._config.network) for head in signed)
 
     async def _follow(
-        self, site: TargetConnection, found: StateListing, earlier: Listing | None, listing: Listing
+        self, connection: TargetConnection, found: StateListing, earlier: Listing | None, listing: Listing
     ) -> None:
         async with self._changing:
             whole, with_gaps = _listed_parts(found.newest)
-            before = await self._on_disk(self._rows.of_target, site.id)
+            before = await self._on_disk(self._rows.of_target, connection.id)
             # Only an update finds out which blocks a part with gaps lacks, so such a part needs the gaps of one.
             after = {part: before.get(part, 0) for part in whole}
             after |= {part: before[part] for part in with_gaps - whole if before.get(part)}
             for digest in await self._find_hidden(found.newest, after):
                 after.pop(digest, None)
-            is_damaged = self._registry.get(site.id).is_damaged
+            is_damaged = self._registry.get(connection.id).is_damaged
             if earlier is not None and not listing.fault and _find_gone_prefixes(earlier.states, found):
                 # The store of another computer is gone or has gone back. That is a loss only if this one relied on it.
                 is_damaged |= await self._are_any_needed(before.keys() - after.keys())
-            await self._replace(site.id, before, after, listing=listing, is_damaged=is_damaged)
+            await self._replace(connection.id, before, after, listing=listing, is_damaged=is_damaged)
 
     async def _are_any_needed(self, digests: Iterable[bytes]) -> bool:
         for digest in sorted(digests):
@@ -210,14 +210,16 @@ class TargetLocations(Component):
                 return True
         return False
 
-    async def note_recovery(self, site: TargetConnection, found: StateListing, unreadable: Collection[bytes]) -> None:
+    async def note_recovery(
+        self, connection: TargetConnection, found: StateListing, unreadable: Collection[bytes]
+    ) -> None:
         """Record a target's contents after a recovery from it.
 
         `unreadable` lists the claim parts that failed to read.
 
         Each listed block is looked up, since the recovery does not miss the blocks that this computer has already.
         """
-        await self.follow_states(site, found)
+        await self.follow_states(connection, found)
         unusable, missing = dict[bytes, int](), set[BlockId]()
         for digest in sorted(_listed_parts(found.newest)[0]):
             if (part := await self._storage.readable_part(digest)) is None:
@@ -225,16 +227,16 @@ class TargetLocations(Component):
             gaps = None
             if digest not in unreadable:
                 with suppress(CapsaError):  # the recovery reports the store that cannot be read
-                    gaps = await self._find_gaps(site, part)
+                    gaps = await self._find_gaps(connection, part)
             if gaps is None:
                 unusable[digest] = bits_of(range(len(part.ids)))
             else:
                 missing.update(part.ids[index] for index in indexes_of(gaps))
-        await self.strike(site.id, sorted(missing))
+        await self.record_missing(connection.id, sorted(missing))
         if unusable:
             async with self._changing:
-                before = await self._on_disk(self._rows.of_target, site.id)
-                await self._replace(site.id, before, before | unusable, is_damaged=True)
+                before = await self._on_disk(self._rows.of_target, connection.id)
+                await self._replace(connection.id, before, before | unusable, is_damaged=True)
 
     async def note_emptied(self, target: str) -> None:
         """Record that a target has been wiped: its location is reachable, but no longer contains it."""
@@ -274,16 +276,16 @@ class TargetLocations(Component):
 
     # --- damage
 
-    async def strike(self, target: str, blocks: Sequence[BlockId]) -> None:
+    async def record_missing(self, target: str, blocks: Sequence[BlockId]) -> None:
         """Record that the given blocks are missing or damaged on a target."""
         if target not in self._registry.records:
             return
         with suppress(DiskError, NoSpaceError):  # the reader's own error says more, and the next read strikes again
             for some in batched(blocks, LIST_MAX):
                 async with self._changing:
-                    await self._strike(target, some)
+                    await self._record_missing(target, some)
 
-    async def _strike(self, target: str, blocks: Sequence[BlockId]) -> None:
+    async def _record_missing(self, target: str, blocks: Sequence[BlockId]) -> None:
         if not (claims := {claim for _, claim in await self._segments.covering(blocks, self._config.owner)}):
             return
         struck, hit, lost = dict[bytes, int](), set[ClaimId](), set(blocks)
@@ -307,26 +309,26 @@ class TargetLocations(Component):
                 is_catalog_damaged=record.is_catalog_damaged or any(map(is_page_claim, hit)),
             )
             self._unchecked_gaps[target] |= struck
-            await self._census.strike(sorted(claims), {})
+            await self._census.record_missing(sorted(claims), {})
 
     # --- updates
 
-    async def recheck(self, site: TargetConnection) -> None:
+    async def recheck(self, connection: TargetConnection) -> None:
         """Reread the blocks that are recorded as missing on a target, although one of its indexes lists them.
 
         The read makes that index agree with the record, so that the update replaces a damaged block, and only then
         counts it. A block that turns out to be intact takes the place of its lost local copy again.
         """
-        self._unchecked_gaps.pop(site.id, None)
+        self._unchecked_gaps.pop(connection.id, None)
         lost_here = set(await self._storage.tier.known_damaged())
-        for digest, gaps in (await self._on_disk(self._rows.of_target, site.id)).items():
+        for digest, gaps in (await self._on_disk(self._rows.of_target, connection.id)).items():
             if gaps and (part := await self._storage.readable_part(digest)):
                 doubted = list(dict.fromkeys(part.ids[index] for index in indexes_of(gaps)))
-                intact = await site.find_intact(doubted)
-                await self._storage.tier.places.add(site.id, {one: part.sizes[one] for one in intact & lost_here})
+                intact = await connection.find_intact(doubted)
+                await self._storage.tier.places.add(connection.id, {one: part.sizes[one] for one in intact & lost_here})
 
     async def note_update(
-        self, site: TargetConnection, states: Sequence[AuthenticState], unrecorded: Iterable[ClaimSpan]
+        self, connection: TargetConnection, states: Sequence[AuthenticState], unrecorded: Iterable[ClaimSpan]
     ) -> None:
         """Record a target's contents after an update, from its newest states.
 
@@ -335,29 +337,29 @@ class TargetLocations(Component):
         """
         async with self._changing:
             whole, with_gaps = _listed_parts(states)
-            before, after = await self._on_disk(self._rows.of_target, site.id), defaultdict[bytes, int](int)
+            before, after = await self._on_disk(self._rows.of_target, connection.id), defaultdict[bytes, int](int)
             for digest in sorted(whole | with_gaps):
                 if digest in whole and not before.get(digest):
                     after[digest] = 0
                 elif part := await self._storage.readable_part(digest):
-                    after[digest] = await self._find_gaps(site, part)
+                    after[digest] = await self._find_gaps(connection, part)
             for digest in await self._find_hidden(states, after):
                 after.pop(digest, None)
             for span in unrecorded:
                 if span.part in after:
                     after[span.part] |= span.bits
-            unchecked = {part: gaps for part, gaps in self._unchecked_gaps[site.id].items() if part in after}
+            unchecked = {part: gaps for part, gaps in self._unchecked_gaps[connection.id].items() if part in after}
             for digest, gaps in unchecked.items():
                 after[digest] |= gaps
             await self._replace(
-                site.id,
+                connection.id,
                 before,
                 after,
                 listing=self._summarize(states),
                 is_damaged=bool(unchecked),
-                is_catalog_damaged=bool(unchecked) and self._registry.get(site.id).is_catalog_damaged,
+                is_catalog_damaged=bool(unchecked) and self._registry.get(connection.id).is_catalog_damaged,
             )
-            site.forget_reported()
+            connection.forget_reported()
 
     async def _find_hidden(self, states: Sequence[AuthenticState], gaps: Mapping[bytes, int]) -> set[bytes]:
         """Return the intact parts that do not count, because the catalog that names their files has lost a page.
@@ -376,9 +378,9 @@ class TargetLocations(Component):
             (shown if damaged.isdisjoint(set(state.parts) - state.with_gaps) else hidden).update(state.parts)
         return {digest for digest in hidden - shown if not gaps.get(digest)}
 
-    async def _find_gaps(self, site: TargetConnection, part: ClaimPart) -> int:
+    async def _find_gaps(self, connection: TargetConnection, part: ClaimPart) -> int:
         """Return the needed blocks of a part that no store on a target has, as bits by their index."""
-        missing = set(await site.find_missing(list(await live_blocks(self._segments, part, self._clock.now()))))
+        missing = set(await connection.find_missing(list(await live_blocks(self._segments, part, self._clock.now()))))
         return bits_of(index for index, block in enumerate(part.ids) if block in missing)
 
 

@@ -41,12 +41,12 @@ class OtherStoreRecovery(Component):
         self._secrets = peers.secrets
         self._recovery = recovery
         self._places = places
-        self._turn = asyncio.Lock()
+        self._lock = asyncio.Lock()
 
     async def recover(self, address: TargetAddress, progress: Progress) -> None:
         """Import the membership, then the owner's claims and blocks, and last the catalog heads from another store."""
         try:
-            async with self._turn, self._places.borrow(address) as borrowed:
+            async with self._lock, self._places.borrow(address) as borrowed:
                 await self._recover(address, borrowed, progress)
         except NoSpaceError:
             raise NoSpaceError(

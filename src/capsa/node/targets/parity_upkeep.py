@@ -62,10 +62,14 @@ class ParityUpkeep:
         """Whether a parity file did not fit. Then no further object is read only to give it a sidecar."""
 
     @staticmethod
-    def of(site: TargetConnection, store: TargetStore, states: States) -> ParityUpkeep | None:
+    def of(connection: TargetConnection, store: TargetStore, states: States) -> ParityUpkeep | None:
         """Return the upkeep for a store that is in use for writing; None if its kind of target has no parity."""
-        bucket = site.parity_bucket(states.prefix)
-        return ParityUpkeep(site.id, site.parity, bucket, store, states) if site.parity and bucket else None
+        bucket = connection.parity_bucket(states.prefix)
+        return (
+            ParityUpkeep(connection.id, connection.parity, bucket, store, states)
+            if connection.parity and bucket
+            else None
+        )
 
     async def rewrite_corrected(self) -> None:
         """Rewrite this computer's files that a read has corrected, in this process or an earlier one."""

@@ -94,24 +94,24 @@ class TargetRecovery(Component):
         self._last_count = replication.last_count
         self._registry = registry
 
-    async def recover(self, site: TargetConnection, progress: Progress) -> None:
+    async def recover(self, connection: TargetConnection, progress: Progress) -> None:
         """Import the backups of all computers on a target, without writing to it.
 
         A store that fails is skipped, unless all of them do.
         """
         heads, failures = list[Head](), list[BucketError]()
-        listing = await list_states(site.requests, self._registry.key, salvaging=True)
-        site.reopen()  # so that what an earlier recovery could not read is tried again
+        listing = await list_states(connection.requests, self._registry.key, salvaging=True)
+        connection.reopen()  # so that what an earlier recovery could not read is tried again
         progress.skipped.update(map(str, listing.rejected_newer))
         progress.may_lack_newer = bool(listing.rejected_newer)
         for prefix, states in listing.authentic.items():
             if states.newest:  # not in `take_in`: a stolen computer must not silence the one that updates its prefix
                 await self._last_count.acknowledge(states.newest.state.acknowledged)
             try:
-                async with site.using(prefix) as store:
+                async with connection.using(prefix) as store:
                     await store.compare()
                     await store.salvage_again()
-                    heads += await self._take_in(site, store, states, progress)
+                    heads += await self._take_in(connection, store, states, progress)
                     progress.skipped.update(f"{prefix}/{name}" for name in store.skipped_objects)
             except AbsentError:
                 raise
@@ -122,14 +122,14 @@ class TargetRecovery(Component):
         if failures and len(failures) == len(listing.authentic):
             raise failures[0]
         progress.lacking = set(await self._storage.store.missing(sorted(progress.lacking)))  # another prefix had some
-        if not failures and not progress.lacking and not self._registry.get(site.id).updated:
+        if not failures and not progress.lacking and not self._registry.get(connection.id).updated:
             unasked, discoveries = tuple(sorted(progress.unasked)), (await self._last_count.recall()).discoveries
             await self._registry.change(
-                site.id, updated=progress.as_of, heads=marks_of(heads), unasked=unasked, discoveries=discoveries
+                connection.id, updated=progress.as_of, heads=marks_of(heads), unasked=unasked, discoveries=discoveries
             )
 
     async def take_in(
-        self, site: TargetConnection, store: TargetStore, states: States, progress: Progress
+        self, connection: TargetConnection, store: TargetStore, states: States, progress: Progress
     ) -> list[Head]:
         """Import one computer's newest backup from a target during an update, and return its catalog heads.
 
@@ -138,10 +138,10 @@ class TargetRecovery(Component):
         """
         store.check_fully_listed()
         await store.salvage_again()
-        return await self._take_in(site, store, states, progress)
+        return await self._take_in(connection, store, states, progress)
 
     async def _take_in(
-        self, site: TargetConnection, store: TargetStore, states: States, progress: Progress
+        self, connection: TargetConnection, store: TargetStore, states: States, progress: Progress
     ) -> list[Head]:
         """Import one computer's newest backup from a target, and return its catalog heads.
 
@@ -152,7 +152,7 @@ class TargetRecovery(Component):
         name, state = states.newest
         await self._take_releases(state.releases)
         omitted = {claim for one in state.omitted for claim in one.claims}
-        await self.take_claims(store, state.parts, progress, target=site.id, omitted=omitted)
+        await self.take_claims(store, state.parts, progress, target=connection.id, omitted=omitted)
         await self._take_old_heads(states)
         progress.skipped.update(map(str, states.rejected))
         await self.learn(state)

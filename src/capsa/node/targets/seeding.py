@@ -40,20 +40,20 @@ class Seeder(Component):
         self._refiller = maintenance.refiller
         self._limits = maintenance.limits
 
-    async def seed(self, site: TargetConnection, descriptor: Descriptor, progress: Progress) -> None:
+    async def seed(self, connection: TargetConnection, descriptor: Descriptor, progress: Progress) -> None:
         """Import the blocks that this node should hold from another member's target, without writing to it.
 
         `progress` counts the blocks that do not fit, and those that cannot be read from the target. A store that fails
         is skipped, unless all of them fail.
         """
         owner, unread, failures = self._check(descriptor), set[BlockId](), 0
-        if not (prefixes := await list_unauthenticated_prefixes(site.requests)):
+        if not (prefixes := await list_unauthenticated_prefixes(connection.requests)):
             raise NotFoundError("No backup to this target was ever finished.", "Ask its owner to update it.")
         try:
             # Without the key, any prefix may be made up. So only one store is open at a time, and no empty one.
             for prefix in prefixes:
                 try:
-                    await self._take_store(site, prefix, owner, unread, progress)
+                    await self._take_store(connection, prefix, owner, unread, progress)
                 except AbsentError:
                     raise
                 except BucketError:
@@ -61,24 +61,24 @@ class Seeder(Component):
                         raise
                     progress.skipped.add(prefix)
         finally:
-            await site.forget()
+            await connection.forget()
         for some in batched(sorted(unread - progress.lacking), LIST_MAX):  # another prefix may have had them
             progress.unreadable += len(await self._storage.store.missing(some))
 
     async def _take_store(
-        self, site: TargetConnection, prefix: str, owner: OwnerId, unread: set[BlockId], progress: Progress
+        self, connection: TargetConnection, prefix: str, owner: OwnerId, unread: set[BlockId], progress: Progress
     ) -> None:
         """Import the store below a prefix, and add the blocks that it cannot give to `unread`."""
-        if not await site.requests.page(f"{prefix}/{OBJECTS}"):
+        if not await connection.requests.page(f"{prefix}/{OBJECTS}"):
             progress.skipped.add(f"{prefix}/{OBJECTS}")
             return
         try:
-            async with site.using(prefix) as store:
+            async with connection.using(prefix) as store:
                 for digest in await store.parts(owner):
                     unread.update(await self._take(store, digest, owner, progress))
                 progress.skipped.update(f"{prefix}/{name}" for name in store.skipped_objects)
         finally:
-            await site.forget([prefix])
+            await connection.forget([prefix])
 
     def _check(self, descriptor: Descriptor) -> OwnerId:
         owner = OwnerId(bytes.fromhex(descriptor.owner))
@@ -89,7 +89,7 @@ class Seeder(Component):
                 "This computer stores nothing for others now.",
                 at_terminal("Start its node: `capsa up --capacity SIZE`."),
             )
-        self._rebalancer.check_welcome(owner)
+        self._rebalancer.check_not_evicted(owner)
         return owner
 
     async def _take(self, store: TargetStore, digest: bytes, owner: OwnerId, progress: Progress) -> list[BlockId]:

@@ -34,7 +34,7 @@ from capsa.stores.targets.correction import Spawn
 from capsa.stores.targets.store import TargetStore
 from capsa.stores.wrappers.verify import check
 
-_TURN_SECONDS: Final = 20.0
+_LOCK_TIMEOUT_SECONDS: Final = 20.0
 """How long a backup waits for another task on a target. An update may take hours."""
 _WRITE_SECONDS: Final = 120.0
 """The limit for one step on a target. A command's request may wait for several steps, and has ten minutes."""
@@ -55,13 +55,13 @@ class TargetStream(Component):
         context: NodeContext,
         registry: TargetRegistry,
         updater: TargetUpdater,
-        site_of: Callable[[str], TargetConnection],
+        connection_of: Callable[[str], TargetConnection],
         spawn: Spawn,
     ) -> None:
         super().__init__(context)
         self._registry = registry
         self._updater = updater
-        self._site_of = site_of
+        self._connection_of = connection_of
         self._spawn = spawn
         self._object_size = min(SEGMENT_SIZE, self._config.segment_size)
         self._lock = asyncio.Lock()
@@ -77,18 +77,18 @@ class TargetStream(Component):
 
     async def copy(self, claim: ClaimId, blocks: BlockBatch) -> None:
         """Queue locally stored blocks for early copying to the target disks and shares that are present."""
-        if any(not site.address.kind.uses_network for site in self._usable_sites()):
+        if any(not connection.address.kind.uses_network for connection in self._usable_connections()):
             async with self._lock:
                 await self._add(claim, blocks)
 
     async def bypass(self, claim: ClaimId, blocks: BlockBatch) -> bool:
         """Queue blocks for the targets instead of the local store; return False unless every target is present."""
         async with self._lock:
-            for site in self._usable_sites():
-                if not (self.unsettled and site.is_present):  # a disk may have been swapped since the last batch
+            for connection in self._usable_connections():
+                if not (self.unsettled and connection.is_present):  # a disk may have been swapped since the last batch
                     with suppress(CapsaError, TimeoutError):
-                        async with self._guarding(site):
-                            await site.locate()
+                        async with self._guarding(connection):
+                            await connection.locate()
             if not self._are_all_usable():
                 return False
             check(blocks)
@@ -113,9 +113,9 @@ class TargetStream(Component):
             await self._finish_writing()
             missing = await self._storage.store.missing(list(part.sizes))
             if missing and self.unsettled.issuperset(missing) and self._are_all_usable():
-                sites = self._usable_sites()
-                if all(await concurrently(self._claim(site, part, missing) for site in sites)):
-                    await self._rely_on(sites, {block: part.sizes[block] for block in missing})
+                connections = self._usable_connections()
+                if all(await concurrently(self._claim(connection, part, missing) for connection in connections)):
+                    await self._rely_on(connections, {block: part.sizes[block] for block in missing})
             self.unsettled.difference_update(part.sizes)
 
     def note_updated(self, target: str) -> None:
@@ -130,13 +130,13 @@ class TargetStream(Component):
             self._take_object()
             self.unsettled.clear()
 
-    def _usable_sites(self) -> list[TargetConnection]:
+    def _usable_connections(self) -> list[TargetConnection]:
         """Return the targets without a known fault. On a full one, only an update may use the space that is freed."""
         records = (one for one in self._registry.records.values() if not (one.failure or one.fault))
-        return [self._site_of(one.id) for one in records if one.id not in self._failed]
+        return [self._connection_of(one.id) for one in records if one.id not in self._failed]
 
     def _are_all_usable(self) -> bool:
-        return 0 < len(self._usable_sites()) == len(self._registry.records)
+        return 0 < len(self._usable_connections()) == len(self._registry.records)
 
     # --- filling objects
 
@@ -166,54 +166,58 @@ class TargetStream(Component):
     # --- on the targets
 
     async def _write_to_all(self, blocks: Mapping[BlockId, PendingBlock]) -> None:
-        sites = self._usable_sites()
+        connections = self._usable_connections()
         if self.unsettled.isdisjoint(blocks):  # mere copies must not make a snapshot wait for an upload or an update
-            sites = [site for site in sites if not (site.address.kind.uses_network or site.turn.locked())]
-        await concurrently(self._write(site, blocks) for site in sites)
+            connections = [
+                connection
+                for connection in connections
+                if not (connection.address.kind.uses_network or connection.write_lock.locked())
+            ]
+        await concurrently(self._write(connection, blocks) for connection in connections)
         self._in_flight = {}
 
-    async def _write(self, site: TargetConnection, blocks: Mapping[BlockId, PendingBlock]) -> None:
+    async def _write(self, connection: TargetConnection, blocks: Mapping[BlockId, PendingBlock]) -> None:
         with suppress(CapsaError, TimeoutError):
-            async with self._using(site) as (store, prefix):
+            async with self._using(connection) as (store, prefix):
                 # An earlier copy on the target may be damaged, which makes it missing.
                 await find_intact(
                     store, {block: len(blocks[block].data) for block in blocks if block in self.unsettled}
                 )
                 if new := [blocks[block] for block in await store.missing(list(blocks))]:
                     size = sum(len(one.data) for one in new)
-                    await self._updater.fill_reserve(site, store, prefix, expected=await store.size() + size)
+                    await self._updater.fill_reserve(connection, store, prefix, expected=await store.size() + size)
                     await store.put_object(new)
-                    site.copied_early += size
+                    connection.copied_early += size
 
-    async def _claim(self, site: TargetConnection, part: ClaimPart, blocks: Sequence[BlockId]) -> bool:
+    async def _claim(self, connection: TargetConnection, part: ClaimPart, blocks: Sequence[BlockId]) -> bool:
         """Write a part to a target; return whether it keeps these blocks there."""
         with suppress(CapsaError, TimeoutError):
-            async with self._using(site) as (store, _):
+            async with self._using(connection) as (store, _):
                 if await store.missing(blocks):
                     raise NotFoundError("It lacks blocks that were written a moment ago.")
                 needed, progress = await live_blocks(self._storage.segments, part, self._clock.now()), Progress()
-                await self._updater.copy_part(site, store, part, needed, progress)
+                await self._updater.copy_part(connection, store, part, needed, progress)
                 await store.flush()
-                site.copied_early += progress.copied
+                connection.copied_early += progress.copied
                 return set(await store.claimed(blocks)).issuperset(blocks)
         return False
 
-    async def _rely_on(self, sites: Sequence[TargetConnection], sizes: Mapping[BlockId, int]) -> None:
-        for site in sites:
-            await self._storage.tier.places.add(site.id, sizes)
+    async def _rely_on(self, connections: Sequence[TargetConnection], sizes: Mapping[BlockId, int]) -> None:
+        for connection in connections:
+            await self._storage.tier.places.add(connection.id, sizes)
 
     @asynccontextmanager
-    async def _using(self, site: TargetConnection) -> AsyncIterator[tuple[TargetStore, str]]:
+    async def _using(self, connection: TargetConnection) -> AsyncIterator[tuple[TargetStore, str]]:
         """Yield this computer's store on a target, with its prefix, once no other task writes there."""
-        async with self._guarding(site), asyncio.timeout(_TURN_SECONDS) as waiting, site.turn:
+        async with self._guarding(connection), asyncio.timeout(_LOCK_TIMEOUT_SECONDS) as waiting, connection.write_lock:
             waiting.reschedule(None)
-            self._registry.get(site.id)  # it may have been removed meanwhile
-            await site.locate()
-            async with self._updater.writing(site, compare=False) as (store, prefix, _):
+            self._registry.get(connection.id)  # it may have been removed meanwhile
+            await connection.locate()
+            async with self._updater.writing(connection, compare=False) as (store, prefix, _):
                 yield store, prefix
 
     @asynccontextmanager
-    async def _guarding(self, site: TargetConnection) -> AsyncIterator[None]:
+    async def _guarding(self, connection: TargetConnection) -> AsyncIterator[None]:
         """Stop streaming to a target if the context fails or hangs. The update after the backup reports why."""
         try:
             async with asyncio.timeout(_WRITE_SECONDS):
@@ -221,7 +225,7 @@ class TargetStream(Component):
         except (CapsaError, TimeoutError) as error:
             _log.debug("blocks wait for the next update of a target: %r", error)
             if isinstance(error, TimeoutError):
-                site.reopen()  # the write that was given up may still arrive
-            self._failed.add(site.id)
+                connection.reopen()  # the write that was given up may still arrive
+            self._failed.add(connection.id)
             self.unsettled.clear()
             raise

@@ -65,7 +65,7 @@ _UPLOAD_RATE_MIN: Final = 50_000
 _SCRUB_SIZE: Final = 64 * 1024 * 1024
 
 
-class _Due(Struct, frozen=True):
+class _PartToCopy(Struct, frozen=True):
     """A claim part, and those of its blocks that are still needed."""
 
     part: ClaimPart
@@ -74,7 +74,7 @@ class _Due(Struct, frozen=True):
     """The signed releases that explain why the claim part's other blocks are not copied."""
 
 
-class _Copy(Struct):
+class _CopiedParts(Struct):
     """The working record of a target update: the claim parts copied so far, and the releases for its new state file."""
 
     whole: set[bytes] = set()
@@ -163,41 +163,41 @@ class TargetUpdater(Component):
         """Return the prefixes of this computer and those that it replaces."""
         return set(map(short_id, (self._config.node, *self._members.roster.predecessors(self._config.node))))
 
-    async def own_states(self, site: TargetConnection, *, use_cache: bool = False) -> States:
+    async def own_states(self, connection: TargetConnection, *, use_cache: bool = False) -> States:
         """Return the state files, if any, of the store on a target that this computer should write to.
 
         That is the prefix of a computer that this one replaces if there is one, so that nothing is copied again. It
         needs an authentic state, unless this computer has recorded that it wrote the last state there itself.
         """
-        own, listing = short_id(self._config.node), await site.states(self.own_prefixes(), use_cache=use_cache)
-        usable, recorded = dict(listing.authentic), self._recorded_state(site)
+        own, listing = short_id(self._config.node), await connection.states(self.own_prefixes(), use_cache=use_cache)
+        usable, recorded = dict(listing.authentic), self._recorded_state(connection)
         usable |= {
             prefix: states
             for prefix, states in listing.doubtful.items()
             if prefix == own or (recorded and prefix == recorded.prefix)
         }
         prefix = min(usable.keys() - {own}, default=own)
-        return usable.get(prefix) or States(site.requests, self._registry.key, prefix, ())
+        return usable.get(prefix) or States(connection.requests, self._registry.key, prefix, ())
 
-    def _recorded_state(self, site: TargetConnection) -> StateName | None:
-        return parse_state_name(self._registry.get(site.id).state)
+    def _recorded_state(self, connection: TargetConnection) -> StateName | None:
+        return parse_state_name(self._registry.get(connection.id).state)
 
     @asynccontextmanager
     async def writing(
-        self, site: TargetConnection, *, compare: bool = True
+        self, connection: TargetConnection, *, compare: bool = True
     ) -> AsyncIterator[tuple[TargetStore, str, States]]:
         """Yield this computer's store on a target, with its prefix and its states.
 
         With `compare`, its index is compared with the target first, and its newest state is read even if it is cached.
         """
-        states = await self.own_states(site, use_cache=not compare)
-        async with site.using(states.prefix, self._members.roster.predecessors(self._config.node)) as store:
+        states = await self.own_states(connection, use_cache=not compare)
+        async with connection.using(states.prefix, self._members.roster.predecessors(self._config.node)) as store:
             if compare:
                 await store.compare()
             yield store, states.prefix, states
 
     async def update(
-        self, site: TargetConnection, progress: Progress, *, upkeep: bool = False, check: bool = False
+        self, connection: TargetConnection, progress: Progress, *, upkeep: bool = False, check: bool = False
     ) -> None:
         """Bring a target up to date, and record in `progress` any blocks that could not be found.
 
@@ -213,44 +213,48 @@ class TargetUpdater(Component):
             raise _inheritance_pending()
         # A member who answers from now on may list parts that this update misses.
         unasked, awaited = self._inheritance_search.unasked, self._inheritance_search.awaited()
-        revoked, record, now = self._members.revoked_devices(), self._registry.get(site.id), int(self._clock.now())
+        revoked, record, now = (
+            self._members.revoked_devices(),
+            self._registry.get(connection.id),
+            int(self._clock.now()),
+        )
         upkeep |= not 0 <= now - record.upkeep < UPKEEP_SECONDS
-        found = await site.states()
-        may_be_explained = record.is_damaged and bool(await self._locations.parts_with_gaps(site.id))
-        await self._locations.follow_states(site, found)
-        progress.found_fault = progress.found_fault or self._registry.get(site.id).fault
-        async with self.writing(site) as (store, prefix, states):
+        found = await connection.states()
+        may_be_explained = record.is_damaged and bool(await self._locations.parts_with_gaps(connection.id))
+        await self._locations.follow_states(connection, found)
+        progress.found_fault = progress.found_fault or self._registry.get(connection.id).fault
+        async with self.writing(connection) as (store, prefix, states):
             others = [one for one in found.newest if one.name.prefix != prefix]
             name, newest = states.newest or (None, None)
             progress.skipped.update(map(str, states.rejected_newer))
             is_known = newest is not None and (str(name), newest.digest) == (record.state, record.state_digest)
             if newest and not is_known:  # it may be newer than this computer, as after a disk image was put back
-                await self._recovery.take_in(site, store, states, Progress())
+                await self._recovery.take_in(connection, store, states, Progress())
                 # A full target gets no new state, so without this note it would seem to be ahead for ever.
                 if str(name) not in record.taken:
-                    await self._registry.change(site.id, taken=(*record.taken, str(name)))
+                    await self._registry.change(connection.id, taken=(*record.taken, str(name)))
                     progress.was_ahead = True
-            await self._take_in_others(site, prefix)
-            await self._follow_carried(site, found, prefix)
+            await self._take_in_others(connection, prefix)
+            await self._follow_carried(connection, found, prefix)
             # A reader with an outdated catalog may have missed blocks that another computer was right to delete.
-            if may_be_explained and not await self._locations.has_unexplained_loss(site.id):
+            if may_be_explained and not await self._locations.has_unexplained_loss(connection.id):
                 progress.found_fault = None
             # Before the parts are listed: this update may miss a claim that is signed again later.
             discoveries = (await self._last_count.recall()).discoveries
             lacked_claims = await self._last_count.lacks_claims()
             expected = await self._segments.size_of(self._config.owner) if newest is None else 0
-            await self.fill_reserve(site, store, prefix, expected=expected)
-            await self._find_damage(site, store, states, others, check=check)
+            await self.fill_reserve(connection, store, prefix, expected=expected)
+            await self._find_damage(connection, store, states, others, check=check)
             copy = await self._begin(store, newest, is_trusted=is_known and not check)
-            copy.in_other_stores = await self._find_in_other_stores(site, others)
+            copy.in_other_stores = await self._find_in_other_stores(connection, others)
             # The releases of this moment precede the state that is written.
             releases = await self._recovery.find_releases(self._segments, store) if upkeep else []
             copy.still_listed = await self.still_listed()
             releases = self._without(releases, copy.still_listed)
-            await self._repair(site, store, progress)
+            await self._repair(connection, store, progress)
             # Before the heads are read: they may need what is released later.
-            await self._settle_parts(site, store, newest, copy, progress)
-            heads = await self._copy_all(site, store, copy, progress)
+            await self._settle_parts(connection, store, newest, copy, progress)
+            heads = await self._copy_all(connection, store, copy, progress)
             if self._members.revoked_devices() != revoked:
                 raise _inheritance_pending()
             unproven = self._unproven_heads() if unasked else []
@@ -267,19 +271,21 @@ class TargetUpdater(Component):
             await store.flush()
             await store.wait_until_listed()
             if newest is None and store.requests.may_lag:
-                await site.locate()  # another computer may have created a target here at the same time
+                await connection.locate()  # another computer may have created a target here at the same time
             state = self._state_with(heads, copy, unasked if unproven else ())
             state = replace(state, acknowledged=(await self._last_count.recall()).acknowledged)
-            following = states.next_name(now, self._recorded_state(site))
+            following = states.next_name(now, self._recorded_state(connection))
             # A gap before the next number means that a later state is damaged or gone, so a new one must follow it.
             if not (name and newest and newest.digest == state.digest and following.number <= name.number + 1):
                 name = following
-                await self._write_state(site, store, state, name)
-            await self._registry.change(site.id, state=str(name), state_digest=state.digest, size=await store.size())
-            await self._locations.note_update(site, [*others, AuthenticState(name, state)], copy.unrecorded)
+                await self._write_state(connection, store, state, name)
+            await self._registry.change(
+                connection.id, state=str(name), state_digest=state.digest, size=await store.size()
+            )
+            await self._locations.note_update(connection, [*others, AuthenticState(name, state)], copy.unrecorded)
             done = partial(
                 self._registry.change,
-                site.id,
+                connection.id,
                 updated=now,
                 heads=marks_of(heads),
                 failure="",
@@ -291,8 +297,8 @@ class TargetUpdater(Component):
             if not progress.lacking:
                 await done(lacks=(), excused=())
                 await self._release(store, [*state.releases, *releases], states)
-                await self._registry.change(site.id, upkeep=now if upkeep else record.upkeep)
-                await self.fill_reserve(site, store, prefix)
+                await self._registry.change(connection.id, upkeep=now if upkeep else record.upkeep)
+                await self.fill_reserve(connection, store, prefix)
                 progress.is_finished = True
             elif (
                 progress.lacking == progress.elsewhere
@@ -316,29 +322,33 @@ class TargetUpdater(Component):
             proven.update(record.inherited, () if record.unasked else record.heads)  # a recovery notes no `inherited`
         return [head for head in self._revoked_heads() if DeviceMark(head.device, head.sequence) not in proven]
 
-    async def fill_reserve(self, site: TargetConnection, store: TargetStore, prefix: str, *, expected: int = 0) -> None:
+    async def fill_reserve(
+        self, connection: TargetConnection, store: TargetStore, prefix: str, *, expected: int = 0
+    ) -> None:
         """Reserve emergency space on a target, sized for its store or for `expected` bytes, whichever is larger."""
         size = max(await store.size(), expected)
-        await fill_reserve(site.requests, prefix, reserve_size(size, min(SEGMENT_SIZE, self._config.segment_size)))
+        await fill_reserve(
+            connection.requests, prefix, reserve_size(size, min(SEGMENT_SIZE, self._config.segment_size))
+        )
 
     def _without(self, releases: Sequence[bytes], claims: Set[ClaimId]) -> list[bytes]:
         """Filter signed releases, dropping each one that releases any of the given claims."""
         network = self._config.network
         return [one for one in releases if not claims or claims.isdisjoint(ReleaseNote.parse(one, network).claims)]
 
-    async def _take_in_others(self, site: TargetConnection, used: str) -> None:
+    async def _take_in_others(self, connection: TargetConnection, used: str) -> None:
         """Import the other stores of this computer and its predecessors on a target, so that the update copies them."""
         if not (others := self.own_prefixes() - {used}):
             return
-        for prefix, states in (await site.states(others)).authentic.items():
-            taken = self._registry.get(site.id).taken
+        for prefix, states in (await connection.states(others)).authentic.items():
+            taken = self._registry.get(connection.id).taken
             if states.newest and str(states.newest.name) not in taken:
-                async with site.using(prefix) as store:
+                async with connection.using(prefix) as store:
                     await store.compare()
-                    if await self._recovery.take_in(site, store, states, Progress()):
-                        await self._registry.change(site.id, taken=(*taken, str(states.newest.name)))
+                    if await self._recovery.take_in(connection, store, states, Progress()):
+                        await self._registry.change(connection.id, taken=(*taken, str(states.newest.name)))
 
-    async def _follow_carried(self, site: TargetConnection, found: StateListing, used: str) -> None:
+    async def _follow_carried(self, connection: TargetConnection, found: StateListing, used: str) -> None:
         """Import anything that recovered computers have written to a shared target since their recovery.
 
         Without a network between them, this computer would otherwise miss their removals, and take these for losses.
@@ -351,19 +361,19 @@ class TargetUpdater(Component):
             if not any(head.device in known for head in heads):
                 continue
             is_ahead = any(head.sequence > known.get(head.device, head.sequence) for head in heads)
-            if not is_ahead and prefix not in await site.used_prefixes():
+            if not is_ahead and prefix not in await connection.used_prefixes():
                 continue
-            async with site.using(prefix) as store:
+            async with connection.using(prefix) as store:
                 await store.compare()
                 if is_ahead:
                     await self._recovered.note(heads)
-                    await self._recovery.take_in(site, store, states, Progress())
+                    await self._recovery.take_in(connection, store, states, Progress())
                 else:  # releases reach a store up to a day later than the heads that explain them
                     await self._recovery.follow_releases(store, states)
 
     async def _find_damage(
         self,
-        site: TargetConnection,
+        connection: TargetConnection,
         store: TargetStore,
         states: States,
         others: Sequence[AuthenticState],
@@ -375,33 +385,33 @@ class TargetUpdater(Component):
         This comes before any copying, which may fail. If `check` is true, all objects are read. Files that parity has
         corrected are rewritten.
         """
-        if parity := ParityUpkeep.of(site, store, states):
+        if parity := ParityUpkeep.of(connection, store, states):
             await parity.rewrite_corrected()
         if check:
             await self.scrub(store, 0, None, parity)
-        for prefix in sorted({one.name.prefix for one in others}.intersection(await site.used_prefixes())):
-            async with site.using(prefix) as other:
+        for prefix in sorted({one.name.prefix for one in others}.intersection(await connection.used_prefixes())):
+            async with connection.using(prefix) as other:
                 await other.compare()
                 if check:
                     await self.scrub(other, 0, None)
-        await site.report_losses(own_prefix=short_id(self._config.node))
-        await self._locations.recheck(site)
+        await connection.report_losses(own_prefix=short_id(self._config.node))
+        await self._locations.recheck(connection)
 
-    async def _find_in_other_stores(self, site: TargetConnection, others: Sequence[AuthenticState]) -> set[bytes]:
+    async def _find_in_other_stores(self, connection: TargetConnection, others: Sequence[AuthenticState]) -> set[bytes]:
         """Return the digests of the claim parts that other computers' stores on the same target have in full."""
         if not others or not self._recovered.carried():
             return set()
         listed = {part for _, state in others for part in set(state.parts) - state.with_gaps}
-        return listed - await self._locations.parts_with_gaps(site.id)
+        return listed - await self._locations.parts_with_gaps(connection.id)
 
     # --- copying
 
-    async def _begin(self, store: TargetStore, last: TargetState | None, *, is_trusted: bool) -> _Copy:
+    async def _begin(self, store: TargetStore, last: TargetState | None, *, is_trusted: bool) -> _CopiedParts:
         """Start an update's record of copied claim parts from the target's last state file.
 
         If `is_trusted` is false, no claim part is assumed to be complete, so that all blocks are looked up.
         """
-        copy, owner = _Copy(), self._config.owner
+        copy, owner = _CopiedParts(), self._config.owner
         if last is not None and is_trusted:
             devices = {Head.parse(signed, self._config.network).device for signed in last.heads}
             if devices <= {head.device for head in self.heads()}:  # else it lists parts of a computer that is back
@@ -413,7 +423,12 @@ class TargetUpdater(Component):
         return copy
 
     async def _settle_parts(
-        self, site: TargetConnection, store: TargetStore, last: TargetState | None, copy: _Copy, progress: Progress
+        self,
+        connection: TargetConnection,
+        store: TargetStore,
+        last: TargetState | None,
+        copy: _CopiedParts,
+        progress: Progress,
     ) -> None:
         """Decide whether to keep listing claim parts that a target has, but that were released or lost locally."""
         owner, earlier = self._config.owner, set(last.parts if last else ())
@@ -428,7 +443,7 @@ class TargetUpdater(Component):
                     copy.whole.discard(digest)
                 elif digest in with_gaps:
                     blocks = {block: item.claim for block, _, item in part.blocks if item.claim not in released}
-                    await self._add_part(site, store, part, blocks, copy, progress)
+                    await self._add_part(connection, store, part, blocks, copy, progress)
                 else:
                     copy.whole.add(digest)
         if lost := set(await self._storage.store.lost_parts()) - copy.whole:
@@ -448,7 +463,7 @@ class TargetUpdater(Component):
             )
 
     async def _copy_all(
-        self, site: TargetConnection, store: TargetStore, copy: _Copy, progress: Progress
+        self, connection: TargetConnection, store: TargetStore, copy: _CopiedParts, progress: Progress
     ) -> list[Head]:
         """Copy all parts that a store lacks; return the heads whose claims it then has.
 
@@ -468,14 +483,14 @@ class TargetUpdater(Component):
                 due = [one for digest in digests if (one := await self._read_part(digest, homes, copy))]
                 is_last &= heads == self.heads()
                 for one in due:
-                    await self._add_part(site, store, one.part, one.blocks, copy, progress)
+                    await self._add_part(connection, store, one.part, one.blocks, copy, progress)
                     copy.releases.update(one.releases)
             tried.update(new)
             if is_last:
                 return heads
         raise BusyError("Your files changed faster than they could be copied.", "Try again when less is stored.")
 
-    async def _read_part(self, digest: bytes, homes: Set[NodeId], copy: _Copy) -> _Due | None:
+    async def _read_part(self, digest: bytes, homes: Set[NodeId], copy: _CopiedParts) -> _PartToCopy | None:
         """Return a claim part with the blocks and releases to copy to a target, or None if it is to be skipped.
 
         `homes` are the computers whose claim parts are copied.
@@ -495,32 +510,32 @@ class TargetUpdater(Component):
         blocks |= {block: item.claim for item in part.items if item.claim in still_listed for block in item.ids}
         is_partial = len(blocks) < len(part.sizes)
         releases = await self._segments.releases(part.owner, released, LIST_MAX) if is_partial else ()
-        return _Due(part, blocks, self._without(releases, still_listed))
+        return _PartToCopy(part, blocks, self._without(releases, still_listed))
 
     async def copy_part(
         self,
-        site: TargetConnection,
+        connection: TargetConnection,
         store: TargetStore,
         part: ClaimPart,
         blocks: Mapping[BlockId, ClaimId],
         progress: Progress,
     ) -> None:
         """Copy the given blocks and then their claim part to a target, outside of a full update."""
-        await self._add_part(site, store, part, blocks, _Copy(), progress)
+        await self._add_part(connection, store, part, blocks, _CopiedParts(), progress)
 
     async def _add_part(
         self,
-        site: TargetConnection,
+        connection: TargetConnection,
         store: TargetStore,
         part: ClaimPart,
         blocks: Mapping[BlockId, ClaimId],
-        copy: _Copy,
+        copy: _CopiedParts,
         progress: Progress,
     ) -> None:
         """Copy the given blocks and then their claim part to a target, and record in `copy` whether it is complete."""
         wanted = {block: blocks[block] for block in await store.missing(list(blocks))}
         lacking = list[BlockId]()
-        if site.address.kind.has_slow_requests:
+        if connection.address.kind.has_slow_requests:
             # A recovery downloads all small blocks. Between the large ones, each of them would cost it a request.
             small = {block: wanted.pop(block) for block in list(wanted) if part.sizes[block] <= self._config.page_size}
             lacking += await self._copy_blocks(store, small, part.sizes, progress)
@@ -530,7 +545,7 @@ class TargetUpdater(Component):
             released = set(await self._segments.released_in(part.digest)) - copy.still_listed
             if blocks_only_of(part, unneeded, released).issuperset(lacking):
                 copy.omitted[part.digest], lacking = OmittedClaims(part.digest, tuple(sorted(unneeded))), []
-        if lacking and not self._members.is_own(part) and not await self._find_elsewhere(site, lacking):
+        if lacking and not self._members.is_own(part) and not await self._find_elsewhere(connection, lacking):
             # A carried computer's lost data must not block all updates: only that computer could release all of it.
             claims = {item.claim for item in part.items if not set(item.ids).isdisjoint(lacking)}
             copy.omitted[part.digest], progress.lacks_recovered = (
@@ -539,10 +554,10 @@ class TargetUpdater(Component):
             )
             lacking = []
         copy.lacks_carried |= bool(lacking) and not self._members.is_own(part)
-        await self._note_lacking(site, lacking, progress)
+        await self._note_lacking(connection, lacking, progress)
         (copy.incomplete if lacking else copy.whole).add(part.digest)
 
-    async def _repair(self, site: TargetConnection, store: TargetStore, progress: Progress) -> None:
+    async def _repair(self, connection: TargetConnection, store: TargetStore, progress: Progress) -> None:
         """Write those of the damaged and deleted blocks again that are still needed."""
         for damaged in batched(await store.damaged(), LIST_MAX):
             needed = await self._segments.covered(damaged, self._config.owner)
@@ -551,7 +566,7 @@ class TargetUpdater(Component):
             progress.repaired += len(needed) - len(lacking)
             if lacking:  # a backup may replace these blocks without any update counting them as repaired
                 progress.found_fault = progress.found_fault or Condition.DAMAGED
-            await self._note_lacking(site, lacking, progress)
+            await self._note_lacking(connection, lacking, progress)
 
     async def _copy_blocks(
         self, store: TargetStore, blocks: Mapping[BlockId, ClaimId], sizes: Mapping[BlockId, int], progress: Progress
@@ -583,20 +598,20 @@ class TargetUpdater(Component):
             return await self._fetcher.fetch(block, among=set(self._links.within_reach()))
         return None
 
-    async def _note_lacking(self, site: TargetConnection, blocks: Sequence[BlockId], progress: Progress) -> None:
+    async def _note_lacking(self, connection: TargetConnection, blocks: Sequence[BlockId], progress: Progress) -> None:
         """Count blocks that a target cannot get. If this computer relied on it for them, they are damaged here, too."""
         progress.lacking.update(blocks)
-        progress.elsewhere.update(await self._find_elsewhere(site, blocks))
-        await self._storage.tier.stop_relying(site.id, blocks)
+        progress.elsewhere.update(await self._find_elsewhere(connection, blocks))
+        await self._storage.tier.stop_relying(connection.id, blocks)
 
-    async def _find_elsewhere(self, site: TargetConnection, blocks: Sequence[BlockId]) -> list[BlockId]:
+    async def _find_elsewhere(self, connection: TargetConnection, blocks: Sequence[BlockId]) -> list[BlockId]:
         """Return those blocks that other targets have in place of the local copy."""
         found = await self._storage.tier.places.find(blocks)
-        return [block for block, targets in found.items() if targets - {site.id}]
+        return [block for block, targets in found.items() if targets - {connection.id}]
 
     # --- the state
 
-    def _state_with(self, heads: Sequence[Head], copy: _Copy, unasked: Sequence[bytes]) -> TargetState:
+    def _state_with(self, heads: Sequence[Head], copy: _CopiedParts, unasked: Sequence[bytes]) -> TargetState:
         gossip = self._members.gossip
         return TargetState(
             self._members.founding,
@@ -612,24 +627,26 @@ class TargetUpdater(Component):
         )
 
     async def _write_state(
-        self, site: TargetConnection, store: TargetStore, state: TargetState, name: StateName
+        self, connection: TargetConnection, store: TargetStore, state: TargetState, name: StateName
     ) -> None:
         await store.hold()
         sealed = seal_state(state, self._registry.key, name, self._entropy.take(NONCE_SIZE))
-        await site.requests.publish(str(name), [sealed], len(sealed) / _UPLOAD_RATE_MIN)
+        await connection.requests.publish(str(name), [sealed], len(sealed) / _UPLOAD_RATE_MIN)
 
-    async def unlist_spent_parts(self, site: TargetConnection, store: TargetStore, states: States) -> None:
+    async def unlist_spent_parts(self, connection: TargetConnection, store: TargetStore, states: States) -> None:
         """Write the newest state again without the parts that compaction may drop: a recovery would miss them."""
         if states.newest is None:
             return
         last, state = states.newest
-        name = states.next_name(last.time, self._recorded_state(site))
+        name = states.next_name(last.time, self._recorded_state(connection))
         if name.number > last.number + 1:  # a later state is damaged or gone, which older content must not hide
             return
-        if spent := {*await store.spent_parts(state.parts), *self._registry.get(site.id).spent} & set(state.parts):
+        if spent := {*await store.spent_parts(state.parts), *self._registry.get(connection.id).spent} & set(
+            state.parts
+        ):
             state = replace(state, parts=tuple(one for one in state.parts if one not in spent))
-            await self._write_state(site, store, state, name)
-            await self._registry.change(site.id, state=str(name), state_digest=state.digest)
+            await self._write_state(connection, store, state, name)
+            await self._registry.change(connection.id, state=str(name), state_digest=state.digest)
 
     # --- upkeep
 
@@ -643,15 +660,17 @@ class TargetUpdater(Component):
             await store.bin(blocks, await states.binning_time(now))
         await store.flush()
 
-    async def complete_parity(self, site: TargetConnection, *, only_count: bool = False) -> None:
+    async def complete_parity(self, connection: TargetConnection, *, only_count: bool = False) -> None:
         """Add missing parity files after an update or, if `only_count` is true, only count the unprotected objects."""
-        if not site.address.kind.has_parity:
+        if not connection.address.kind.has_parity:
             return
         # The record names the newest state, which saves reading back what the update has just written.
-        newest = None if only_count else self._recorded_state(site)
-        prefix = newest.prefix if newest else (await self.own_states(site, use_cache=True)).prefix
-        async with site.using(prefix, self._members.roster.predecessors(self._config.node)) as store:
-            if parity := ParityUpkeep.of(site, store, States(site.requests, self._registry.key, prefix, ())):
+        newest = None if only_count else self._recorded_state(connection)
+        prefix = newest.prefix if newest else (await self.own_states(connection, use_cache=True)).prefix
+        async with connection.using(prefix, self._members.roster.predecessors(self._config.node)) as store:
+            if parity := ParityUpkeep.of(
+                connection, store, States(connection.requests, self._registry.key, prefix, ())
+            ):
                 await (parity.count_missing() if only_count else parity.complete(newest))
 
     async def scrub(
@@ -678,7 +697,7 @@ class TargetUpdater(Component):
                 raise store.outage
 
 
-def _note_unknown_parts(heads: Sequence[Head], copy: _Copy, progress: Progress) -> None:
+def _note_unknown_parts(heads: Sequence[Head], copy: _CopiedParts, progress: Progress) -> None:
     """Mark an update as incomplete, with each catalog head's digest as a placeholder for its unknown claim parts."""
     progress.lacking.update(BlockId(head.digest) for head in heads)
     copy.incomplete.update(head.digest for head in heads)

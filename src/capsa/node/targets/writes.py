@@ -78,7 +78,7 @@ class Keeper(Protocol):
     locations: TargetLocations
     collector: TargetCollector
 
-    def site(self, target: str) -> TargetConnection: ...
+    def connection(self, target: str) -> TargetConnection: ...
 
     async def work(self, task: Task, target: str, progress: Progress) -> None: ...
 
@@ -117,7 +117,7 @@ class TargetWrites(Component):
         deadline = asyncio.get_running_loop().time() + _PATIENCE_SECONDS
         for record in self._candidates():
             try:
-                return await self._on_one(attempt, self._keeper.site(record.id), deadline)
+                return await self._on_one(attempt, self._keeper.connection(record.id), deadline)
             except CapsaError as error:
                 failures[record.name] = error
         raise _explain(failures)
@@ -131,19 +131,19 @@ class TargetWrites(Component):
             raise NoTargetError(f"{names} {verb} on the same disk as your files.", _ADD_HINT)
 
         def rank(one: TargetRecord) -> tuple[bool, bool, bool, int]:
-            is_present = self._keeper.site(one.id).is_present
+            is_present = self._keeper.connection(one.id).is_present
             return not is_present, bool(one.failure), one.address.kind.uses_network, -one.updated
 
         return sorted(independent, key=rank)
 
     async def _on_one(
-        self, attempt: Callable[[TargetConnection], Awaitable[None]], site: TargetConnection, deadline: float
+        self, attempt: Callable[[TargetConnection], Awaitable[None]], connection: TargetConnection, deadline: float
     ) -> None:
         try:
             async with asyncio.timeout_at(deadline):
-                await attempt(site)
+                await attempt(connection)
         except TimeoutError:
-            site.rests_until = -math.inf  # so that the node goes on with the update by itself
+            connection.next_update_at = -math.inf  # so that the node goes on with the update by itself
             raise BusyError(
                 "Its update is taking too long.",
                 advise(
@@ -153,15 +153,15 @@ class TargetWrites(Component):
 
     # --- one target
 
-    async def _stage(self, claim: ClaimId, blocks: Sequence[BlockId], site: TargetConnection) -> None:
-        if not (site.address.kind.uses_network and site.is_present):  # a look may be a paid request
-            await site.locate()
+    async def _stage(self, claim: ClaimId, blocks: Sequence[BlockId], connection: TargetConnection) -> None:
+        if not (connection.address.kind.uses_network and connection.is_present):  # a look may be a paid request
+            await connection.locate()
         if not blocks:
             return
-        async with site.turn:
-            self._registry.get(site.id)  # it may have been removed meanwhile
+        async with connection.write_lock:
+            self._registry.get(connection.id)  # it may have been removed meanwhile
             try:
-                async with self._updater.writing(site, compare=False) as (store, _, _):
+                async with self._updater.writing(connection, compare=False) as (store, _, _):
                     left = await store.missing(blocks)
                     while left and (found := await self._storage.store.get_several(left, PAYLOAD_SIZE_MAX)):
                         await store.put(claim, list(found.items()))
@@ -169,27 +169,27 @@ class TargetWrites(Component):
                     await store.flush()
             except NoSpaceError:
                 with suppress(CapsaError):
-                    await self._keeper.collector.drop_unwritten(site)
+                    await self._keeper.collector.drop_unwritten(connection)
                 raise
 
-    async def _hold_head(self, head: Head, claims: Sequence[bytes], site: TargetConnection) -> None:
+    async def _hold_head(self, head: Head, claims: Sequence[bytes], connection: TargetConnection) -> None:
         """Update a target, and raise unless it then has the given catalog head and claims.
 
         The target's record decides, because an update may fail after writing its state, or omit unrelated lost data.
         """
         progress, failure = Progress(), None
         try:
-            await self._keeper.work(Task.UPDATE, site.id, progress)
+            await self._keeper.work(Task.UPDATE, connection.id, progress)
         except CapsaError as error:
             failure = error
-        name = parse_state_name(self._registry.get(site.id).state)
-        if not await self._has(site.id, head, claims) or await self._lacks_pages(progress):
+        name = parse_state_name(self._registry.get(connection.id).state)
+        if not await self._has(connection.id, head, claims) or await self._lacks_pages(progress):
             raise failure or _incomplete()
         if name is not None:
-            await self._thin_states(site, name, is_complete=progress.is_finished)
+            await self._thin_states(connection, name, is_complete=progress.is_finished)
 
-    async def _hold_all(self, site: TargetConnection) -> None:
-        await self._keeper.work(Task.UPDATE, site.id, progress := Progress())
+    async def _hold_all(self, connection: TargetConnection) -> None:
+        await self._keeper.work(Task.UPDATE, connection.id, progress := Progress())
         if progress.lacking:
             raise _incomplete()
 
@@ -212,18 +212,18 @@ class TargetWrites(Component):
                 return True
         return False
 
-    async def _thin_states(self, site: TargetConnection, name: StateName, *, is_complete: bool) -> None:
+    async def _thin_states(self, connection: TargetConnection, name: StateName, *, is_complete: bool) -> None:
         """Record the state file that a write added to a target, and delete the earlier ones that it supersedes."""
-        run = self._runs.get(site.id)
+        run = self._runs.get(connection.id)
         if run and name in run.states:
             return
         if run is None or not run.is_continued_by(name, is_complete=is_complete):
-            run = self._runs[site.id] = _StateRun([], is_complete)
+            run = self._runs[connection.id] = _StateRun([], is_complete)
         replaced = replaced_write_states([*run.states, name])
         run.states = [*run.states, name][-SPARE_STATES:]
         with suppress(CapsaError):  # a collection thins what is left
             for one in replaced:
-                await site.requests.delete(str(one))
+                await connection.requests.delete(str(one))
 
 
 def _incomplete() -> IntegrityError:
