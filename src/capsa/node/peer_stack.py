@@ -111,9 +111,7 @@ class PeerStack:
         await self.publications.open()
 
     async def serve(self, answer: Handler, on_open: Callable[[Session], None]) -> None:
-        """Run all peer sessions until cancelled, calling `on_open` when a peer returns and `answer` for each
-        request.
-        """
+        """Run all peer sessions until cancelled. `on_open` is told of returning peers; `answer` handles requests."""
         self._answer, self._on_open = answer, on_open
         try:
             async with asyncio.TaskGroup() as group:

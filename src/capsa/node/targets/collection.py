@@ -310,10 +310,9 @@ class TargetCollector(Component):
             expired = await store.binned(binned_before, retained=is_clock_confirmed, limit=_BLOCKS_MAX)
             await self._discard(connection, store, expired, now)
             if task is not Task.COLLECT:
+                # These blocks need no grace period, because no claim part is on its way for them.
                 early = await self._find_early(connection, store, states, only_unlisted=task is Task.DROP_UNLISTED)
-                await self._discard(
-                    connection, store, early, now + PENDING_SECONDS
-                )  # no claim part is on its way for them
+                await self._discard(connection, store, early, now + PENDING_SECONDS)
             await self._note_spent_parts(connection, store, states)
             with suppress(NoSpaceError):
                 await self._updater.unlist_spent_parts(connection, store, states)

@@ -370,9 +370,7 @@ class TargetKeeper(Component, TaskOwner):
         await self.registry.change(target, lacks=snapshots, counted=marks_of(self._updater.heads()), excused=())
 
     async def note_removals_copied(self, marks: Collection[DeviceMark]) -> None:
-        """Let other computers' releases reach the targets, as their deletions up to `marks` are in the local
-        catalog.
-        """
+        """Let other computers' releases reach the targets, now that the local catalog records their deletions."""
         await self._updater.note_removals_copied(marks)
 
     async def held_back(self, target: str, after: bytes) -> HeldBack:

@@ -314,8 +314,9 @@ class TargetUpdater(Component):
         return [head for head in heads if self._members.is_revoked(self._config.owner, head.device)]
 
     def _unproven_heads(self) -> list[Head]:
-        """Return the revoked computers' catalog heads whose claims no target has had in full, so members must be
-        asked.
+        """Return the revoked computers' catalog heads whose claims no target has had in full.
+
+        Only other nodes can list those claims.
         """
         proven = set[DeviceMark]()
         for record in self._registry.records.values():
