@@ -98,9 +98,7 @@ class ControlClient:
         return (await self.call(Fetch(block, keep, size), Got))[1]
 
     async def fetch_several(self, blocks: Sequence[BlockId]) -> dict[BlockId, memoryview]:
-        """Fetch small blocks in one request; return those that are available at once and fit into the reply,
-        verified.
-        """
+        """Fetch small blocks in one request; return those that are available, verified, and fit into the reply."""
         reply, payload, _ = await self.call(FetchSeveral(tuple(blocks)), GotSeveral)
         return dict(unpack(reply.ids, reply.sizes, payload)) if reply.ids else {}
 

@@ -135,12 +135,13 @@ class CatalogView:
         return found
 
     async def _fetch_ahead(self, blocks: Sequence[BlockId]) -> dict[BlockId, memoryview]:
-        await self._link.ask(Gather(tuple(blocks)), Gathered)  # so that they stay at home, as below
+        # The local node keeps the pages, so that the catalog can be read offline.
+        await self._link.ask(Gather(tuple(blocks)), Gathered)
         return await self._link.fetch_several(blocks)
 
     async def _fetch(self, block: BlockId) -> memoryview:
         try:
-            # Keep pages of the owner's other devices at home, so that the catalog can be read offline.
+            # Keep the pages of the owner's other devices locally, so that the catalog can be read offline.
             return await self._link.fetch(block, keep=True)
         except (NotFoundError, UnreachableError):
             self._link.gaps.doubt()
@@ -241,9 +242,7 @@ class CatalogView:
                 yield view
 
     async def scan_removed(self, prefix: str = "", after: str = "") -> AsyncIterator[PathView]:
-        """Yield the entries of the paths that begin with `prefix` and have a removed version, after the path
-        `after`.
-        """
+        """Yield the paths that begin with `prefix` and have a removed version, after the path `after`."""
         async for view in self.scan_all(prefix, after):
             if view.removed:
                 yield view

@@ -91,9 +91,7 @@ class Owner(Struct, frozen=True):
         return CopyRule(self.copies, self.copies - self.raised_by).wanted(claimed)
 
     def lowered_goal(self, claimed: int) -> int:
-        """Return how many copies are enough for a claim: the number claimed, or the default if that was lowered
-        since.
-        """
+        """Return how many copies suffice for a claim: its own number, or the default if that was lowered since."""
         return self.copies if claimed in self.lowered else claimed
 
 
@@ -220,9 +218,7 @@ class CurrentContents(CatalogView):
                 await self._fall_back(self.newest[device], left, missing)
 
     async def _is_own_head_a_branch(self) -> bool:
-        """Whether this device's listed catalog head is stale: the device has left that chain, and merged a later
-        head.
-        """
+        """Whether this device's listed catalog head is stale: it left that chain, and merged a later head."""
         if self.owner.device not in self.newest or len(self.newest) == 1:
             return False
         return (await self._link.ask(TellDevice(self.owner.device), DeviceReport)).newest_merged

@@ -263,9 +263,7 @@ class _Comparison:
 
 
 def _has_its_mode(status: FileStatus) -> bool:
-    """Whether the catalog entry alone shows that a packed file's permissions are unchanged, without reading the
-    pack.
-    """
+    """Whether a packed file's catalog entry shows that its permissions are unchanged, without reading the pack."""
     version, attributes = status.version, status.job.attributes
     return bool(version and version.packing and attributes and attributes == attributes_of(version))
 

@@ -119,18 +119,14 @@ class Findings:
             self.scan.doubt(key)
 
     def check_shown(self, key: str, shown: Sequence[VersionEntry]) -> None:
-        """Mark a path for comparison by the next backup, unless its versions in the snapshot match what this put
-        read.
-        """
+        """Make the next backup check a path again, unless the snapshot has exactly what this put read."""
         if self.scan is not None and not self.scan.is_unchanged(key):
             is_right = self.scan.has(key) and all(map(self.was_read, shown)) if shown else not self.has(key)
             if not is_right:
                 self.scan.doubt(key)
 
     def doubt_missing(self) -> None:
-        """Mark for comparison by the next backup every scanned file that this put did not store in its present
-        state.
-        """
+        """Make the next backup check again every scanned file that this put did not store as it is."""
         assert self.scan is not None
         for key in (*self.failed, *self.changing):
             self.scan.doubt(key)

@@ -72,9 +72,7 @@ class Placeholders:
                 self._renamed_folders.add(view.key)
 
     def has_other_spelling(self, key: str) -> bool:
-        """Whether a path is at or below a placeholder that is not backed up, ignoring case and Unicode
-        normalisation.
-        """
+        """Whether a path is at or below a placeholder that is not backed up, ignoring case and Unicode form."""
         parts = _fold(key).split(SEPARATOR)
         return any(SEPARATOR.join(parts[: end + 1]) in self._folded_paths for end in range(len(parts)))
 

@@ -123,9 +123,7 @@ class Journal:
         ]
 
     async def open_again(self, returning: Sequence[tuple[str, ClaimId]]) -> list[ClaimId]:
-        """Record restores from the bin, given as pairs of destination path and old claim id; return the new claim
-        ids.
-        """
+        """Record pending restores, given as pairs of path and old claim id, and return their new claim ids."""
         names = tuple(self._return_name(key, claim) for key, claim in returning)
         claims = [self._new_claim() for _ in returning]
         await self._link.ask(OpenPuts(names, tuple(claims)), PutsOpened)

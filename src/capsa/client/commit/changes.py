@@ -64,9 +64,7 @@ class Change(Struct, frozen=True):
 
     @property
     def needs_target(self) -> bool:
-        """Whether the write needs a backup target, because it requires a remote copy and no other node took its
-        blocks.
-        """
+        """Whether the write needs a backup target, as it requires a remote copy that no other node accepted."""
         arrival = self.arrival
         return self.needs_holder and arrival is not None and is_alone(arrival.entry.copies, arrival.claim.durable)
 

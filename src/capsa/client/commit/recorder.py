@@ -155,8 +155,9 @@ class Recorder:
             return await self._once(work)
 
     async def salvage(self) -> None:
-        """Copy the readable entries of revoked devices' damaged catalogs into this catalog, as each transaction does
-        first.
+        """Copy the readable entries of revoked devices' damaged catalogs into this device's catalog now.
+
+        Every transaction also does this first.
         """
         if (await self.contents()).partial:
             await self.transact(lambda _: asyncio.sleep(0))
@@ -216,9 +217,7 @@ class Recorder:
     async def store_pages(
         self, pages: Sequence[NewPage], *, may_use_reserve: bool = True, cargo: Cargo | None = None
     ) -> int:
-        """Store catalog pages, each under its own claim; return the lowest number of copies, including the local
-        copy.
-        """
+        """Store and claim catalog pages; return their lowest number of copies, including the local copy."""
         copies = self.owner.copies
         if not pages:  # as when what is taken over was there already
             return Redundancy(copies).wanted
@@ -477,15 +476,11 @@ class CatalogTransaction:
         return published
 
     def _can_wait(self, replaced: Sequence[ClaimId]) -> bool:
-        """Whether the release of obsolete catalog pages can be deferred: they are few, and the node will remember
-        them.
-        """
+        """Whether releasing obsolete catalog pages can wait, because they are few and the node remembers them."""
         return self._taken.keeps_replaced and len(replaced) + len(self._taken.due) < _WAITING_PAGES
 
     async def _insert(self, entries: Sequence[Entry], shares: Sequence[TakenOver]) -> tuple[Update, list[Fold]]:
-        """Insert new and merged entries into this device's catalog tree; return the update and each merge's
-        progress.
-        """
+        """Insert new and merged entries into the catalog tree; return the update and each merge's progress."""
         recorder, owner = self._recorder, self._recorder.owner
         while True:
             steps = insert(

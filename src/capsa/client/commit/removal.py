@@ -88,9 +88,7 @@ class Remover:
     async def _remove_first(
         self, left: dict[str, Removed], version: _Version, expected: Expected | None, spared_folders: Container[str]
     ) -> list[Removed]:
-        """Remove as many versions as fit into one commit; take the finished paths out of `left`, and return their
-        outcomes.
-        """
+        """Remove as many versions as fit into one commit; pop and return the finished outcomes from `left`."""
         unfinished = set[str]()
 
         def decide(view: PathView) -> Edit:

@@ -93,9 +93,7 @@ class Catalog:
         return {copies.version.claim: copies for copies in proven}
 
     async def _find_stranded(self, proven: Sequence[VersionCopies]) -> set[ClaimId]:
-        """Return the claims whose writer is offline and whose only reachable copy is local, although other nodes
-        answer.
-        """
+        """Return the claims whose writer is offline and that only this computer has, though other nodes answer."""
         single = [
             one.version
             for one in proven

@@ -72,9 +72,7 @@ class IncrementalSurvey(Survey):
         return need.version.retain_until > self._rules.now or (not need.durable and await self._is_own(writer))
 
     async def _name_spans(self, needed: NeededData) -> tuple[list[str], list[bytes]]:
-        """Divide the stored paths into ranges; return each range's first path, and a hash of the leaves that cover
-        it.
-        """
+        """Divide the stored paths into ranges; return each range's first path and a hash of its tree leaves."""
         contents, leaves = self._contents, list[tuple[Place, str | None, bytes]]()
         for root in contents.roots.values():
             leaves += [(leaf, None, b"") for leaf in (await contents.drive(pages_of(root)))[0]]

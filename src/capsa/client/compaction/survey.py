@@ -64,9 +64,7 @@ class PackedNeed(Struct, frozen=True):
 
     @property
     def spans_remote_packs(self) -> bool:
-        """Whether the version occupies several packs without a local copy, so that listing its pieces needs
-        downloads.
-        """
+        """Whether the version spans several packs on other nodes, so that listing its chunks needs downloads."""
         return self.remote and self.version.blocks != 1
 
 

@@ -80,9 +80,7 @@ class VersionCopies(Struct, frozen=True):
 
 
 async def is_own(link: ControlClient, device: NodeId, *, home: NodeId) -> bool:
-    """Whether this computer (`home`) is responsible for a device's files: it is that device, or the device is
-    revoked.
-    """
+    """Whether this computer (`home`) is responsible for a device's files: its own, or a revoked device's."""
     with suppress(UnknownKindError):  # a node of an older capsa still runs
         return device == home or (await link.ask(TellDevice(device), DeviceReport)).revoked
     return False

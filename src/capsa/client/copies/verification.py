@@ -217,9 +217,7 @@ class CopyVerifier:
     async def verify_pages(
         self, found: VerifiedVersion, batch: Sequence[tuple[NodeId, ClaimId, BlockId]], copies: int
     ) -> None:
-        """Verify up to `BATCH_MAX` metadata pages, given with their devices and claims, and add the results to
-        `found`.
-        """
+        """Verify the copies of up to `BATCH_MAX` metadata pages, and add the results to `found`."""
         known = await self._verify_claims([claim for _, claim, _ in batch])
         others: defaultdict[NodeId, list[tuple[ClaimId, BlockId]]] = defaultdict(list)
         for place, (device, claim, block) in enumerate(batch):

@@ -75,9 +75,7 @@ class DrillLink(ControlClient):
         return {}
 
     async def gather(self, blocks: Iterable[BlockId]) -> dict[BlockId, bool]:
-        """Fetch the blocks that were not fetched before; return the missing blocks, each with whether all nodes
-        answered.
-        """
+        """Fetch the blocks not fetched before; return the missing blocks, each with whether all nodes answered."""
         missing: dict[BlockId, bool] = {}
 
         async def fetch(block: BlockId) -> None:

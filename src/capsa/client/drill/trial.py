@@ -153,9 +153,7 @@ class Trial:
     # --- the catalog and snapshots
 
     async def _read_catalog(self, known: list[Head], *, all_answered: bool) -> CurrentContents:
-        """Read the catalog from the remote heads, and report the files that it lacks compared with the local heads
-        `known`.
-        """
+        """Read the catalog from remote copies, and report the files that only the local heads (`known`) have."""
         came = self._others.heads
         read = [*newest(came).values(), *(head for head in known if head in came)]  # both sides of a fork, too
         there = await CurrentContents(self._others, self._owner, [head.signed for head in read]).read()
@@ -283,9 +281,7 @@ class Trial:
         return Outcome.PASSED
 
     async def _collect(self, version: VersionEntry, root: Root, parts: Sequence[range]) -> bool:
-        """Fetch the reachable chunks of a file; return whether this and earlier attempts have together fetched them
-        all.
-        """
+        """Fetch a file's reachable chunks; return whether this and earlier attempts have fetched them all."""
         marks = {mark_of(version, start): start for part in parts for start in part[:: root.chunk_size]}
         for mark, start in marks.items():
             try:

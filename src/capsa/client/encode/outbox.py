@@ -134,9 +134,7 @@ class PackClaim:
         await self._outbox.send(packer)
 
     async def claim_above(self, size: int | None = None) -> bool:
-        """Claim the finished packs now if they total `size` bytes or fill half a claim part; return whether it did
-        so.
-        """
+        """Claim the finished packs if they total `size` bytes or half a claim part; return whether it did so."""
         if 2 * len(self._unclaimed) < PART_BLOCKS_MAX and (
             size is None or sum(pack.size for pack in self._unclaimed.values()) < size
         ):
@@ -154,9 +152,7 @@ class PackClaim:
         return [(pack.id, pack.size) for pack in taken]
 
     def finish(self) -> int:
-        """Add the remaining packs, which must be finished, to the unsigned claim; return the version's number of
-        packs.
-        """
+        """Add the last packs, which must be finished, to the claim; return the version's number of packs."""
         self._add_sealed()
         return len(self._claimed)
 

@@ -261,9 +261,7 @@ class _Batch:
             await self._outbox.send(packer)
 
     async def _without_plain_twins(self, files: Sequence[_Small], known: dict[bytes, Piece]) -> Sequence[_Small]:
-        """Reuse the block of each small file that is already stored as an identical unpacked block; return the other
-        files.
-        """
+        """Deduplicate the small files that are already stored as unpacked blocks, and return the other files."""
         twins: dict[str, tuple[Task, SealedFile]] = {}
         for one in files:
             if (twin := known.get(one.name)) is not None and not twin.stored:
@@ -442,9 +440,7 @@ class _Batch:
     async def _prepare(
         self, portions: Sequence[_Portion], packer: Packer, *, quickly: bool = False
     ) -> tuple[dict[bytes, Piece], dict[bytes, bytes]]:
-        """Deduplicate and compress chunks; return the existing pieces and the compressed new chunks, both by index
-        name.
-        """
+        """Deduplicate and compress chunks; return the existing pieces and the compressed new chunks, by name."""
         chunks = {name: plain for one in portions for plain, _, name in one.chunks}
         claims = {name: one.claim.open.id for one in portions for _, _, name in one.chunks}
         fresh = {name: piece for name in chunks if (piece := self._outbox.fresh.get(name)) and packer.may_name(piece)}

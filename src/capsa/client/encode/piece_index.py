@@ -151,8 +151,7 @@ class PieceIndex:
             await self.note([done])
 
     async def learn(self, contents: CatalogView) -> None:
-        """Index the versions that other computers have stored since the last call, and this computer's if the index is
-        new.
+        """Index the other computers' new versions for deduplication, and this computer's if the index is new.
 
         The chunks of other computers' files are indexed only when a new file seems related, because their pages may
         have to be fetched.

@@ -63,9 +63,7 @@ class RootReader:
         return self._parse(version, await self._link.fetch(BlockId(version.root)))
 
     async def search(self, versions: Sequence[VersionEntry]) -> dict[bytes, Root]:
-        """Return the root pages of the versions by claim id, asking all nodes for missing pages until a batch finds
-        none.
-        """
+        """Return the versions' root pages by claim, asking all nodes for missing pages until a batch finds none."""
         roots = await self.read(versions)
 
         async def add(version: VersionEntry) -> None:

@@ -242,9 +242,7 @@ class FileSealer:
         return chunks
 
     def seal(self, chunks: Sequence[Chunk], buffers: Sequence[bytearray]) -> tuple[list[Block], list[SealedPage]]:
-        """Encrypt each chunk into a buffer, and recycle its plaintext buffer; return the blocks and completed tree
-        pages.
-        """
+        """Encrypt chunks into `buffers` and recycle their memory; return the blocks and completed tree pages."""
         blocks, pages = [], []
         for chunk, buffer in zip(chunks, buffers, strict=True):
             block, ref = seal_chunk(chunk, buffer, self._options.secret)

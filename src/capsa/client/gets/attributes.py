@@ -100,8 +100,9 @@ class Outfit(Struct):
                 self.lacking.append("modification time")
 
     def _set_on_windows(self, target: Target, stored: Attributes) -> None:
-        """Restore the read-only flag, and list the other attributes as not restored: Windows files inherit
-        permissions.
+        """Restore a file's read-only flag on Windows, and list its other attributes as not restored.
+
+        The file inherits its permissions from the destination folder.
         """
         set_mode(target, stored.mode)
         if stored.user != NO_OWNER:

@@ -18,9 +18,7 @@ class OpenedFolders:
         self._modes: dict[str, int] = {}
 
     def open(self, path: str, needed: int = os.R_OK | os.W_OK | os.X_OK) -> None:
-        """Give the user full permissions on a folder of theirs that lacks the `needed` access, and remember its
-        mode.
-        """
+        """Give the user full permissions on their own folder if it lacks the `needed` access; remember its mode."""
         with suppress(OSError):
             if not os.access(path, needed) and stat.S_ISDIR(mode := read_status(path, follow=False).st_mode):
                 Path(path).chmod(stat.S_IMODE(mode) | stat.S_IRWXU)

@@ -95,9 +95,7 @@ class Order:
                 yield version
 
     def place(self, version: VersionEntry) -> RestorePath:
-        """Return a version's destination on disk, with its original names, which the stored path may have
-        normalised.
-        """
+        """Return a version's destination on disk, with its original names rather than their stored forms."""
         key = full_path(version)
         folder, _, part = key.rpartition(SEPARATOR)
         if key == version.key and (neighbour := self._places.get(folder)):
@@ -163,7 +161,7 @@ async def _by_path(contents: CatalogView, selection: Selection) -> AsyncIterator
                 if view.key.startswith(folder.key + SEPARATOR):
                     empty.pop(folder.key, None)
                     yield folder
-            # Other keys lie between a folder's own and those in it: `a-b` between `a` and `a/b`.
+            # Other paths can sort between a folder and its files: `a-b` comes between `a` and `a/b`.
             folders = [folder for folder in folders if view.key < folder.key + SEPARATOR]
             if view.current is None:
                 yield view.metadata[0]

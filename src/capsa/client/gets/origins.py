@@ -33,9 +33,7 @@ class RestoredOrigins:
     """
 
     def __init__(self, journal: Journal, current: CatalogView, order: Order, home: NodeId, workers: Workers) -> None:
-        """Record only versions that are in the catalog `current`, and that this computer (`home`) did not store
-        last.
-        """
+        """Record only files that are in the catalog `current`, and that another computer stored last."""
         self._journal = journal
         self._current = current
         self._order = order

@@ -178,9 +178,7 @@ class FileReader:
         window: deque[tuple[BlockRef, int, asyncio.Task[memoryview]]] = deque()
 
         async def take_next() -> None:
-            """Wait for the next block, and decrypt and write it together with the following blocks that have
-            arrived.
-            """
+            """Wait for the next block, and decrypt and write it with any later blocks that have arrived."""
             came: list[tuple[BlockRef, memoryview, slice]] = []
             while window and len(came) < sink.together and (not came or window[0][2].done()):
                 entry, offset, task = window.popleft()

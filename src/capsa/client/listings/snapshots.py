@@ -240,7 +240,8 @@ async def read_forgotten(link: ControlClient, contents: CatalogView, snapshot_id
     files: list[VersionEntry] = []
     while found := await contents.drive(cursor.next_entries()):
         files += [entry for entry in found[1] if isinstance(entry, VersionEntry)]
-    # The key of its first file ends with the beginning of the id. Compaction changes the key, and keeps the time.
+    # The path of the snapshot's first record ends with a prefix of its id. Compaction changes that path, but keeps the
+    # time.
     times = {entry.mtime_ns for entry in files if entry.key.endswith(snapshot_id[:BATCH_SIZE])}
     for entry in sorted((one for one in files if one.mtime_ns in times), key=lambda one: -one.lamport):
         with suppress(NotFoundError):

@@ -48,13 +48,9 @@ class Grading:
         self._last_copies: defaultdict[str, int] = defaultdict(int)
         """For each target id, a bit mask of the snapshots that need data which is on that target but on no node."""
         self._short: defaultdict[int, int] = defaultdict(int)
-        """For each number of remote copies, a bit mask of the snapshots with an under-replicated claim at that
-        number.
-        """
+        """By number of remote copies, a bit mask of the snapshots with data that has only this number."""
         self._short_records: defaultdict[int, int] = defaultdict(int)
-        """For each number of remote copies, a bit mask of the snapshots whose rewritten record is short at that
-        number.
-        """
+        """By number of remote copies, a bit mask of the snapshots whose rewritten record has only this number."""
         self.is_exact = True
         """Whether the counts are certain. It is false if an unreachable member may have copies that seem missing."""
 

@@ -20,9 +20,7 @@ class InheritedNeeds:
         self._revoked = {self._home: False}
 
     async def find_unclaimed(self, graded: Sequence[tuple[Need, Replication]]) -> list[Need]:
-        """Return the needed data of revoked computers whose claims are lost, or were renewed only by another
-        computer.
-        """
+        """Return revoked computers' needed data whose claims are lost, or were renewed only by another computer."""
         return [
             need
             for need, replication in graded

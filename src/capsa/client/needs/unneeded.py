@@ -73,9 +73,7 @@ class ClaimSweeper:
         self._link = recorder.link
         self._notes = notes
         self._spared = {lasting_batch(recorder, THUMBNAILS, device) for device in devices}
-        """The id prefixes of the claims for thumbnails and publications, which release their unused claims
-        themselves.
-        """
+        """The claim id prefixes of thumbnails and publications, which release their unused claims themselves."""
         self._spared.add(lasting_batch(recorder, PUBLICATIONS, recorder.owner.device))
 
     async def run(self, *, at_once: bool = False) -> Swept:

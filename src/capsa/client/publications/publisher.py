@@ -195,9 +195,7 @@ class Publisher:
         return before if root and before and root.id == before.id else root
 
     def _noted(self, key: str) -> tuple[PageRef | None, bytes]:
-        """Return the cached root of this computer's last listing of a folder, and the catalog leaves it was made
-        from.
-        """
+        """Return the cached root of a folder's last published listing, and the catalog leaves of that time."""
         noted = self._notes.read(note_name(self._recorder, f"published {key}"))
         try:
             return decode(PageRef, noted[:_REF_SIZE], size_max=_REF_SIZE), noted[_REF_SIZE:]

@@ -299,9 +299,7 @@ class PutPipeline:
         return failed + [_outcome(draft, stored, noted) for draft, (stored, _) in added]
 
     async def _announce_origins(self, jobs: Sequence[Planned], drafts: Sequence[Draft]) -> set[str]:
-        """Record the files' locations on disk before the commit; return the paths that need no confirmation after
-        it.
-        """
+        """Record the files' locations on disk before the commit; return the paths that need no confirmation."""
         places = {job.key: job.place for job, _ in jobs if not job.folder_metadata}
         origins = [Origin(one.key, version_id(one.entry), place) for one in drafts if (place := places.get(one.key))]
         current = {job.key: version_id(policy.follows) for job, policy in jobs if policy.follows}

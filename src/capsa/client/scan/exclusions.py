@@ -201,7 +201,7 @@ class Exclusions:
         return [pattern for given in self._patterns for pattern in self._within(given, folder)]
 
     def resolved_patterns(self, folder: str) -> list[str]:
-        """Return the patterns so that they mean the same for a folder from any other place: paths begin at it."""
+        """Return the patterns with relative paths anchored at `folder`, so that they work from any directory."""
         return [
             pattern
             for given in self._patterns
@@ -215,9 +215,7 @@ class Exclusions:
                     del self._left[given]
 
     def _within(self, given: str, folder: str) -> Iterator[str]:
-        """Translate an `--exclude` argument into gitignore patterns for a folder, making paths relative to that
-        folder.
-        """
+        """Translate an `--exclude` argument into gitignore patterns that are relative to a folder."""
         sign, path = (_NOT, given[1:]) if given.startswith(_NOT) else ("", given)
         if (path := with_slashes(path)).startswith("~/"):
             path = with_slashes(os.path.expanduser(path))  # noqa: PTH111 - the rest is a pattern

@@ -128,9 +128,7 @@ class Mounts:
         return (now.top, now._below) != (self.top, self._below)
 
     def place(self, above: FolderPlace, part: str, path: str, device: int) -> FolderPlace:
-        """Return a subfolder's location, given its parent's location, its stored name, its path and its device
-        number.
-        """
+        """Return a subfolder's location, from its parent's location and its stored name, path and device."""
         system = above.system
         if not self._tells:
             system = _numbered(device)

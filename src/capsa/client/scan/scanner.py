@@ -53,9 +53,7 @@ class Scan:
         self._stamps_in = lru_cache(64)(lambda folder: _decode(self.rows.get(folder)))
         self.rows: Rows = {}
         self.is_incremental = cached is not None
-        """Whether all files that this scan does not report as changed can be assumed unchanged since the last
-        backup.
-        """
+        """Whether the files that this scan does not report can be assumed unchanged since the last backup."""
         self.changes: list[Found] | None = []
         """The files and folders that must be compared with the catalog, and those that were skipped or unreadable.
 

@@ -83,7 +83,7 @@ class Resolver:
         removed = [one for hit, one in zip(hits, versions, strict=True) if one is not None and hit.removed]
         copies = await ask_copies(self._link, there, home=self._home, prove=False, watched=self._watched)
         blocks = await ask_blocks(self._link, [BlockId(version.root) for version in removed]) if removed else []
-        # What lies in the bin is in no snapshot, whose claims would keep it.
+        # A version whose blocks are in the bin is in no snapshot, because a snapshot's claim would keep them.
         shown = await self._snapshots_of(
             [one for one, at in zip(removed, blocks, strict=True) if at.here + at.elsewhere and at.since is None]
         )
@@ -147,8 +147,9 @@ class Resolver:
         return shown
 
     def _removed(self, hit: Hit, version: VersionEntry | None, root: BlockCounts | None) -> FoundLine:
-        """Classify a removed version as in the bin, gone or unknown, by its root block, which expires with the
-        others.
+        """Classify a removed version as in the bin, gone or unknown.
+
+        Only its root block is examined, because all its blocks leave the bin together.
         """
         if root is None or not root.found:
             return FoundLine(hit, Fate.UNKNOWN if root and root.silent else Fate.GONE, version)

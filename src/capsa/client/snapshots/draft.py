@@ -132,9 +132,7 @@ class SnapshotDraft(ListingPatch):
         return self._ends.reached
 
     async def _to_replace(self, leaf: Place | None, span: PathRange, changed: PathRanges) -> list[PathRange]:
-        """Return the path ranges of an old leaf to rewrite: the changed ranges, or all if it has an unclaimed
-        version.
-        """
+        """Return the path ranges of an old leaf to rewrite: those changed, or all if a version lacks its claim."""
         before = await self._contents.drive(versions_on(leaf)) if leaf and self._has_unclaimed else ()
         return [span] if leaf is None or any(entry.claim == UNCLAIMED for entry in before) else changed.inside(span)
 

@@ -91,9 +91,7 @@ class EarlierVersions:
             self._notes.write(_NOTE, b"".join(await self._remove_replaceable(versions, by_rules=True)))
 
     async def _remove_replaceable(self, versions: Sequence[VersionEntry], *, by_rules: bool) -> list[bytes]:
-        """Remove the superseded versions whose copies are no longer needed, and return the ids of those that must
-        wait.
-        """
+        """Remove the superseded versions whose copies are not needed; return the ids of those that must wait."""
         now, postponed = self._recorder.clock.now(), list[bytes]()
         for some in batched(versions, VERSIONS_MAX):
             dots, views = {one.dot for one in some}, await self._staying.contents.look_up_all(one.key for one in some)

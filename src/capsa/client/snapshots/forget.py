@@ -92,7 +92,7 @@ class Forgetter:
             written, withheld = await self._files.write_all([*((one.record, one) for one in some), *marks])
             if withheld or sum(one.record.state is SnapshotState.RELEASED for one in written) < len(marks):
                 return
-            # A home that was restored from a backup may have learnt of its own later changes just now.
+            # A data directory that was restored from a backup may only now have learnt of its own later changes.
             found = await self._read()
             ending = {one.entry.key for one in written} & {one.entry.key for one in found if _is_pending(one)}
             await self._files.remove(await self._end([one for one in found if one.entry.key in ending]))
@@ -125,11 +125,10 @@ class Forgetter:
         return [(self._files.new_record(SnapshotState.RELEASED, device), marks.get(device)) for device in devices]
 
     async def _end(self, pending: Sequence[StoredSnapshot]) -> list[StoredSnapshot]:
-        """Release the unneeded claims of forgotten or abandoned snapshots; return the snapshots with nothing left to
-        do.
-        """
+        """Release the unneeded claims of forgotten or abandoned snapshots; return the fully released snapshots."""
         contents = await self._recorder.contents()
-        if Branch.AWAY in contents.branches.values():  # another copy of this home may have made further snapshots
+        # Another copy of this data directory may have made further snapshots.
+        if Branch.AWAY in contents.branches.values():
             return []
         needed = await NeededData.open(self._recorder.link, contents)
         begun = [one for one in pending if one.record.state is SnapshotState.BEGUN]
@@ -137,9 +136,7 @@ class Forgetter:
         return ended + [one for one in begun if await self._end_abandoned(one, needed)]
 
     async def _end_abandoned(self, snapshot: StoredSnapshot, needed: NeededData) -> bool:
-        """Release the claims of an unfinished snapshot whose process died; return whether all its claims were
-        handled.
-        """
+        """Release the claims of an unfinished snapshot whose process died; return whether none is left."""
         knows_all = await self._knows_all_claims_of(snapshot.device)
         claims = {claim async for some in claims_in(self._recorder, snapshot.record.batch) for claim in some}
         if claims:  # in a disk image, a snapshot may seem abandoned that was finished, and built on
@@ -150,9 +147,7 @@ class Forgetter:
         return knows_all
 
     async def _knows_all_claims_of(self, device: NodeId) -> bool:
-        """Whether the local node knows all claims of a device: its own, or a revoked device's once all members
-        answered.
-        """
+        """Whether this node knows all claims of a device: itself, or a revoked device once all members answered."""
         if device == self._recorder.owner.device:
             return True
         search = await self._recorder.link.ask(Unfinished(), UnfinishedReply)

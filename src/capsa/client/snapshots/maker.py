@@ -159,7 +159,8 @@ class SnapshotService:
         except (IntegrityError, NotFoundError, UnreachableError) as error:
             if before is None or isinstance(error, LostConnectionError):
                 raise
-            # Some of its pages cannot be read. What was claimed until now is released, and all is claimed anew.
+            # Some pages of the previous snapshot cannot be read. The claims made so far are released, and the snapshot
+            # is written from scratch.
             await self._forgetter.tidy()
             begun = await self._files.write(record := replace(record, batch=self._begin(prefix, name, found).batch))
             whole = await self._write(record, contents, None, None, shown=shown)
@@ -288,16 +289,15 @@ class SnapshotService:
         return rewrite.spared
 
     async def _replace(self, old: StoredSnapshot, begun: StoredSnapshot, rewrite: _Rewrite) -> StoredSnapshot | None:
-        """Write the replacement for a snapshot; return None if the old snapshot is damaged or would lose its last
-        copy.
-        """
+        """Write a snapshot's replacement; return None if the snapshot is damaged or would lose its last copy."""
         revision = rewrite.revision
         if (new := await self._write_again(begun, old, rewrite.last.get(old.prefix), revision)) is None:
             return None
         if revision.moved is not None and await self._loses_copies(new.record, old):
             raise kept_as_it_is()
         if revision.without and await self._loses_last_copy(new, old):
-            # The other copied snapshots would hardly fare better. Those with the keys are tried until one fails.
+            # The other snapshots with remote copies would probably lose them too, so they are spared as well. Those
+            # that contain the removed paths are still tried, until one of them fails.
             copied = await self._find_copied(rewrite.left)
             rewrite.spared |= {old.id, *(copied if old.id in rewrite.showing else copied.difference(rewrite.showing))}
             return None
@@ -359,9 +359,7 @@ class SnapshotService:
         return {name for name, copies in grading.copies(despite_damage=True).items() if copies >= 1}
 
     async def _recount(self, found: list[StoredSnapshot]) -> list[StoredSnapshot]:
-        """Update the recorded number of under-replicated files in unshared snapshots; return this device's
-        snapshots.
-        """
+        """Update each unshared snapshot's recorded count of under-replicated files, and return the snapshots."""
         counted = await recount(self._recorder.link, found, self._recorder.owner.device)
         both = zip(counted, found, strict=True)
         changed = [(new.record, old) for new, old in both if new != old and old.name != SHARED]

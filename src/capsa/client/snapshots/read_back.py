@@ -30,9 +30,7 @@ class ReadBack:
         self._is_readable: dict[BlockId, bool] = {}
 
     async def find_irreplaceable(self, older: Sequence[StoredSnapshot], newer: StoredSnapshot) -> list[StoredSnapshot]:
-        """Return the older snapshots that must be kept, because `newer` has an unreadable block that they do not
-        use.
-        """
+        """Return the older snapshots to keep because `newer` has an unreadable block that they do not use."""
         pages = await ListingPages.read(self._link, [one.record.listing for one in (*older, newer)])
         # Sets of snapshots are bit masks, as in `ListingPages`.
         newer_bit, all_older = 1 << len(older), (1 << len(older)) - 1

@@ -180,9 +180,7 @@ class Renewal:
     async def _find_sources(
         self, needed: NeededData, broken: Mapping[Identity, VersionEntry]
     ) -> dict[Identity, VersionEntry]:
-        """Find a replacement for each broken version: an intact version with the same content, or its recovered
-        blocks.
-        """
+        """Map each broken version to an intact version with its content, or to itself if its blocks still exist."""
         wanted, intact = {content_of(one) for one in broken.values()}, dict[object, VersionEntry]()
         alike = (need async for version, need in needed.versions() if content_of(version) in wanted)
         async for some in abatched(alike, LIST_MAX):

@@ -30,9 +30,7 @@ class Revival:
         self._claimed = set[PageRef]()
         """The leaves of current snapshots that were checked, and contain no released claim."""
         self._fetched = set[object]()
-        """The ids of the old snapshots' leaves, and the caps of their files, that were already fetched to the local
-        node.
-        """
+        """The leaf ids and file caps of old snapshots that were already fetched to the local node."""
 
     async def run(self, past: CatalogView, folder: str) -> AsyncIterator[StoredSnapshot | Stored]:
         """Recreate the missing snapshots that the catalog `past` had within a folder; yield each snapshot or its error.
@@ -70,9 +68,7 @@ class Revival:
                 await self._service.forget(outdone)
 
     async def _find_intact(self, twins: Sequence[StoredSnapshot], old: StoredSnapshot) -> StoredSnapshot | None:
-        """Return the snapshot among `twins` that has the same contents as `old`, and none of whose claims is
-        released.
-        """
+        """Return the snapshot in `twins` that has the same contents as `old`, and no released claim."""
         for twin in twins:
             differences = Differences(
                 [old.record.listing], [twin.record.listing], PathRange(), look=lambda one: one.cap
@@ -92,9 +88,7 @@ class Revival:
         return not await find_released(self._link, (snapshot.entry.claim, *(page.claim for page in pages.values())))
 
     async def _fetch(self, snapshot: StoredSnapshot) -> None:
-        """Fetch a snapshot's files that are no longer in the catalog, because holders do not prove blocks in their
-        bins.
-        """
+        """Fetch a snapshot's files that the catalog no longer has, as holders do not prove blocks in their bins."""
         listing, today = open_snapshot(self._link, snapshot), await self._files.catalog.contents()
         leaves, _ = await listing.drive(pages_of(snapshot.record.listing))
         for leaf in (leaf for leaf in leaves if leaf.child.page.id not in self._fetched):
