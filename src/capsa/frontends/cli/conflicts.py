@@ -10,7 +10,7 @@ from capsa.frontends.cli.output import Screen
 
 
 def warn_of_conflicts(screen: Screen, first: str, count: int) -> None:
-    """Print one warning for so many files, which names the `first`; nothing if there are none."""
+    """Warn that files have conflicting versions, unless `count` is 0. `first` is the path of the first such file."""
     if count:
         screen.warn(f"{describe_conflicts(first, count)} {advise_on_conflict(first)}")
 

@@ -1,4 +1,4 @@
-"""`ls`: what is stored. The command that people type most: it imports no more than it needs.
+"""`capsa ls`: list stored files. This is the most used command, so it imports as little as possible.
 
 The exit status is 0 even if nothing matches.
 
@@ -61,7 +61,7 @@ def add_options(parser: ArgumentParser) -> None:
 
 
 async def main(options: Namespace, screen: Screen) -> None:
-    """List the keys that begin with a prefix, in order."""
+    """List the stored files whose paths begin with a prefix, sorted by path."""
     cap = parse_cap(options.prefix) if looks_like_cap(options.prefix) else None
     if options.cap_file is not None:
         cap = parse_cap(read_text(options.cap_file))
@@ -120,12 +120,16 @@ async def _explain_nothing(view: CommandContext, asked: Spellings, screen: Scree
         screen.note(advice.text)
     elif prefix:
         nothing = nothing_under(prefix)
-        view.link.gaps.explain(nothing, with_silent=False)  # every listing ends with their names
+        # The computers that did not answer are named at the end of every listing anyway.
+        view.link.gaps.explain(nothing, with_silent=False)
         screen.note(f"{nothing.message} {nothing.hint}")
 
 
 async def _show_folders(context: CommandContext, path: str, screen: Screen) -> bool:
-    """List the published folders for `@`, or those of one member for `@Ann`; return whether the path is such a one."""
+    """List all published folders if the path is `@`, or one member's if it is like `@Ann`.
+
+    Returns False, and prints nothing, for any other path.
+    """
     from capsa.api.publications.folders import list_folders, means_published
 
     if not await means_published(context, path) or (folders := await list_folders(context, path)) is None:

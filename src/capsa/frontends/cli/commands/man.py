@@ -1,4 +1,4 @@
-"""`man`: the pages for man(1).
+"""`capsa man`: print or install the man pages.
 
 JSON: `page, text`; with `-o`, `written`
 """
@@ -30,7 +30,7 @@ def add_options(parser: ArgumentParser) -> None:
 
 
 def main(options: Namespace, screen: Screen) -> None:
-    """Print one page, or write all pages into a folder, where they replace those of another version."""
+    """Print one man page, or write all man pages into a folder, replacing existing ones."""
     name = known_command(options.page)
     if options.output is None:
         text = page(name)

@@ -1,4 +1,4 @@
-"""`members`: the people of the network, as a tree of who invited whom.
+"""`capsa members`: list the network's members and their devices, as a tree of who invited whom.
 
 JSON: `as_of, members[{owner, name, inviter, since, revoked, leads, devices[{node, name, since, seen, state,
 successor}]}]`. The founder's `inviter` is null. `leads` is true for the leader, who can revoke any other member.
@@ -48,14 +48,17 @@ async def main(options: Namespace, screen: Screen) -> None:
 
 
 def member_as_json(member: Member) -> Json:
-    """Return what `--json` says of a member."""
+    """Convert a member of the network to the JSON object that `--json` prints."""
     fields = asdict(member)
     fields["devices"] = fields.pop("devices")  # they come last
     return fields
 
 
 def member_lines(members: Sequence[Member], here: str, now: float, width: int) -> list[str]:
-    """Return a line for each member, indented by how far it is from the founder, and for each of its devices."""
+    """Format the members and their devices as a tree, in which each member is indented below the inviter.
+
+    `here` is the node id of this computer, and `width` is the terminal's width.
+    """
     rows = list(_rows(members, here, now))
     names = min(max((cells(name) for name, *_ in rows), default=0), max(20, width - _OTHER_COLUMNS))
     return [f"{left(name, names)}  {identifier[:ID_SHOWN]}  {rest}".rstrip() for name, identifier, rest in rows]

@@ -1,4 +1,4 @@
-"""`mount`: all files and snapshots in a folder that any program can read.
+"""`capsa mount`: mount all stored files and snapshots as a read-only FUSE file system.
 
 The command exits with status 0 on Ctrl-C or SIGTERM, or when the folder is unmounted. It exits with status 2 if FUSE is
 not available, as on Windows.
@@ -51,7 +51,7 @@ def add_options(parser: ArgumentParser) -> None:
 
 
 async def main(options: Namespace, screen: Screen) -> None:
-    """Show the files until the folder is unmounted, or a signal comes: that is how it is meant to end."""
+    """Mount the stored files, and serve them until the folder is unmounted or a signal arrives. Both exit normally."""
     if not options.folder:
         raise UsageError("The name of the folder is empty.", "Name one, such as ~/capsa.")
     home, fuse = DataDirectory.open(home_root(options)), load_fuse()

@@ -1,4 +1,4 @@
-"""`mv`: stored files get other names.
+"""`capsa mv`: rename or move stored files and folders.
 
 The exit statuses are those of [`cp`](#cp). A retained file, and merging a published folder into another folder, are
 refused with status 7.

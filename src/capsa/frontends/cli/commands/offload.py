@@ -1,4 +1,4 @@
-"""`offload`: files leave this disk, and stay on others.
+"""`capsa offload`: drop the local copy of stored files, and keep them only on other nodes.
 
 If too few nodes can prove a copy, nothing is deleted, and the exit status is 6 (or 1 if you named several files).
 
@@ -56,7 +56,7 @@ def add_options(parser: ArgumentParser) -> None:
 
 
 async def main(options: Namespace, screen: Screen) -> Exit:
-    """Offload files, or fetch them back; one that fails does not stop the rest."""
+    """Drop the local copies of files, or with `--undo` fetch them again. A failed file does not stop the others."""
     with Progress(screen, "fetch" if options.undo else "offload") as progress:
         report = _OffloadReport(screen, undo=options.undo, dry_run=options.dry_run)
         async with at_home(options, keys=True, members=True) as context:
@@ -75,7 +75,7 @@ async def main(options: Namespace, screen: Screen) -> Exit:
 
 
 class _OffloadReport(Report):
-    """Reports each key that is offloaded or fetched back, or would be."""
+    """Prints each file whose local copy is dropped or fetched again, or would be in a dry run."""
 
     def __init__(self, screen: Screen, *, undo: bool, dry_run: bool) -> None:
         super().__init__(screen)
@@ -84,7 +84,7 @@ class _OffloadReport(Report):
         self._size = 0
 
     def add(self, outcome: OffloadedFile | FailedFile) -> None:
-        """Report one key."""
+        """Print the outcome for one file, and add it to the totals."""
         if isinstance(outcome, FailedFile):
             self.fail(outcome.key, outcome.error)
             return
@@ -97,7 +97,7 @@ class _OffloadReport(Report):
         self._screen.say(f"{one_line(outcome.key)}: {what}")
 
     def sum_up(self) -> None:
-        """Sum up all files in one line."""
+        """Print a summary line with the numbers of files and their total size."""
         names = {"already": self._already, "stays": "left", "failed": "failed"}
         rest = "".join(f", {self._files[what]:,} {name}" for what, name in names.items() if self._files[what])
         self._screen.say(f"{count_of(self._files['done'], 'file')} {self._what}{rest}; {show_size(self._size)}")

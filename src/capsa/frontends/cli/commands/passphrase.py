@@ -1,4 +1,4 @@
-"""`passphrase`: what opens the owner's keys. The keys, and what a node keeps of them, stay the same.
+"""`capsa passphrase`: set, change or remove the passphrase that encrypts the owner's keys. The keys stay the same.
 
 `--phrase-file` and `--kit` imply `--forgotten`. Wrong recovery words change nothing, and the exit status is 2.
 `capsa recover` in your existing data directory also sets a new passphrase, if you give one that does not unlock the
@@ -92,7 +92,10 @@ def _ask_for_words() -> str:
 
 
 async def _change(home: DataDirectory, entropy: bytes | None, options: Namespace, screen: Screen) -> None:
-    """Change the passphrase. Without the `entropy` from the recovery words, that needs the old passphrase."""
+    """Set or remove the passphrase.
+
+    `entropy` is the master secret decoded from the recovery words. If it is None, the old passphrase is required.
+    """
     before = home.intact_keystore()
     entropy = entropy or await CommandUnlocker(options).reveal(home)
     with closing(ThreadWorkers()) as workers:

@@ -1,4 +1,4 @@
-"""`peers`: the nodes of the network.
+"""`capsa peers`: list the network's nodes, with their state, free space and addresses.
 
 JSON: `nodes[{node, owner, zone, state, addresses, free, capacity, seen, away_until}]`. `away_until` is null unless the
 node has announced an absence.
@@ -37,7 +37,7 @@ EXAMPLES: Final = (
 
 
 async def main(options: Namespace, screen: Screen) -> None:
-    """List every node that this one knows, itself first if it listens."""
+    """List all known nodes. The local node comes first if it is listening for connections."""
     async with at_home(options, members=True) as context:
         now, serving = context.clock.now(), context.facts.serving
         peers = await ask_peers(context)
@@ -48,7 +48,10 @@ async def main(options: Namespace, screen: Screen) -> None:
 
 
 def peer_lines(peers: Sequence[Peer], here: str, now: float, width: int) -> list[str]:
-    """Format two lines for each node: how it is, and where. Its space is left out on a narrow terminal."""
+    """Format two lines for each node: its name, state and free space, and then its id, zone and addresses.
+
+    The free space is left out on a narrow terminal. `here` is the node id of this computer.
+    """
     names = [(safe_line(peer.name) or "-") + (" (here)" if peer.node == here else "") for peer in peers]
     name_width = min(max(map(cells, names), default=0), width // 3)
     seen_width = max((cells(_seen(peer, now)) for peer in peers), default=0)
@@ -71,7 +74,7 @@ def _seen(peer: Peer, now: float) -> str:
 
 
 def show_seen(seen: datetime | None, now: float) -> str:
-    """Say how long ago a node answered."""
+    """Format the time since a node last answered, as "seen … ago" or "never seen"."""
     if seen is None:
         return "never seen"
     age = show_age(max(0, int(now) - seen.timestamp()))
@@ -79,7 +82,7 @@ def show_seen(seen: datetime | None, now: float) -> str:
 
 
 def _addresses(addresses: Sequence[str], width: int) -> str:
-    """List as many as fit, and say how many more there are."""
+    """Join as many of a node's addresses as fit into the width, followed by the number of omitted addresses."""
     if not addresses:
         return "does not listen"
     for shown in range(len(addresses), 1, -1):

@@ -1,4 +1,4 @@
-"""`publish`: let all members read a folder, or list those that they can.
+"""`capsa publish`: let all members read a folder, or list the folders that you publish.
 
 `ls`, `get`, `info` and `find --prefix` accept `@MEMBER/NAME/…` as a stored path. `ls @` lists all published folders,
 and `ls @MEMBER` lists the folders of one member. They exit with status 3 if there are none.
@@ -78,7 +78,7 @@ async def _make_thumbnails(context: CommandContext, key: str, screen: Screen) ->
 
 
 async def _make_sure(context: CommandContext, options: Namespace, screen: Screen) -> None:
-    """Say who will be able to read it; raise `RefusedError` if the person at the terminal does not want that."""
+    """Warn that all members can read a published folder; raise `RefusedError` if the user declines at a terminal."""
     people = count_of(len(await ask_members(context)), "person", "people")
     readers = (
         f"All members of this network ({people} now, and all who join later) can then "

@@ -1,4 +1,4 @@
-"""`put`: files, folders and stdin.
+"""`capsa put`: store files, folders or the data from stdin.
 
 A file whose content is already stored is reported as `unchanged`. If its modification time or permissions differ, it is
 also reported as `metadata_changed`, and `--new-version` stores that change. The exit status is 7 if different content
@@ -145,7 +145,7 @@ def add_options(parser: ArgumentParser) -> None:
 
 
 def main(options: Namespace, screen: Screen) -> Coroutine[None, None, Exit]:
-    """Store files and folders; one that fails does not stop the rest."""
+    """Validate the options, and return a coroutine that stores the files. A failed file does not stop the others."""
     if options.watch:
         if options.dry_run or options.stdin_from or not all(map(is_folder, options.paths)):
             raise UsageError("--watch stores folders.", "Give folders, and neither --dry-run nor --stdin-from.")
@@ -176,7 +176,7 @@ def main(options: Namespace, screen: Screen) -> Coroutine[None, None, Exit]:
 
 
 def _mirror_limit(options: Namespace) -> MirrorLimit | None:
-    """Return how much may go with --mirror; None without it."""
+    """Return the limit on how many stored files `--mirror` may remove, or None without `--mirror`."""
     if options.watch and (options.mirror or options.snapshot):
         raise UsageError("--watch only stores.", "'capsa backup --watch' makes snapshots, and follows deletions.")
     if options.mirror_max is not None and not options.mirror:
@@ -187,7 +187,7 @@ def _mirror_limit(options: Namespace) -> MirrorLimit | None:
 
 
 def _sources(options: Namespace) -> PutSources:
-    """Return the files to put, and their keys; `UsageError` on what is wrong with the command as a whole."""
+    """Return the local files and streams to store, with their stored paths; raise `UsageError` for invalid options."""
     paths, key = options.paths, options.key
     if "" in paths:  # to the file system it would be the folder that we are in
         raise UsageError("A path is empty.", "Write . for the current folder.")
@@ -237,7 +237,10 @@ async def _put(
 
 
 async def _note_folders(connection: CommandContext, options: Namespace, sources: PutSources, screen: Screen) -> None:
-    """Let commands take the paths of the folders; warn if one may change the files of another folder."""
+    """Record under which name each local folder is stored, so that later commands accept the local path.
+
+    Also warns if storing a folder may change files that were stored from a different folder under the same name.
+    """
     for path, key in zip(sources.paths, sources.keys, strict=True):
         if not key or not is_folder(path):
             continue
@@ -280,7 +283,7 @@ async def _watch(options: Namespace, sources: PutSources, how: PutOptions, scree
     away: set[str] = set()
 
     def is_there(folder: str) -> bool:
-        """Whether a folder can be read; one that cannot is named once, and does not stop the others."""
+        """Whether a watched folder is readable. An unreadable folder is reported once, and does not stop the others."""
         try:
             check_folder(folder)
         except CapsaError as error:
@@ -323,7 +326,7 @@ async def _watch(options: Namespace, sources: PutSources, how: PutOptions, scree
     ]
     with suppress(asyncio.CancelledError):
         async with at_home(options, keys=True, members=True) as connection:
-            # Keys that the node keeps open are taken from it each time, so that 'capsa lock' holds here, too.
+            # Keys that are unlocked in the node are requested again for each run, so that 'capsa lock' takes effect.
             lent = are_lent(connection.home, options.passphrase_file) and await ask_how_long(connection.link) > 0
             screen.note(f"Storing what changes in {', '.join(map(one_line, sources.paths))}, until Ctrl-C.")
             with announce_watch(connection.home.root, sources.paths) as note:

@@ -1,4 +1,4 @@
-"""`recover`: a new device of an owner who has the recovery words and a contact card.
+"""`capsa recover`: set up a new computer for an existing owner, from the recovery words and a card or a target.
 
 With `--from`, the exit status is 5 if a file or snapshot cannot be restored. With `--replaces`, it is 7 if that
 computer still answers, or if another computer has already replaced it. The recovered data directory is kept in both
@@ -136,7 +136,10 @@ def add_options(parser: ArgumentParser) -> None:
 
 
 def main(options: Namespace, screen: Screen) -> Exit:
-    """Make a home for an owner who has others; a repeat in the same folder asks all members again."""
+    """Create a data directory from the recovery words, and recover the owner's catalog from members or a target.
+
+    Repeating the command in the same data directory asks all members again.
+    """
     root = home_root(options)
     if (
         options.replaces
@@ -224,7 +227,7 @@ async def _replace_at_home(options: Namespace, screen: Screen) -> None:
 
 
 async def _confirm_revoking(connection: CommandContext, name: str) -> str:
-    """Return the id of the computer that a name means; raise `RefusedError` unless it may be revoked."""
+    """Ask for confirmation to revoke the named computer, and return its id; raise `RefusedError` if declined."""
     lost = await find_replaced(connection, name)
     question = f"Revoke {safe_line(lost.name)} ({lost.node[:ID_SHOWN]}) permanently, and take over its backups? [y/N] "
     if lost.state != "revoked" and not await ask_whether(question, connection.workers, instead="Give --yes."):
@@ -248,7 +251,7 @@ async def _name_backups(connection: CommandContext, screen: Screen) -> Backups:
 
 
 async def _replace(connection: CommandContext, name: str, screen: Screen, *, verbose: bool) -> str:
-    """Replace a computer, and return its id."""
+    """Revoke a lost computer and take over its backups. Prints the outcome, and returns the lost computer's id."""
     done = await replace_computer(connection, name)
     screen.say(f"This computer replaces {show_name(done.name, done.node)}, which is revoked.")
     for warning in warnings_of(done.revocation.loss):
@@ -260,7 +263,10 @@ async def _replace(connection: CommandContext, name: str, screen: Screen, *, ver
 
 
 async def _ask_which(connection: CommandContext, screen: Screen) -> str:
-    """Ask at a terminal which of the silent computers this one replaces; return its id, or nothing."""
+    """Ask the user which of the owner's offline computers this computer replaces, and return its id.
+
+    Returns an empty string if the user chooses none, or if there is no terminal.
+    """
     if screen.json or not (is_terminal(sys.stdin) and somebody_is_there()):
         return ""
     silent = [one for one in await list_replaceable(connection) if not one.answers]
@@ -280,16 +286,17 @@ async def _ask_which(connection: CommandContext, screen: Screen) -> str:
 
 
 async def _is_confirmed(connection: CommandContext, node: str) -> bool:
-    """Whether revoking a computer loses nothing, or the person at the terminal wants it all the same."""
+    """Whether a computer may be revoked: either no data would be lost, or the user accepts the loss when asked."""
     warnings = warnings_of((await revoke(connection, node, preview=True)).loss)
     question = "\n".join((*warnings, "If that computer is only off, switch it on first. Replace it now? [y/N] "))
     return not warnings or await ask_whether(question, connection.workers, instead="Give --replaces.")
 
 
 def _given(options: Namespace, screen: Screen) -> tuple[bytes, ContactCard]:
-    """Return the owner's entropy and the card; `UsageError` if they are malformed, or words are given twice.
+    """Read the recovery words and the contact card, and return the decoded master secret and the card.
 
-    A card that was given beside a kit counts in place of the kit's, which may be old or missing.
+    A card that is given separately overrides the recovery kit's card, which may be outdated or missing. Raises
+    `UsageError` if either input is malformed, or if the words are given twice.
     """
     if options.kit is None:
         if options.card is None and is_terminal(sys.stdin):
@@ -320,7 +327,10 @@ def _given(options: Namespace, screen: Screen) -> tuple[bytes, ContactCard]:
 
 
 def _given_with_source(options: Namespace, screen: Screen) -> tuple[bytes, ContactCard | None]:
-    """Return the owner's entropy, and the card if one was given: a target needs none."""
+    """Read the inputs of `recover --from`, and return the master secret of the recovery words and the contact card.
+
+    The card is None if none was given: recovery from a target does not need it.
+    """
     if options.kit is not None and options.phrase_file is not None:
         raise UsageError("A kit already has the recovery words.", "Leave out --kit or --phrase-file.")
     card = None if options.card is None else _card_text(options.card)
@@ -330,7 +340,9 @@ def _given_with_source(options: Namespace, screen: Screen) -> tuple[bytes, Conta
 
 
 def _card_text(given: str | None) -> str:
-    """Return the card as it was given: itself, within an invite, or in a file; on stdin for `-` or nothing."""
+    """Return the text that contains the contact card: the argument itself, a file's content, or stdin for `-` or
+    None.
+    """
     if given in (None, STDIN):
         return read_or_paste(STDIN, "the contact card")
     if given.lower().startswith("s3://"):
@@ -346,7 +358,7 @@ def _card_text(given: str | None) -> str:
 
 @contextmanager
 def _mentioning_disks() -> Iterator[None]:
-    """Add to an error about the card that a disk needs none."""
+    """Add a hint to errors raised in the block, which says that recovery from a disk needs no contact card."""
     try:
         yield
     except CapsaError as error:
@@ -355,7 +367,9 @@ def _mentioning_disks() -> Iterator[None]:
 
 
 def _card(text: str) -> ContactCard:
-    """Return the card in a text, which may be an invite's; `UsageError` if there is none, or it leads nowhere."""
+    """Parse a contact card or an invite, and return the card; raise `UsageError` if it is missing or has no
+    addresses.
+    """
     with _mentioning_disks():
         card = parse_card_or_invite(text)
         if not any(contact.addresses for contact in card.members):
@@ -364,7 +378,7 @@ def _card(text: str) -> ContactCard:
 
 
 def _phrase_text(path: str | None, screen: Screen) -> str:
-    """Read the recovery words from a file, or have them typed at the terminal, which does not show it."""
+    """Read the recovery words from a file, or ask for them at the terminal without echo."""
     if path is not None:
         return read_text(path)
     if not somebody_is_there():

@@ -1,4 +1,4 @@
-"""`repair`: make missing copies now.
+"""`capsa repair`: make the missing copies of stored files now.
 
 With `--release-unneeded`, the exit status is 6 unless all computers answer.
 
@@ -44,7 +44,7 @@ def add_options(parser: ArgumentParser) -> None:
 
 
 async def main(options: Namespace, screen: Screen) -> Exit:
-    """Repair, and say what could not be repaired, and why."""
+    """Make the missing copies of stored files, and report which blocks could not be repaired and why."""
     report = await check(options, screen, repair=True)
     if (left := report.left - report.lost) and not report.unchecked:
         others = count_of(report.takers, "other node takes", "other nodes take")

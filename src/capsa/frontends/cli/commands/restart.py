@@ -1,4 +1,4 @@
-"""`restart`: let the home's node start again.
+"""`capsa restart`: restart the local node, or its service.
 
 The exit status is 7 if there is neither a running node nor a service.
 

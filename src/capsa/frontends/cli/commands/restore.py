@@ -1,4 +1,4 @@
-"""`restore`: bring a folder or a file back as it was.
+"""`capsa restore`: restore a folder or a file from a snapshot.
 
 Exit statuses:
 
@@ -263,7 +263,7 @@ def _conclude(done: RestoreSummary, screen: Screen) -> Exit:
 
 
 class VisitReport:
-    """Says what a restore does about holders that are offline."""
+    """Prints notices while a restore prefetches blocks or waits, because computers with needed data are offline."""
 
     def __init__(self, connection: CommandContext, screen: Screen) -> None:
         self._gaps = connection.link.gaps
@@ -280,9 +280,10 @@ class VisitReport:
             self._screen.note(safe_line(f"{why} offline. Fetching {what} into {path_as_text(str(folder))}."))
 
     def waiting(self, names: Sequence[str]) -> None:
-        """Name the computers that the restore waits for, whenever these change."""
+        """Print the names of the offline computers that the restore is waiting for, whenever that list changes."""
         if not names:
-            self._gaps.forget()  # only those that remain after the visit decide the exit status
+            # Only the data that is still unreadable after this wait decides the exit status.
+            self._gaps.forget()
         elif names != self._named:
             self._named = names
             self._screen.document({"waiting_for": names})
@@ -290,14 +291,17 @@ class VisitReport:
 
 
 async def _name_maker(connection: CommandContext, plan: RestoreSummary) -> str:
-    """Name the computer that made the snapshot, unless it is this one: both may have a folder at that path."""
+    """Return a phrase that names the computer which made the snapshot; empty if this computer made it.
+
+    The name matters because both computers may have a folder at the same path.
+    """
     if plan.snapshot is None or (device := plan.snapshot.device) == format_id(connection.home.node):
         return ""
     return f", made on another computer, {(await names_of_devices(connection)).get(device) or device[:ID_SHOWN]}"
 
 
 def _show(plan: RestoreSummary, maker: str, options: Namespace, screen: Screen) -> None:
-    """Say what is restored, and what is in its place."""
+    """Print a restore plan: the chosen snapshot, any warnings, and the local files to be overwritten or deleted."""
     source = (
         f"the snapshot{name_snapshot(plan.snapshot)}{maker}"
         if plan.snapshot

@@ -1,4 +1,4 @@
-"""`resume`: restore a lost computer's folders, and take over their backups if this computer replaces it.
+"""`capsa resume`: restore a lost computer's folders, and take over their backups if this computer replaces it.
 
 `STORED_PATH --restore` also restores a folder of a computer that this one has not replaced. That resumes no schedule,
 so a script must give `--yes`, or else the exit status is 7.
@@ -93,7 +93,7 @@ def add_options(parser: ArgumentParser) -> None:
 
 
 async def main(options: Namespace, screen: Screen) -> Exit:
-    """List the backups, or restore all, or restore, resume or dismiss one."""
+    """List the backups of the owner's computers, restore all lost folders, or restore, resume or dismiss one backup."""
     resumes = options.restore or options.anyway or options.folder is not None
     if options.key is None and (options.anyway or options.folder is not None or options.dismiss):
         raise UsageError("No backup was named.", advise("`capsa resume` lists them."))
@@ -135,7 +135,10 @@ async def _resume_named(dialogue: ScheduleDialogue, options: Namespace, screen: 
 
 
 async def _restore_all(dialogue: ScheduleDialogue, options: Namespace, screen: Screen) -> Exit:
-    """Restore and resume each folder. One that fails does not stop the others; the first failure is the status."""
+    """Restore each folder of the lost computers, and resume its backup.
+
+    A failed folder does not stop the others. The first failure determines the exit status.
+    """
     connection = dialogue.connection
     plan = await plan_all_folders(connection)
     if plan.chosen:
@@ -164,7 +167,10 @@ async def _restore_all(dialogue: ScheduleDialogue, options: Namespace, screen: S
 async def _confirm_places(
     connection: CommandContext, backups: Sequence[FoundBackup], options: Namespace, screen: Screen
 ) -> None:
-    """Show a person the locations that come from stored records; raise `RefusedError` if they decline."""
+    """Ask the user to confirm the local folders to restore to or back up from; raise `RefusedError` if declined.
+
+    The paths come from the lost computer's stored records, not from the user.
+    """
     if options.yes or not is_interactive(screen):
         return
     is_all_restored = options.key is None and all(one.shown.restored for one in backups)
@@ -187,7 +193,10 @@ async def _confirm_places(
 
 
 async def _prepare_schedules(dialogue: ScheduleDialogue, backups: Sequence[FoundBackup], options: Namespace) -> None:
-    """Ask now how the node is to run and to unlock the keys, since a restore may take all night."""
+    """Offer unattended unlocking and a background service, if a backup schedule is going to be resumed.
+
+    These questions come before the restore, which may take many hours.
+    """
     if any(one.shown.state == "paused" and not one.is_unscheduled for one in backups):
         await dialogue.offer_keys()
         await dialogue.offer_service(may_ask=not options.yes)
@@ -196,7 +205,7 @@ async def _prepare_schedules(dialogue: ScheduleDialogue, backups: Sequence[Found
 async def _take(
     connection: CommandContext, backup: FoundBackup, options: Namespace, screen: Screen, *, restores: bool
 ) -> Exit:
-    """Restore a folder if the command `restores`, and then resume its backup if that is paused."""
+    """Optionally restore one folder of a lost computer, and then resume the folder's backup if it is paused."""
     shown, status = backup.shown, Exit.DONE
     if restores:
         status = Exit.DONE if (await _restore(connection, shown, options, screen)).complete else Exit.FAILED
@@ -210,7 +219,7 @@ async def _take(
 
 
 def _show_unreplaced(backups: Sequence[FoundBackup], screen: Screen) -> None:
-    """Say that the folders of computers which this one has not replaced are not backed up here."""
+    """Warn that restored folders are not backed up here, if this computer has not replaced their original computer."""
     for computer in sorted({one.shown.computer for one in backups if one.shown.state != "paused"}):
         advice = advise(
             "This computer has not taken over the backups of {computer}, so it does not back up the restored files. "
@@ -231,7 +240,7 @@ async def _show_the_rest(connection: CommandContext, plan: FolderPlan, screen: S
 
 
 def backup_lines(backups: Backups) -> list[str]:
-    """Name each kept folder, and each command that another computer ran on a problem."""
+    """Return a line for each backed-up folder, and for each `on_problem` hook that another computer had configured."""
     lines = [backup.sentence for backup in backups.folders]
     for computer, words in backups.on_problem.items():
         lines.append(
@@ -276,7 +285,7 @@ def _as_json(done: Restoration | Resumption) -> Json:
 
 
 def show_resumption(connection: CommandContext, done: Resumption, screen: Screen) -> None:
-    """Say that a folder is backed up again, and warn if the node would find the keys locked."""
+    """Print that a folder's backup was resumed, and warn if locked keys would stop its scheduled runs."""
     screen.document(_as_json(done))
     if not done.schedule:
         name = None if Path(done.folder).name == done.key else done.key

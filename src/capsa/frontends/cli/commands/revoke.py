@@ -1,4 +1,4 @@
-"""`revoke`: end the membership of a person, or the access of a device.
+"""`capsa revoke`: remove a member or a device from the network.
 
 The exit status is 7 if you are not permitted to revoke that member or computer. Repeating the command changes nothing.
 `--stolen` revokes immediately, and reports the losses afterwards. Otherwise, if some last copies cannot be fetched, the
@@ -95,7 +95,7 @@ def add_options(parser: ArgumentParser) -> None:
 
 
 async def main(options: Namespace, screen: Screen) -> None:
-    """Show what a revocation does, ask, and carry it out."""
+    """Show the consequences of revoking a member or a device, ask for confirmation, and revoke."""
     if options.if_safe and (options.now or options.stolen):
         raise UsageError(
             "--if-safe cannot be combined with --now or --stolen, which skip the check for last copies.",
@@ -119,14 +119,16 @@ async def main(options: Namespace, screen: Screen) -> None:
                 ),
                 declined=RefusedError("Nothing was revoked.", "Answer y to revoke, or give --yes."),
             )
-            if found.loss is not None and lose is None:  # the answer was to what the question said
+            # The user accepted only the loss that the question named.
+            if found.loss is not None and lose is None:
                 lose = found.loss.endangered - found.loss.fetchable
         shown = {device.node for device in found.devices}
         with Progress(screen, "fetch last copies") as progress:
             async with progress.watching(context):
                 done = await revoking(found.subject, shown=shown, now=now, lose=lose, progress=progress)
         _tell(done, screen)
-        if options.stolen:  # apart, so that the revocation is told even if the secret cannot be changed
+        # This is a separate step, so that the revocation is reported even if the secret cannot be changed.
+        if options.stolen:
             after = await revoking(found.subject, stolen=True)
             done = replace(done, secret=after.secret, loss=after.loss)
     if warnings := warnings_of(done.loss):
@@ -151,7 +153,7 @@ def _tell(done: Revocation, screen: Screen) -> None:
 
 
 def explain(found: Revocation, *, now: bool = False) -> str:
-    """Return what a revocation does, and what cannot be undone, in sentences for people."""
+    """Describe for the confirmation prompt who is affected by a revocation, and which files may be lost."""
     sentences, loss = _of_device(found) if found.device else _of_owner(found), found.loss
     sentences += warnings_of(loss)
     if loss is None and found.devices:
@@ -206,7 +208,10 @@ def _of_owner(found: Revocation) -> list[str]:
 
 
 def _stored(found: Revocation) -> list[str]:
-    """Without a size: where a disk is smaller than its node's capacity, `stored` is far too much."""
+    """Return a warning that the copies on the revoked computers are lost, or an empty list if they store none.
+
+    The warning gives no size, because the estimate is far too high if a disk is smaller than its node's capacity.
+    """
     return ["Any copies of other members' files are lost with it: other nodes make them again."] if found.stored else []
 
 
@@ -219,7 +224,7 @@ def _called(found: Revocation) -> str:
 
 
 def _list(names: Sequence[str]) -> str:
-    """Return names in a row, the first ones of many."""
+    """Join the first few names with commas, followed by the number of omitted names."""
     return ", ".join(map(safe_line, names[:_NAMED_MAX])) + and_more(len(names) - _NAMED_MAX)
 
 
@@ -241,7 +246,7 @@ def _as_json(done: Revocation) -> dict[str, object]:
 
 
 def _advise(screen: Screen, changed: Rotation | None) -> None:
-    """Say what the thief can and cannot do now, and what is left to be done."""
+    """Print advice after revoking a stolen device: the state of the network secret, and what the thief can still do."""
     if changed is None:
         screen.say("The network's secret was changed before.")
     else:
@@ -254,5 +259,5 @@ def _advise(screen: Screen, changed: Rotation | None) -> None:
 
 
 def _rotation_as_json(changed: Rotation | None) -> Json | None:
-    """Return what `--json` says of the new secret; nothing if it was changed before."""
+    """Convert the result of changing the network secret to JSON; None if the secret had already been changed."""
     return None if changed is None else {"number": changed.number, "taken": changed.taken, "outdated": changed.outdated}

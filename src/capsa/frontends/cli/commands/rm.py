@@ -1,4 +1,4 @@
-"""`rm`: files leave the catalog, and their space is freed.
+"""`capsa rm`: move stored files to the bin, from which they are deleted later.
 
 The command removes all versions of a file, unless you give `--version`, and names the snapshots that still contain the
 file. The exit status is 7 if a version is retained.
@@ -57,7 +57,7 @@ def add_options(parser: ArgumentParser) -> None:
 
 
 async def main(options: Namespace, screen: Screen) -> Exit:
-    """Remove files, one version of one, or all that lies under a prefix; one that fails does not stop the rest."""
+    """Remove files, one version of a file, or all files under a prefix. A failed file does not stop the others."""
     removal = Removal(
         options.keys,
         version=options.version,
@@ -83,7 +83,10 @@ async def main(options: Namespace, screen: Screen) -> Exit:
 
 
 def _note_snapshots(screen: Screen, options: Namespace, shown: ShownPaths, *, done: bool) -> None:
-    """Say which snapshots show what was removed, or showed it; unless all was `done`, they still do."""
+    """Print which snapshots still contain the removed files, or from which `--from-snapshots` has removed them.
+
+    `done` says whether all removals succeeded. If not, the snapshots still contain the files.
+    """
     for some, where in ((shown.own, ""), (shown.others, " made by another computer")):
         if not some:
             continue
@@ -101,7 +104,7 @@ def _note_snapshots(screen: Screen, options: Namespace, shown: ShownPaths, *, do
 
 
 class _RemovalReport(Report):
-    """Prints each key that is removed, or would be."""
+    """Prints each file that is removed, or would be in a dry run."""
 
     def __init__(self, screen: Screen, *, dry_run: bool) -> None:
         super().__init__(screen)
@@ -109,7 +112,7 @@ class _RemovalReport(Report):
         self._what = "would be removed" if dry_run else "removed"
 
     def add(self, file: RemovedFile | FailedFile) -> None:
-        """Print one key."""
+        """Print one removed or failed file, and add it to the totals."""
         if isinstance(file, FailedFile):
             self.fail(file.key, file.error)
             return
@@ -121,6 +124,6 @@ class _RemovalReport(Report):
         self._screen.say(f"{one_line(file.key)}: {self._what}{versions}, {show_size(file.size)}")
 
     def sum_up(self) -> None:
-        """Print all of them in one line."""
+        """Print a summary line with the number of removed files and their total size."""
         kept = f", {self._files['failed']:,} not" if self._files["failed"] else ""
         self._screen.say(f"{count_of(self._files['removed'], 'file')} {self._what}{kept}; {show_size(self._size)}")

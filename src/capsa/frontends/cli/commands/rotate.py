@@ -1,4 +1,4 @@
-"""`rotate`: a new secret of the network, and the end of the old one's time.
+"""`capsa rotate`: change the network secret, or stop accepting the old secrets.
 
 JSON: `number, taken` (how many other nodes adopted the secret immediately), `outdated[{node, owner, name}], finished`
 """
@@ -63,7 +63,7 @@ async def main(options: Namespace, screen: Screen) -> None:
 
 
 async def _make_sure(context: CommandContext) -> None:
-    """Raise `RefusedError` unless nobody is shut out, or the person at the terminal agrees."""
+    """Ask for confirmation if rejecting old network secrets would lock out nodes; raise `RefusedError` unless given."""
     outdated = await find_outdated(context)
     if not outdated:
         return
@@ -78,5 +78,5 @@ async def _make_sure(context: CommandContext) -> None:
 
 
 def show_nodes(nodes: Sequence[NamedNode]) -> str:
-    """Return the names of some nodes, in a row."""
+    """Return the names of the nodes, separated by commas."""
     return ", ".join(show_name(one.name, one.node) for one in nodes)

@@ -1,4 +1,4 @@
-"""`service`: have the operating system keep the node running.
+"""`capsa service`: install and control the operating system's service that keeps the node running.
 
 The exit status is 7 if no service manager is running, if the service file exists and was not written by capsa, or if
 `start` finds no installed service.

@@ -1,4 +1,4 @@
-"""`share`: the cap of a file or folder.
+"""`capsa share`: print the cap (read capability) with which other members can read a file or folder.
 
 JSON: `key, cap`
 """
@@ -39,7 +39,7 @@ def add_options(parser: ArgumentParser) -> None:
 
 
 async def main(options: Namespace, screen: Screen) -> None:
-    """Print the cap of a file's version, or of a folder, and nothing else on stdout: it is to be piped on."""
+    """Print the cap (share token) of a file or folder. Nothing else goes to stdout, so that the cap can be piped."""
     asked = Selection.spellings(options.key)
     async with at_home(options, keys=True) as context:
         view = await view_at("now" if options.at is None else options.at, context, asked, screen)

@@ -1,4 +1,4 @@
-"""`snapshot`: keep a folder as it is now.
+"""`capsa snapshot`: create a snapshot of the current state of a stored folder.
 
 The command reads nothing from your disk. The exit status is 4 if some of the files lack copies, and 5 if some are known
 to be lost.

@@ -1,4 +1,4 @@
-"""`snapshots`: the days that one can go back to.
+"""`capsa snapshots`: list the snapshots of all the owner's computers.
 
 The oldest snapshot is listed first.
 
@@ -88,13 +88,13 @@ async def names_of_devices(context: CommandContext) -> dict[str, str]:
 
 
 def tell_apart(names: Mapping[str, str]) -> dict[str, str]:
-    """Add the beginning of its id to each name that several nodes have, as one person's computers often do."""
+    """Make node names unique, by appending the start of the node id to each name that several nodes share."""
     counts = Counter(names.values())
     return {node: name if counts[name] == 1 else f"{name} {node[:ID_SHOWN]}" for node, name in names.items()}
 
 
 def snapshot_as_json(snapshot: Snapshot) -> Json:
-    """Return what `--json` says of a snapshot."""
+    """Convert a snapshot to the JSON object that `--json` prints."""
     return {
         "id": snapshot.id[: selector.ID_SHOWN],
         "name": snapshot.name,
@@ -116,7 +116,7 @@ def snapshot_as_json(snapshot: Snapshot) -> Json:
 
 
 def snapshot_as_text(snapshot: Snapshot, names: Mapping[str, str]) -> str:
-    """Return a snapshot in one line; `names` are those of devices."""
+    """Format a snapshot as one line of a listing. `names` maps device ids to the names of the computers."""
     columns = (
         snapshot.id[: selector.ID_SHOWN],
         f"{show_moment(snapshot.created.timestamp()):>{MOMENT_WIDTH}}",

@@ -1,4 +1,4 @@
-"""`status`: how this node is.
+"""`capsa status`: show the health of the backups and of the local node.
 
 If this is the network's only computer, `status` and `doctor` leave out peers, addresses and whether the node runs,
 except for errors. They show everything with `--verbose` or `--json`, while an invite is valid, and if any of the
@@ -73,7 +73,7 @@ from capsa.frontends.cli.versions import away_as_json, show_away
 
 _NODES_SHOWN: Final = 3
 _NETWORK_ROWS: Final = frozenset(("node", "copies", "repair", "peers", "reachable", "listens"))
-"""The rows that mean nothing on a computer that is used without a network."""
+"""The rows of the status output that are hidden on a computer without other nodes."""
 _FIELDS: Final = (
     "node owner network running admitted listening blocks bytes left peers underreplicated repair distrusted missed "
     "offline damaged disk_failure bin scrub reachable waits_for keys health reasons as_of refusing version files kept "
@@ -92,7 +92,7 @@ def add_options(parser: ArgumentParser) -> None:
 
 
 async def main(options: Namespace, screen: Screen) -> None:
-    """Show how this node is."""
+    """Print the health status and the statistics of the local node."""
     async with at_home(options, members=True) as context:
         report = await read_report(context)
     screen.document(_as_json(report, context.clock.now()))
@@ -103,7 +103,7 @@ async def main(options: Namespace, screen: Screen) -> None:
 
 
 def _as_json(report: StatusReport, now: float) -> Json:
-    """Return the fields of the status and those of the report, in the order that `--json` has."""
+    """Convert the status report to the JSON object that `status --json` prints, with its fields in a fixed order."""
     status, care = report.status, report.care
     fields = asdict(status) | {
         "offline": [away_as_json(line, now) for line in report.away],
@@ -127,7 +127,7 @@ def _folder_as_json(folder: KeptFolder | WatchedFolder) -> Json:
 
 
 def status_lines(report: StatusReport, width: int, *, with_network: bool = True) -> list[str]:
-    """Format how a node is: the verdict, and the figures."""
+    """Format the status report for the terminal: the health status, followed by labelled rows of details."""
     status, peers, now = report.status, report.status.peers, report.status.as_of
     joined = int(status.copied.joined.timestamp()) if status.copied.joined else 0
     facts = (
@@ -186,7 +186,7 @@ def _bucket(used: BucketUsage) -> list[tuple[str, str]]:
 
 
 def _reachable(status: Status) -> str:
-    """Say whether other nodes have connected to this one. That need not have been from outside."""
+    """Describe whether other nodes have connected to this node, which may have been from the local network only."""
     if status.reachable != "yes":
         return status.reachable
     return "yes, but it listens on this computer only" if all(map(is_loopback, status.listening)) else "yes"
@@ -206,7 +206,7 @@ def _router(router: Router | None) -> str:
 
 
 def _kept(folder: KeptFolder, now: datetime) -> str:
-    """Say when a folder was stored last, and why not since, or not at once."""
+    """Describe a scheduled backup: when it last ran, and any failure or reason for delay."""
     last = f"stored {tell_time(now, folder.last)}" if folder.last else "not stored yet"
     failed = f", but {count_of(folder.failed, 'file')} could not be" if folder.failed else ""
     problem = f"; the last try failed: {folder.problem}" if folder.problem else ""
@@ -223,13 +223,13 @@ def _slower(reason: str) -> str:
 
 
 def _nodes(nodes: Sequence[NamedNode], remark: str = "") -> str:
-    """Name the first of some nodes, followed by a remark; nothing if there are none."""
+    """Format the names and short ids of the first few nodes, followed by a remark; empty if there are no nodes."""
     shown = [f"{safe_line(one.name) or '-'} ({one.node[:12]})" for one in nodes[:_NODES_SHOWN]]
     return f"{', '.join(shown)}{and_more(len(nodes) - len(shown))}{remark}" if nodes else ""
 
 
 def _slowed(members: Sequence[SlowedMember]) -> str:
-    """Name the members who ask too much of this node, and say what to do."""
+    """Name the members whom this node rate-limits for sending too many requests; empty if there are none."""
     shown = [show_name(one.name, one.owner) for one in members[:_NODES_SHOWN]]
     names = f"{', '.join(shown)}{and_more(len(members) - len(shown))}"
     return (
@@ -238,13 +238,13 @@ def _slowed(members: Sequence[SlowedMember]) -> str:
 
 
 def _repair(work: RepairWork) -> str:
-    """Describe the missing copies that this node makes."""
+    """Describe the running repair: the bytes of missing copies to send, and the time left; empty if there is none."""
     time = f", about {show_seconds(work.seconds)} left" if work.seconds else ""
     return f"making missing copies: {show_size(work.bytes)} to send{time}" if work.bytes else ""
 
 
 def _copies(report: StatusReport) -> str:
-    """Say which copies are missing or offline, of the files that this home counts."""
+    """Describe whether the remote copies of this computer's files are complete, missing or offline."""
     if has_misplaced_files(report.status.disk_failure or ""):
         return "not known until the node is restarted"
     if report.status.targets and not any(astuple(report.status.peers)):
@@ -270,7 +270,7 @@ def _way_back(days: int | None) -> str:
 
 
 def _scrub(care: NodeCare, now: datetime) -> str:
-    """Say how much of the stored data was read again and checked."""
+    """Describe the progress of the scrub, which rereads all stored blocks to find damage."""
     if not care.scrub_since:
         return "nothing yet"
     found = f", {count_of(care.scrub_damaged, 'block')} damaged" if care.scrub_damaged else ""

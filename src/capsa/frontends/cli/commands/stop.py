@@ -1,4 +1,4 @@
-"""`stop`: end the home's node.
+"""`capsa stop`: stop the local node.
 
 JSON: `stopped` (false if no node was running)
 """
@@ -28,7 +28,7 @@ EXAMPLES: Final = (
 
 
 async def main(options: Namespace, screen: Screen) -> None:
-    """End the node, and wait until it has ended."""
+    """Stop the local node, and wait until it has exited."""
     root = home_root(options)
     stopped = await stop_node(root, tell_of_silence)
     screen.document({"stopped": stopped})

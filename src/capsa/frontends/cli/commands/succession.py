@@ -1,4 +1,4 @@
-"""`succession`: who leads the network, who follows, and taking over.
+"""`capsa succession`: show the network's leader, name a member who may take over as leader, or take over.
 
 The exit status is 7 if you are not permitted to do what you asked.
 
@@ -47,7 +47,7 @@ def add_options(parser: ArgumentParser) -> None:
 
 
 async def main(options: Namespace, screen: Screen) -> None:
-    """Show who leads and who follows, after what the options ask for."""
+    """Apply the requested change of leadership, if any, and print the network's leader and who may take over."""
     if (options.name is not None) + options.withdraw + options.take_over > 1:
         raise UsageError("Give a member, --withdraw or --take-over, not several of them.")
     changes = options.name is not None or options.withdraw or options.take_over
@@ -72,7 +72,7 @@ async def main(options: Namespace, screen: Screen) -> None:
 
 
 def explain(state: Successors, me: str) -> list[str]:
-    """Return who leads the network and who follows, in sentences."""
+    """Describe who leads the network, who may take over, and who must confirm that. `me` is the user's owner id."""
     you = state.leader == me
     lines = [f"{'You lead' if you else f'{show_name(state.leader_name, state.leader)} leads'} the network."]
     if state.follower is None:
@@ -101,7 +101,7 @@ def explain(state: Successors, me: str) -> list[str]:
 
 
 def _warning(state: Successors) -> str:
-    """Return what taking over means."""
+    """Return the warning that is shown before the user takes over as the network's leader."""
     leader = show_name(state.leader_name, state.leader)
     sentences = (
         f"You will lead this network instead of {leader}: you can revoke every member, {leader} included, and name "

@@ -1,4 +1,4 @@
-"""`support-bundle`: what a person who helps wants to know, in one file without secrets.
+"""`capsa support-bundle`: write an archive of diagnostic information that contains no secrets.
 
 The bundle is a ZIP file. A service's log may contain the output of commands that you have configured. Such lines lose
 every word of those commands, and all numbers of four or more digits.
@@ -43,7 +43,7 @@ def add_options(parser: ArgumentParser) -> None:
 
 
 async def main(options: Namespace, screen: Screen) -> None:
-    """Collect, pack, and list what was packed."""
+    """Collect diagnostic files, write those that contain no secret into a ZIP archive, and list them."""
     root = home_root(options)
     path = _new_file(options.output)
     secrets = secrets_of(DataDirectory.open(root))

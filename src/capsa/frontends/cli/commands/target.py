@@ -1,4 +1,4 @@
-"""`target`: disks, shares, servers and buckets with a complete copy of this computer's files.
+"""`capsa target`: manage the disks, shares, servers and buckets that hold a complete copy of this computer's files.
 
 `target add` exits with status 7 if the target belongs to somebody else, or is a clone of a connected target. Its
 `--parity` also applies to an existing target. `target sync --drop-removed` needs your keys. `target remove` first
@@ -166,7 +166,7 @@ async def main(options: Namespace, screen: Screen) -> Exit | None:
 
 
 async def _confirm_inherited(connection: CommandContext, options: Namespace, screen: Screen) -> None:
-    """Ask a person before using a location that capsa has suggested from a revoked computer's record."""
+    """Ask for confirmation before adding a backup target whose location comes from a revoked computer's record."""
     if options.yes or not is_interactive(screen) or not (target := find_left_behind(connection, options.place)):
         return
     location = f"{options.place} at {options.endpoint}" if options.endpoint else options.place
@@ -176,7 +176,7 @@ async def _confirm_inherited(connection: CommandContext, options: Namespace, scr
 
 
 async def _with_open_keys(connection: CommandContext) -> CommandContext:
-    """Return the connection with the owner's keys, if that takes no passphrase."""
+    """Return the context with the owner's keys unlocked, or unchanged if unlocking would need a passphrase."""
     with suppress(LockedError):
         return replace(connection, opened=await unlock_with(only_unlocked)(connection.home, connection.link))
     return connection

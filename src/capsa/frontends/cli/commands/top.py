@@ -1,4 +1,4 @@
-"""`top`: the network and its transfers, live.
+"""`capsa top`: show a live view of the network's nodes and transfers.
 
 Without a terminal, the command prints the view once. The exit status is 7 if the node is not running.
 
@@ -36,11 +36,11 @@ EXAMPLES: Final = (
     ("capsa --json top --count 3 --interval 10s", "print three reports as JSON lines, ten seconds apart"),
 )
 _QUIT: Final = b"qQ\x03\x1b"
-"""Keys that end it: q, Ctrl-C, Escape."""
+"""The keystrokes that quit the live view: q, Ctrl-C and Escape."""
 _SORT: Final = b"sS"
 _PLAIN_COLUMNS: Final = 79
 _PATIENCE_SECONDS: Final = 5.0
-"""A node that takes longer counts as one that does not answer."""
+"""The timeout for one status request, after which the node is shown as not answering."""
 
 
 def add_options(parser: ArgumentParser) -> None:
@@ -49,7 +49,7 @@ def add_options(parser: ArgumentParser) -> None:
 
 
 async def main(options: Namespace, screen: Screen) -> None:
-    """Show the running node and its network again and again, until q or Ctrl-C is pressed."""
+    """Show a continuously updated view of the running node and its peers, until q or Ctrl-C is pressed."""
     interval = parse_duration(options.interval)
     count = None if options.count is None else whole_number(options.count, "--count")
     if count == 0:
@@ -72,7 +72,11 @@ async def _show_each(
     interval: float,
     left: int | None,
 ) -> None:
-    """Show a sample now and every `interval` seconds, `left` times or until `over`; None if the node is silent."""
+    """Poll the node's statistics every `interval` seconds, and pass each sample to `show`.
+
+    The sample is None if the node did not answer. `left` is the maximum number of samples, or None for no limit.
+    Setting the event `over` ends the polling.
+    """
     loop = asyncio.get_running_loop()
     due = loop.time()
     while not over.is_set():
@@ -92,7 +96,7 @@ async def _show_each(
 
 
 def _print(screen: Screen, sample: Sample | None) -> None:
-    """Print a sample, for scripts and files."""
+    """Print one sample of the node's statistics as plain text or JSON. None means that the node did not answer."""
     if sample is None:
         screen.document({"as_of": rfc3339(time.time()), "running": False})
         screen.result("The node does not answer.\n")
@@ -103,7 +107,7 @@ def _print(screen: Screen, sample: Sample | None) -> None:
 
 @contextmanager
 def _full_screen(terminal: Terminal, over: asyncio.Event) -> Iterator[_LiveDashboard]:
-    """Draw on the whole window, which is as it was before when the context is left."""
+    """Yield a live dashboard on the terminal's alternate screen, and restore the terminal afterwards."""
     live = _LiveDashboard(terminal, over)
     live.has_keys = is_terminal(sys.stdin)
     with watch_keys(live.press) if live.has_keys else nullcontext(), terminal.second_screen(), watch_size(live.draw):
@@ -111,7 +115,7 @@ def _full_screen(terminal: Terminal, over: asyncio.Event) -> Iterator[_LiveDashb
 
 
 class _LiveDashboard:
-    """The last sample on the whole window, drawn again when a key is pressed or the window resized."""
+    """The full-screen view of `capsa top`. It redraws the latest statistics after a keystroke or a resize."""
 
     def __init__(self, terminal: Terminal, over: asyncio.Event) -> None:
         self.has_keys = False
@@ -123,7 +127,7 @@ class _LiveDashboard:
         self._by_traffic = False
 
     def show(self, sample: Sample | None) -> None:
-        """Draw a sample, or the last one again if the node does not answer."""
+        """Draw new statistics. For None, which means that the node did not answer, redraw the previous statistics."""
         self._lost = sample is None
         self._sample = sample or self._sample
         self.draw()
@@ -131,7 +135,7 @@ class _LiveDashboard:
             raise OutputClosedError
 
     def press(self, keys: bytes) -> None:
-        """Do what these keys ask for; none at all mean that the terminal is gone."""
+        """Handle keystrokes: q quits, and s toggles the sort order. Empty input means a closed terminal, and quits."""
         if not keys or any(key in _QUIT for key in keys):
             self._over.set()
         elif any(key in _SORT for key in keys):
@@ -139,7 +143,7 @@ class _LiveDashboard:
             self.draw()
 
     def draw(self) -> None:
-        """Draw for the window as it is now."""
+        """Redraw the dashboard for the current size of the terminal."""
         if self._sample is None:
             self._region.draw(["The node does not answer."] if self._lost else [])
             return

@@ -1,4 +1,4 @@
-"""`unlock`: the running node keeps the owner's opened keys for a while, and commands do not ask for the passphrase.
+"""`capsa unlock`: keep the owner's keys unlocked in the running node, so that commands need no passphrase.
 
 The keys stay unlocked for 30 days at most. The exit status is 7 if you give `--keychain` and there is no keychain, or
 if the node is not running and you give neither `--keychain` nor `--unattended`.
@@ -64,7 +64,7 @@ def add_options(parser: ArgumentParser) -> None:
 
 
 async def main(options: Namespace, screen: Screen) -> None:
-    """Let the running node keep the opened keys in memory for a while."""
+    """Unlock the keys in the running node for a limited time, or set up unlocking by keychain or passphrase file."""
     seconds = parse_duration(options.time)
     if seconds > OPEN_SECONDS_MAX:
         raise UsageError(f"--for takes at most {OPEN_SECONDS_MAX // 86400}d.", "Give a shorter time.")

@@ -1,4 +1,4 @@
-"""`unpublish`: let other members read a folder no longer.
+"""`capsa unpublish`: stop sharing a published folder with the other members.
 
 JSON: `name`
 """
@@ -29,7 +29,7 @@ def add_options(parser: ArgumentParser) -> None:
 
 
 async def main(options: Namespace, screen: Screen) -> None:
-    """End a publication."""
+    """Stop sharing a published folder with the other members."""
     async with at_home(options, keys=True, members=True) as context:
         await unpublish(context, options.name)
     screen.document({"name": options.name})

@@ -1,4 +1,4 @@
-"""`up`: the home's node, in the foreground.
+"""`capsa up`: run the local node in the foreground.
 
 [Settings](settings.md#capsatoml) explains the options in full. On Windows, the node also shuts down cleanly on
 Ctrl-Break, on `taskkill` without `/F`, and at logoff or shutdown.
@@ -125,12 +125,15 @@ def main(options: Namespace, screen: Screen) -> None:
 
 
 def _without_consent(words: list[str]) -> list[str]:
-    """Return the arguments for a restart, which must not undo what the owner chose on the page meanwhile."""
+    """Remove `--map-port` and its value from the arguments with which the node restarts itself.
+
+    Otherwise a restart would undo a later change of that setting in the web UI.
+    """
     return [word for before, word in pairwise(["", *words]) if _MAP_PORT not in (before, word.partition("=")[0])]
 
 
 def settings_of(options: Namespace) -> HomeSettings:
-    """Return what the options say; raise `UsageError` for one that cannot be."""
+    """Convert the options of `capsa up` to node settings; raise `UsageError` for an invalid value."""
     return HomeSettings(
         listen=None if options.listen is None else listen_addresses(options.listen, "--listen"),
         peers=None if options.peer is None else peer_addresses(options.peer, "--peer"),
@@ -156,5 +159,5 @@ def settings_of(options: Namespace) -> HomeSettings:
 
 
 def _file(typed: str) -> str:
-    """Return the absolute path of a file; empty for none."""
+    """Return the absolute path for a file option, or an empty string if the option is empty or "none"."""
     return "" if typed in {"", NOWHERE} else str(Path(expanded(typed)).absolute())

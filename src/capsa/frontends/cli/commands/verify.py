@@ -1,4 +1,4 @@
-"""`verify`: whether all copies are there and whole. `repair` says what it finds in the same way.
+"""`capsa verify`: check that all copies of stored files exist and are intact. `capsa repair` shares its output code.
 
 Without `STORED_PATH`, the command also checks the metadata, which is reported with a null `key`. A damaged snapshot
 causes exit status 5. Damaged blocks on a target are written again. Blocks that may exist only on a target that is not
@@ -68,7 +68,7 @@ def add_options(parser: ArgumentParser) -> None:
 
 
 async def main(options: Namespace, screen: Screen) -> Exit:
-    """Name the files that lack copies, and sum up."""
+    """Verify the copies of stored files, and print each file that lacks copies and a summary."""
     report = await check(options, screen, deep=options.deep)
     if report.left > report.lost and not _may_be_on_absent_targets(report):
         screen.note("Your node makes missing copies when it can; 'capsa repair' makes them now.")
@@ -76,7 +76,7 @@ async def main(options: Namespace, screen: Screen) -> Exit:
 
 
 async def check(options: Namespace, screen: Screen, *, deep: bool = False, repair: bool = False) -> CopyReport:
-    """Verify what the options name, name each file that lacks copies, and return the sums."""
+    """Verify or repair the selected files, print each file with missing or damaged copies, and return the totals."""
     with Progress(screen, "repair" if repair else "verify") as progress:
 
         def show(found: VerifiedVersion) -> None:
@@ -115,7 +115,7 @@ async def _confirm_release(context: CommandContext) -> None:
 
 
 def finish(report: CopyReport, screen: Screen) -> Exit:
-    """Print the sums; return the exit code that they mean."""
+    """Print the summary of a verification or repair, and return the corresponding exit status."""
     sums = {name: count for name, count in asdict(report.verification).items() if name != "lacking"}
     sums["damaged_snapshots"] = [one.id[:ID_SHOWN] for one in report.damaged_snapshots]
     screen.document(without_empty(sums, "unchecked", "unchecked_targets", "needs_target", "lost_catalogs"))

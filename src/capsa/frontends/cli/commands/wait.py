@@ -1,4 +1,4 @@
-"""`wait`: until all copies are there.
+"""`capsa wait`: wait until stored files have all their copies.
 
 While it waits for a target, the command updates the targets that you plug in, and repeats a failed update each minute.
 
@@ -43,7 +43,7 @@ def add_options(parser: ArgumentParser) -> None:
 
 
 async def main(options: Namespace, screen: Screen) -> Exit:
-    """Wait for the copies of some files, or of all; `FEWER_COPIES` if the time is up first."""
+    """Wait until the named files, or all files, have all their copies. Returns `FEWER_COPIES` on a timeout."""
     timeout = None if options.timeout is None else parse_duration(options.timeout)
     keys = list(dict.fromkeys(spellings(key) for key in options.keys))
 
@@ -102,7 +102,7 @@ async def main(options: Namespace, screen: Screen) -> Exit:
 
 
 def copies_line(copies: VersionCopies) -> str:
-    """Return how many copies a file has, and what else helps where no other node takes an offloaded one."""
+    """Format a file's path and number of copies, with a hint if an offloaded file has too few copies."""
     more = show_unreadable(copies.durable)
     if copies.offloaded and 0 < copies.durable < copies.wanted:
         more = "; 'capsa offload --undo' makes one here"

@@ -1,4 +1,4 @@
-"""`web`: the page of a home in a browser, with its node or without, and even where no home is yet.
+"""`capsa web`: open the web UI in a browser. This also works before a node runs or a data directory exists.
 
 JSON, in the first line: `url`, and with `--lan` also `until, fingerprint`. With `--token`, the only field is `token`.
 """
@@ -66,7 +66,7 @@ def add_options(parser: ArgumentParser) -> None:
 
 
 def main(options: Namespace, screen: Screen) -> None:
-    """Open the page, or print the token."""
+    """Open the web UI in a browser, or print the API token."""
     try:
         _open(options, screen)
     except Exception as error:
@@ -122,7 +122,11 @@ def _open(options: Namespace, screen: Screen) -> None:
 
 
 async def _start_service(root: Path) -> str | None:
-    """Start the installed service, which restarts a node that fails. Return as `find_address`."""
+    """Start the node's service if one is installed, and return the URL of the web UI.
+
+    The service is preferred because it restarts a node that fails. The result is None if no node runs, and empty if the
+    node serves no web UI.
+    """
     from capsa.frontends.service.homes import installed_service, restart_service
 
     if (service := installed_service(root)) is not None:
@@ -133,7 +137,9 @@ async def _start_service(root: Path) -> str | None:
 
 
 def _start_at_logon(root: Path) -> None:
-    """Install the service, as the installer does where a data directory exists. It starts at the next logon."""
+    """Install a service that starts the node at the next logon, as the installer does for an existing data
+    directory.
+    """
     from capsa.frontends.service.homes import service_of
     from capsa.platform.services.managers import manager_of
 
@@ -142,7 +148,7 @@ def _start_at_logon(root: Path) -> None:
 
 
 def _run_node(root: Path, screen: Screen, code: str, show: Callable[[str], object]) -> None:
-    """Run the home's node, with its page even if `capsa.toml` says that it has none."""
+    """Run the node in this process and show a sign-in link. The web UI is served even if `capsa.toml` turns it off."""
 
     def serve(root: Path, settings: HomeSettings) -> HttpServer:
         server = http_server(root, settings, (code,)) or HttpServer(root, *listen_for_http(root, None), codes=(code,))
@@ -153,7 +159,10 @@ def _run_node(root: Path, screen: Screen, code: str, show: Callable[[str], objec
 
 
 def _let_phones_in(root: Path, screen: Screen, time: str, *, runs: bool) -> None:
-    """Serve the page in the local network; where no node `runs`, run that, too, and go on with it afterwards."""
+    """Serve the web UI to phones on the local network for a limited time.
+
+    `runs` says whether a node is running. If not, this process also runs the node, and keeps it running afterwards.
+    """
     from capsa.frontends.cli.commands.web_phones import PhoneServer
 
     phones = PhoneServer(DataDirectory.open(root).root, time)
@@ -166,7 +175,9 @@ def _let_phones_in(root: Path, screen: Screen, time: str, *, runs: bool) -> None
 
 
 def _begin(root: Path, screen: Screen, code: str, show: Callable[[str], object]) -> None:
-    """Let the page make a home; then run its node, which answers at the same socket."""
+    """Serve the web UI's first-time setup until it has created a data directory, then run the node on the same
+    socket.
+    """
     from capsa.frontends.http.first_steps import take_first_steps
 
     listener, url = listen_for_http(root, None)
@@ -185,10 +196,10 @@ def _begin(root: Path, screen: Screen, code: str, show: Callable[[str], object])
 
 
 def _given(root: Path) -> HomeSettings:
-    """Return what is not as remembered: a node that runs for the first time listens at a port that is free."""
+    """Return the settings that override `capsa.toml`: a free port to listen on, if no address is configured yet."""
     return HomeSettings(listen=(free_listen(),) if read_settings(root).listen is None else None)
 
 
 def _up(root: Path) -> tuple[str, ...]:
-    """Return how Python runs the node when it starts again: then nobody waits for a link."""
+    """Return the Python arguments that restart the node as `capsa up`, since a restart needs no new sign-in link."""
     return ("-P", "-m", "capsa", "--home", str(root), "up")

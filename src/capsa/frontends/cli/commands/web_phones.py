@@ -1,4 +1,4 @@
-"""`web --lan`: the page for a phone in the same network."""
+"""`capsa web --lan`: temporary access to the web UI for a phone on the local network."""
 
 from __future__ import annotations
 
@@ -20,17 +20,17 @@ from capsa.frontends.kit_page import text_code
 
 
 class PhoneServer:
-    """The page at an address of the local network, for a while."""
+    """An HTTPS server that offers the web UI on the local network for a limited time."""
 
     def __init__(self, root: Path, time: str) -> None:
-        """Listen for so long."""
+        """Open the listening socket. `time` is the duration of the access, such as "1h"."""
         self._root = root
         self._seconds = check_time(time)
         self._endpoint = open_endpoint(root)
         self._code = new_code(SystemEntropy())
 
     def show(self, screen: Screen) -> None:
-        """Show the link, as text and as a code, and what the phone will say."""
+        """Print the sign-in link as text and as a QR code, and explain the phone's certificate warning."""
         link, mark = link_of(self._endpoint.url, self._code), self._endpoint.fingerprint
         until = rfc3339(moment(SystemClock().now() + self._seconds).timestamp())
         screen.document({"url": link, "until": until, "fingerprint": mark})
@@ -47,7 +47,7 @@ class PhoneServer:
         )
 
     async def run(self) -> None:
-        """Answer until the time is up, or until cancelled."""
+        """Serve the web UI until the access period ends or the task is cancelled."""
         with suppress(TimeoutError):
             async with asyncio.timeout(self._seconds):
                 await serve(self._root, self._endpoint.listener, self._endpoint.tls, END_SECONDS, (self._code,))

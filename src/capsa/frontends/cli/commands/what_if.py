@@ -1,4 +1,4 @@
-"""`what-if`: what would be lost with some nodes.
+"""`capsa what-if`: predict which files would be lost if certain nodes failed.
 
 For the files that another of your computers stored, the members have to prove every block, which takes as long as
 `verify`. The command also spends up to ten seconds on counting other members' last copies. The copies on
@@ -64,7 +64,10 @@ def add_options(parser: ArgumentParser) -> None:
 
 
 async def main(options: Namespace, screen: Screen) -> Exit:
-    """Tell what would be left of this owner's files without some nodes; `FEWER_COPIES` unless all would be."""
+    """Print which of the owner's files would survive the loss of some nodes.
+
+    Returns `FEWER_COPIES` unless all would.
+    """
     async with at_home(options, keys=True, members=True) as context:
         loss = await predict(context, options.names)
         here = any(one.node == format_id(context.home.node) for one in loss.nodes)
@@ -81,7 +84,7 @@ async def main(options: Namespace, screen: Screen) -> Exit:
 
 
 def loss_lines(loss: Loss) -> list[str]:
-    """Return the answer for people: what is left, and whether that is all."""
+    """Format a predicted loss: how many files would be lost or short of copies, and whether all files are safe."""
     names = ", ".join(dict.fromkeys(show_name(one.name, one.node) for one in loss.nodes))
     left = [f"{count_of(loss.lost, 'file') if loss.lost else 'no file'} of yours lost"]
     if loss.one_copy:

@@ -1,1 +1,1 @@
-"""What `capsa demo` works with: real `processes` of capsa, a `sample_file`, and the `monitor` that it draws."""
+"""Support for `capsa demo`: running commands as subprocesses, the sample file, and the live display of the nodes."""

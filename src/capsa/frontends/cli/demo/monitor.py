@@ -1,4 +1,4 @@
-"""What `demo` draws below its steps: each node, what it has of the file, and how fast it receives and sends."""
+"""The live display of `capsa demo`, which shows each node's stored bytes and transfer rates."""
 
 from __future__ import annotations
 
@@ -32,19 +32,19 @@ _WINDOW_SECONDS: Final = 1.0
 
 
 class NodeRow(Struct, frozen=True):
-    """One node as it is drawn; sizes are bytes, rates bytes a second."""
+    """The state of one node in the demo's live display. Sizes are in bytes, and rates in bytes per second."""
 
     alive: bool = True
     stored: int = 0
-    """On its disk, for itself or for others."""
+    """The bytes that the node has stored on its disk, for its owner or for others."""
     fetched: int = 0
-    """From other nodes, to read."""
+    """The bytes that the node has downloaded from other nodes in order to read a file."""
     receiving: float = 0.0
     sending: float = 0.0
 
 
 def node_lines(nodes: Mapping[str, NodeRow], size: int, width: int, style: Style) -> list[str]:
-    """Return a line for each node; its bar is full when the node has as much as the file's `size` bytes."""
+    """Format a progress bar for each node. `size` is the demo file's size in bytes, which fills a bar."""
     states = nodes.values()
     bars = [
         (name, max(node.stored, node.fetched) / (size or 1), Paint.ACCENT if node.fetched > node.stored else Paint.GOOD)
@@ -72,10 +72,10 @@ def _rate(direction: str, rate: float) -> str:
 
 
 class Monitor:
-    """Draws the nodes that are added to it, each watched by a thread of its own."""
+    """A live terminal display of the demo's nodes. A separate thread polls each node's transfer statistics."""
 
     def __init__(self, terminal: Terminal | None, size: int) -> None:
-        """Without a terminal, nothing is drawn; `size` is the file's."""
+        """Create the display. `size` is the demo file's size in bytes. Without a terminal, nothing is drawn."""
         self._region = Region(terminal) if terminal is not None else None
         self._size = size
         self._nodes: dict[str, NodeRow] = {}
@@ -85,7 +85,7 @@ class Monitor:
         self._watches: list[Future[None]] = []
 
     def add(self, name: str, home: Path) -> None:
-        """Draw a running node."""
+        """Add a running node to the display, and start polling it. `home` is the node's data directory."""
         if self._region is not None:
             self._watches.append(self._pool.submit(lambda: asyncio.run(self._watch(name, DataDirectory.open(home)))))
 
@@ -94,7 +94,7 @@ class Monitor:
         self._note(name, alive=False)
 
     def above(self, say: Callable[[], None]) -> None:
-        """Print something above the drawing."""
+        """Erase the live display, call a function that prints text, and redraw the display below that text."""
         with self._lock:
             if self._region is not None:
                 self._region.erase()
@@ -103,7 +103,7 @@ class Monitor:
 
     @contextmanager
     def drawn(self) -> Iterator[None]:
-        """Draw until the context is left; then remove the drawing."""
+        """Keep the live display running within the block; afterwards, stop polling the nodes and erase the display."""
         with self._pool:
             try:
                 yield
@@ -115,7 +115,7 @@ class Monitor:
                     self._region.erase()
 
     async def _watch(self, name: str, home: DataDirectory) -> None:
-        """Ask a node what it has, until the end. One that is busy or dead keeps its line."""
+        """Poll a node's transfer statistics until the display ends. An unresponsive node keeps its last values."""
         receiving, sending = Meter(window=_WINDOW_SECONDS), Meter(window=_WINDOW_SECONDS)
         link = link_to_node(home)
         try:
@@ -140,7 +140,7 @@ class Monitor:
             self._draw()
 
     def _draw(self) -> None:
-        """Draw, with the lock held."""
+        """Redraw the live display. The caller must hold the lock."""
         if self._region is not None and self._nodes:
             nodes = dict(sorted(self._nodes.items()))
             self._region.draw(["", *node_lines(nodes, self._size, self._region.room()[0], self._region.style)])

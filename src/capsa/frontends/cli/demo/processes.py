@@ -1,4 +1,4 @@
-"""Commands of capsa that run in real processes, beside a `NodeProcess`. The demo, tests and benchmarks use this."""
+"""Running capsa commands as subprocesses, for the demo, tests and benchmarks."""
 
 from __future__ import annotations
 
@@ -17,11 +17,11 @@ from capsa.errors import CapsaError, DeadlineError
 __all__ = ["COMMAND_SECONDS", "NodeProcess", "Outcome", "command", "run", "run_well"]
 
 COMMAND_SECONDS: Final = 300.0
-"""Only a command that hangs takes that long, on however busy a machine."""
+"""The default timeout for a command. It is long enough that only a hung command reaches it, even on a busy machine."""
 
 
 class Outcome(Struct, frozen=True):
-    """How a command ended: its exit code, the JSON documents on stdout, the text on stderr, wall-clock seconds."""
+    """The result of a capsa subprocess: its exit status, the JSON documents on stdout, its stderr, and its duration."""
 
     code: int
     documents: list[dict[str, Any]]
@@ -30,7 +30,7 @@ class Outcome(Struct, frozen=True):
 
     @property
     def last(self) -> dict[str, Any]:
-        """Return the last document."""
+        """Return the last JSON document that the command printed."""
         return self.documents[-1]
 
 
@@ -41,7 +41,7 @@ def run(
     timeout: float = COMMAND_SECONDS,
     environment: Mapping[str, str] | None = None,
 ) -> Outcome:
-    """Run one command to its end; `DeadlineError` if that takes longer than `timeout` seconds."""
+    """Run a capsa command as a subprocess on a data directory; raise `DeadlineError` after `timeout` seconds."""
     began = time.monotonic()
     try:
         done = subprocess.run(
@@ -59,7 +59,7 @@ def run(
 
 
 def run_well(home: Path, *arguments: str, stdin: bytes = b"", timeout: float = COMMAND_SECONDS) -> Outcome:
-    """Run one command to its end; raises `CapsaError` with its message if it fails."""
+    """Run a capsa command as a subprocess, and raise `CapsaError` with its stderr if its exit status is not 0."""
     outcome = run(home, *arguments, stdin=stdin, timeout=timeout)
     if outcome.code:
         said = " ".join(outcome.stderr.split()) or "it printed nothing"

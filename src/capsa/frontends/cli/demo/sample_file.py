@@ -1,4 +1,4 @@
-"""The file that `demo` stores, and pieces of it that show whether a disk has it unencrypted."""
+"""The sample file of `capsa demo`, and the search that shows that other nodes store none of its plaintext."""
 
 from __future__ import annotations
 
@@ -12,9 +12,9 @@ from blake3 import blake3
 _PIECE_SIZE: Final = 32
 _PIECES_MAX: Final = 8
 _DISTINCT_BYTES_MIN: Final = 8
-"""A piece with fewer different bytes, such as zeros, is found everywhere."""
+"""The minimum number of distinct byte values in a plaintext sample. Samples such as all zeros would match anywhere."""
 _NAME_SIZE_MIN: Final = 8
-"""Shorter names are found by chance in encrypted data."""
+"""The minimum length in bytes of a file name to search for. Shorter names occur by chance in encrypted data."""
 _READ_SIZE: Final = 1024 * 1024
 _SENTENCE: Final = b"In a hole in the ground there lived a canary that must not be seen. "
 _SAMPLE_START: Final = 2048
@@ -31,7 +31,7 @@ def make_film(path: Path, size: int) -> None:
 
 
 def pieces_of(path: Path) -> tuple[bytes, ...]:
-    """Return the file's name, and pieces from all over it; no encrypted block has any of them."""
+    """Return plaintext samples to search other nodes' disks for: the file's name, and excerpts of its content."""
     size = path.stat().st_size
     pieces = []
     if len(path.name.encode()) >= _NAME_SIZE_MIN:
@@ -49,7 +49,7 @@ def pieces_of(path: Path) -> tuple[bytes, ...]:
 
 
 def is_found_in(pieces: Sequence[bytes], folder: Path) -> bool:
-    """Return whether any file under a folder has any of the pieces."""
+    """Whether any file under a folder contains any of the given byte strings."""
     overlap = max((len(piece) for piece in pieces), default=1) - 1
     return any(
         piece in window
@@ -61,7 +61,7 @@ def is_found_in(pieces: Sequence[bytes], folder: Path) -> bool:
 
 
 def bytes_of_store(home: Path) -> str:
-    """Return a few bytes from the first blocks that a home stores, in hexadecimal."""
+    """Return a few bytes of a data directory's block store in hexadecimal, to show what encrypted data looks like."""
     with min((home / "store" / "segments").iterdir()).open("rb") as file:
         file.seek(_SAMPLE_START)
         return f"{file.read(_SAMPLE_SIZE).hex(' ', 4)} …"

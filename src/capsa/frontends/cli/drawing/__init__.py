@@ -1,5 +1,5 @@
-"""What a terminal shows while a command works: the progress of transfers, and the network live.
+"""Live terminal displays: the progress bars of transfers, and the dashboard of `capsa top`.
 
-Drawn without rich, which adds 45 ms of CPU time to each command that draws (this: 3 ms), takes nine times as long for
-each drawing, and leaves pieces behind when a window becomes narrower.
+The library rich is not used. It adds 45 ms of CPU time to each command that draws (this package adds 3 ms), takes nine
+times as long for each redraw, and leaves fragments behind when the window becomes narrower.
 """

@@ -1,4 +1,4 @@
-"""How far a transfer is, as lines of text with bars."""
+"""Formatting of a transfer's progress as lines of text with progress bars."""
 
 from __future__ import annotations
 
@@ -12,32 +12,37 @@ from capsa.frontends.cli.drawing.cells import cells, cut, left
 from capsa.frontends.cli.drawing.style import Column, Paint, Style, beside, ends, fitting, width_of
 
 NODES_MAX: Final = 8
-"""Nodes with a line of their own."""
+"""The maximum number of nodes that get a progress bar of their own."""
 _BAR_MIN: Final = 8
 _NAME_MIN: Final = len("100 %")
 _NAME_MAX: Final = 16
 
 
 class NodeShare(Struct, frozen=True):
-    """What one node received or sent: bytes, bytes a second, and blocks if those are shown instead of bytes."""
+    """One node's part of a transfer, as shown in its progress bar."""
 
     name: str
     size: int
+    """The bytes that the node has received or sent."""
     rate: float = 0.0
+    """The current transfer rate, in bytes per second."""
     blocks: int | None = None
+    """The number of blocks to display instead of the size, or None to display the size."""
     home: bool = False
+    """Whether this is the local node."""
 
 
 class Transfer(Struct, frozen=True):
-    """The state of a put or get. Sizes are bytes, rates bytes a second; None is unknown."""
+    """The progress of an upload or download. Sizes are in bytes, rates in bytes per second, and None means unknown."""
 
     label: str
     done: int
     total: int | None
     rate: float = 0.0
     current: str = ""
+    """The name of the file that is being transferred."""
     files: int = 0
-    """Files done."""
+    """The number of files that are finished."""
     copies: tuple[float, int] | None = None
     """The remote copies of each block so far, on average, and how many are wanted."""
     nodes: Sequence[NodeShare] = ()
@@ -73,7 +78,7 @@ def transfer_lines(transfer: Transfer, width: int, style: Style) -> list[str]:
 def bar_lines(
     bars: Sequence[tuple[str, float | None, Paint]], columns: Sequence[Column], width: int, style: Style
 ) -> list[str]:
-    """Return a line for each name, with a bar filled to its share, and the columns for which there is room."""
+    """Format progress bars, each given as a label, a filled fraction and a colour, with as many columns as fit."""
     name_width = min(max(cells(name) for name, _, _ in bars), _NAME_MAX, max(_NAME_MIN, width // 3))
     before = 1 + name_width + 1
     columns = fitting(columns, width - before - _BAR_MIN)
@@ -85,7 +90,7 @@ def bar_lines(
 
 
 def show_rate(rate: float | None) -> str:
-    """Return bytes a second as people read them, and nothing for none."""
+    """Format bytes per second, such as "12 MB/s". Returns an empty string for None or a rate below 1."""
     return f"{show_size(rate)}/s" if rate is not None and rate >= 1 else ""
 
 

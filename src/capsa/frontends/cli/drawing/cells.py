@@ -1,4 +1,4 @@
-"""How wide text is on a terminal, in cells, and text cut and filled to a width."""
+"""Measuring, truncating and padding text by its display width in terminal cells."""
 
 from __future__ import annotations
 
@@ -7,16 +7,16 @@ from typing import Final
 
 CUT: Final = "…"
 _NOTHING: Final = {"Mn", "Me", "Cf"}
-"""Categories of characters that take no cell."""
+"""The Unicode categories of zero-width characters."""
 _AS_PICTURE: Final = "\ufe0f"
-"""Asks for the coloured form of what comes before, which may be twice as wide."""
+"""The emoji variation selector, which may make the preceding character twice as wide."""
 
 
 def cells(text: str) -> int:
-    """Return how many cells a line takes on a terminal; for joined emoji it may be more than they do.
+    """Return the display width of a text in terminal cells. The width of joined emoji may be overestimated.
 
-    For text without escape sequences. Widths are those of Unicode's East Asian Width (UAX 11); what is ambiguous
-    there counts as narrow.
+    The text must not contain escape sequences. Widths follow Unicode's East Asian Width (UAX 11), and ambiguous
+    characters count as narrow.
     """
     return len(text) if text.isascii() else sum(map(_cells_of, text))
 

@@ -1,4 +1,4 @@
-"""QR codes in half blocks."""
+"""Rendering of QR codes as text, with Unicode half-block characters."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ _PLAIN: Final = "\x1b[0m"
 
 
 def code_rows(code: segno.QRCode) -> list[str]:
-    """Draw a code, to be shown or printed dark on light."""
+    """Render a QR code as lines of half-block characters, for dark text on a light background."""
     rows = [list(row) for row in code.matrix_iter(border=_MARGIN)]
     rows.append([0] * len(rows[0]))
     pairs = zip(rows[::2], rows[1::2], strict=False)
@@ -25,5 +25,5 @@ def code_rows(code: segno.QRCode) -> list[str]:
 
 
 def lit(rows: list[str]) -> list[str]:
-    """Return rows for a terminal with colours, dark on light whatever its own are."""
+    """Add ANSI colours to the lines of a QR code, so that it is black on white in any terminal theme."""
     return [f"{_DARK_ON_LIGHT}{row}{_PLAIN}" for row in rows]

@@ -1,4 +1,4 @@
-"""What `top` shows of a sample: a dashboard in lines of text, or JSON."""
+"""Formatting of the node's statistics for `capsa top`, as a text dashboard or as JSON."""
 
 from __future__ import annotations
 
@@ -30,17 +30,21 @@ _STATES: Final = {"alive": Paint.GOOD, "suspect": Paint.WARNING}
 
 
 class Window(Struct, frozen=True):
-    """The room there is, in cells of a line and in lines, and what the user chose."""
+    """The size of the dashboard in terminal cells and lines, and its display options."""
 
     width: int
     height: int | None = None
     by_traffic: bool = False
+    """Whether the nodes are sorted by their traffic, the busiest first."""
     keys: bool = False
-    """Whether to name the keys."""
+    """Whether to show a line that explains the keyboard shortcuts."""
 
 
 def dashboard(sample: Sample, window: Window, style: Style, *, lost: bool = False) -> list[str]:
-    """Return the lines; `lost` says that the node does not answer, and that this is its last sample."""
+    """Render the dashboard of `capsa top` as lines.
+
+    `lost` means that the node has stopped answering since the sample.
+    """
     head = _head(sample, window.width, style, lost=lost)
     foot = _foot(sample, window, style)
     nodes: Sequence[PeerLine] = sample.peers
@@ -56,7 +60,7 @@ def dashboard(sample: Sample, window: Window, style: Style, *, lost: bool = Fals
 
 
 def _rank(traffic: Traffic) -> tuple[float, int]:
-    """Return a lower number for more traffic: that of the last seconds, then all."""
+    """Return a sort key that puts the busiest node first: by current transfer rate, then by total bytes."""
     return -((traffic.receiving or 0.0) + (traffic.sending or 0.0)), -(traffic.received + traffic.sent)
 
 
@@ -87,7 +91,7 @@ def _head(sample: Sample, width: int, style: Style, *, lost: bool) -> list[str]:
 
 
 def _flowing(facts: Sequence[str], width: int) -> list[str]:
-    """Put facts beside each other as far as there is room."""
+    """Pack short texts side by side into lines of at most `width` cells."""
     lines: list[str] = []
     for fact in facts:
         if lines and cells(lines[-1]) + 3 + cells(fact) <= width:
@@ -161,7 +165,7 @@ def _total(size: int) -> str:
 
 
 def sample_as_json(sample: Sample) -> Json:
-    """Return a sample as `top --json` prints it."""
+    """Convert a sample of the node's statistics to the JSON object that `top --json` prints."""
     status = sample.status
     return {
         "as_of": rfc3339(sample.at),
@@ -182,7 +186,7 @@ def sample_as_json(sample: Sample) -> Json:
 
 
 def health_status_as_json(health_status: HealthStatus) -> Json:
-    """Return the field `files` of `top` and `doctor`."""
+    """Convert the health status to the JSON object that `top` and `doctor` print in their field `files`."""
     return {"safety": health_status.safety, "sentence": health_status.sentence, "advice": health_status.advice}
 
 
