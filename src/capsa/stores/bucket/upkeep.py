@@ -98,7 +98,7 @@ class Upkeep:
             self._uploader.wake()
 
     async def forget(self, number: int) -> None:
-        """Take an object out of index and table."""
+        """Remove a deleted or lost object from the index and from the object table."""
 
         def forget() -> None:
             self._segments.index.cut(number, 0)
