@@ -30,7 +30,7 @@ COMPILE = .venv/bin/python -m compileall -q src/capsa
 export PYTHONDONTWRITEBYTECODE =
 
 .PHONY: demo test gate steady test-all test-changed test-costs new-journals check big big-machines big-torture big-frontends long \
-	torture mutants bench curves bench-real bench-store deb single-file program windows test-windows clean
+	torture mutants bench curves bench-real bench-store deb single-file program windows test-windows reference docs clean
 
 demo: .venv/.installed
 	@.venv/bin/capsa demo
@@ -62,6 +62,14 @@ check: .venv/.installed-dev
 	@.venv/bin/lint-imports
 	@DENO_NO_UPDATE_CHECK=1 .venv/bin/deno lint --quiet --no-config --rules-include=eqeqeq --rules-exclude=no-window \
 		src/capsa/frontends/http/page
+
+# Rewrites the generated parts of docs/reference.
+reference: .venv/.installed-dev
+	@.venv/bin/python -m tools.manual.reference
+
+# Builds the manual's site in build/docs/html, and fails on a broken link.
+docs: .venv/.installed-docs
+	@.venv/bin/python -m tools.manual.site
 
 big: new-journals test-all big-machines big-torture big-frontends
 
@@ -141,6 +149,11 @@ clean:
 	@.venv/bin/python -m pip install --quiet --disable-pip-version-check --editable '.[dev]'
 	@$(COMPILE)
 	@touch .venv/.installed $@
+
+.venv/.installed-docs: pyproject.toml | .venv/bin/python
+	@echo "Installing the tools for the manual into .venv ..."
+	@.venv/bin/python -m pip install --quiet --disable-pip-version-check --editable '.[docs]'
+	@touch $@
 
 .venv/bin/python:
 	@$(or $(PYTHON),false) $(WILL_DO) || { \

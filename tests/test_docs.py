@@ -30,16 +30,13 @@ from capsa.frontends.cli.parser import parse
 from capsa.frontends.http.app import OPERATIONS
 from capsa.node.state.tables import State
 from capsa.stores.tables import schema
+from tools.manual.links import broken_links, find_pages
 
 ROOT = Path(__file__).parents[1]
 PROTOCOL = ROOT / "docs" / "specifications" / "protocol.md"
 CONTROL_SOCKET = ROOT / "docs" / "specifications" / "control-socket.md"
 PEERS = ROOT / "docs" / "specifications" / "peers.md"
-PAGES = [
-    *(ROOT / name for name in ("README.md", "CHANGELOG.md", "CONTRIBUTING.md", "benchmarks/README.md")),
-    ROOT / "examples" / "README.md",
-    *sorted((ROOT / "docs").rglob("*.md")),
-]
+PAGES = find_pages(ROOT)
 COMMON_OPTIONS = {"--help", "--home", "--json", "--quiet", "--version", "--passphrase-file", "--no-passphrase"}
 """Options that the page on the command line explains once, for all commands."""
 NODE_MESSAGES = {*PEER_MESSAGES, *RELAY_MESSAGES, *PROBE_MESSAGES, *SECRET_MESSAGES, *PUBLICATION_MESSAGES}
@@ -51,7 +48,6 @@ _INLINE = re.compile(r"`(capsa (?:--json )?[a-z]+(?: [^`\n…]*)?)`")
 _MAKE = re.compile(r"`make ([^\s`A-Z]+)[^`]*`")
 _TARGET = re.compile(r"^([\w./-]+):", re.MULTILINE)
 _LINK = re.compile(r"\[[^\]]+\]\(([^)\s]+)\)")
-_HEADING = re.compile(r"^#+ +(.+)$", re.MULTILINE)
 _FIELD = re.compile(r"`(\w+)`")
 _OPTION = re.compile(r"(?<![\w-])--?[a-z][a-z0-9-]*")
 _BRACKETS = re.compile(r"\([^()]*\)")
@@ -62,33 +58,14 @@ def _where(page: Path) -> str:
     return page.relative_to(ROOT).as_posix()
 
 
-def _anchor(heading: str) -> str:
-    """The anchor under which a heading is shown on the web: lower case, punctuation left out, hyphens for spaces."""
-    return re.sub(r"[^\w\- ]", "", heading.strip().lower()).replace(" ", "-")
-
-
-def _anchors(page: Path) -> set[str]:
-    return {_anchor(heading) for heading in _HEADING.findall(page.read_text("utf-8"))}
-
-
-def _dead_links(page: Path, text: str) -> Iterator[str]:
-    for target in _LINK.findall(_CODE.sub("", text)):
-        if "://" in target:
-            continue
-        path, _, fragment = target.partition("#")
-        file = page.parent / path if path else page
-        if not file.exists() or (fragment and fragment not in _anchors(file)):
-            yield target
-
-
 @pytest.mark.parametrize("page", PAGES, ids=_where)
 def test_links_lead_somewhere(page: Path) -> None:
-    assert not list(_dead_links(page, page.read_text("utf-8")))
+    assert not list(broken_links(page, page.read_text("utf-8")))
 
 
 @pytest.mark.parametrize("link", ["docs/absent.md", "README.md#no-such-heading", "#neither"])
 def test_a_dead_link_is_seen(link: str) -> None:
-    assert list(_dead_links(ROOT / "README.md", f"See [here]({link}).")) == [link]
+    assert list(broken_links(ROOT / "README.md", f"See [here]({link}).")) == [link]
 
 
 @pytest.mark.parametrize("page", PAGES, ids=_where)
@@ -230,7 +207,7 @@ def test_every_setting_is_told() -> None:
 def test_the_python_page_tells_of_every_method() -> None:
     text = (ROOT / "docs" / "reference" / "python.md").read_text("utf-8")
     methods = {name for name, value in vars(capsa.Client).items() if callable(value) and not name.startswith("_")}
-    told = set(re.findall(r"`(?:capsa\.)?(\w+)", text))
+    told = set(re.findall(r"^### (?:Client\.)?(\w+)$", text, re.MULTILINE))
     assert methods - {"close"} <= told
     assert set(capsa.__all__) - {"__version__"} <= told
 

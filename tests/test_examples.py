@@ -34,36 +34,28 @@ def run(code: str, folder: Path) -> str:
     return result.stdout
 
 
-GUIDE_OUTPUTS = {
+OUTPUTS = {
     example("a cluster as a fixture"): "b'Salve!'",
     example("three peers"): "Bob has joined\nAlice has joined\n3\nCarol Hello!",
     example("a stream"): "zeros.bin 20000000",
     example("a transport"): "All conformance tests have passed.",
-}
-OUTPUTS = {
-    "reference/peer.md": ["HELLO (14 bytes)"],
-    "reference/python.md": [
-        "1 of 1 copies\nfilms/film.mkv 3000000\nb'Salve!'",
-        "b'78'",
-        "b'Salve!'\nchanged notes/today",
-        "Nothing is stored under films/lost.mkv.",
-        "['a', 'b']",
-        "b'Metropolis,1927\\n'",
-        "24 recovery words",
-        "alone",
-        "b'Salve!'",
-        "",
-    ],
+    example("store and fetch"): "1 of 1 copies\nfilms/film.mkv 3000000\nb'Salve!'",
+    example("a seekable file"): "b'78'",
+    example("read from a snapshot"): "b'Salve!'\nchanged notes/today",
+    example("handle errors"): "Nothing is stored under films/lost.mkv.",
+    example("the asynchronous client"): "['a', 'b']",
+    example("fsspec"): "b'Metropolis,1927\\n'",
+    example("create a data directory"): "24 recovery words",
+    example("run a node"): "alone",
+    example("kill a node"): "b'Salve!'",
+    example("conformance tests"): "",
 }
 
 
 def cases():
-    for number, (code, output) in enumerate(GUIDE_OUTPUTS.items()):
+    yield pytest.param(example("sessions without a peer"), "HELLO (14 bytes)", id="sessions", marks=pytest.mark.steady)
+    for number, (code, output) in enumerate(OUTPUTS.items()):
         yield pytest.param(code, output, id=f"guide {number}", marks=pytest.mark.full)
-    for page, outputs in OUTPUTS.items():
-        for number, (code, output) in enumerate(zip(examples(page), outputs, strict=True)):
-            mark = pytest.mark.steady if page == "reference/peer.md" else pytest.mark.full
-            yield pytest.param(code, output, id=f"{page} {number}", marks=mark)
 
 
 @pytest.mark.parametrize(("code", "output"), list(cases()))

@@ -1,10 +1,8 @@
-"""`capsa kit`: create the printable recovery kit, with which files are recovered after the loss of a computer.
+"""`kit`: create the printable recovery kit.
 
-Its QR code holds the contact card only: a photograph of it must not be enough to read the files.
-
-The kit contains the steps to take after a loss, your recovery words, and the contact card, both as a QR code and as
-numbered lines. If the card is too long for one sheet, addresses are left out, beginning with the addresses of your own
-computers.
+The kit contains the steps to take after a loss, your recovery words, and the contact card as numbered lines. Its QR
+code contains only the contact card, so that a photograph of the code is not enough to read your files. If the card is
+too long for one sheet, addresses are left out, beginning with the addresses of your own computers.
 
 JSON: `path, format` with `-o`, and `phrase, card` without it
 """
