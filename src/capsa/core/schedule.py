@@ -6,7 +6,7 @@ import math
 from datetime import UTC, datetime, timedelta, tzinfo
 from typing import Final
 
-from msgspec import Struct
+from msgspec import Struct, field
 from msgspec.structs import replace
 
 from capsa.core.backup.history import (
@@ -34,46 +34,46 @@ _SNAPSHOT_S: Final = 3600.0
 """Between snapshots because of changes, there is this time for each folder that is watched: all make one an hour."""
 
 
-def next_time(rule: BackupSettings, kept: float, zone: tzinfo | None = None) -> float:
+def next_time(settings: BackupSettings, kept: float, zone: tzinfo | None = None) -> float:
     """Return when a folder that was `kept` at some time is due again (Unix seconds); `zone` is the system's if None."""
-    if rule.at is None:
-        return kept + rule.every
+    if settings.at is None:
+        return kept + settings.every
     local = datetime.fromtimestamp(kept, UTC).astimezone(zone)
     if zone is None:
         local = local.replace(tzinfo=None)  # then the rules of the system's zone hold for other days, too
-    then = local.replace(hour=rule.at // 60, minute=rule.at % 60, second=0, microsecond=0, fold=0)
+    then = local.replace(hour=settings.at // 60, minute=settings.at % 60, second=0, microsecond=0, fold=0)
     return (then if then.timestamp() > kept else then + timedelta(days=1)).timestamp()
 
 
-def is_due(rule: BackupSettings, kept: float, now: float, zone: tzinfo | None = None) -> bool:
+def is_due(settings: BackupSettings, kept: float, now: float, zone: tzinfo | None = None) -> bool:
     """Whether a folder is to be kept now. `kept` is 0 if it never was; a time to come is that of a wrong clock."""
-    return not 0 < kept <= now or now >= next_time(rule, kept, zone)
+    return not 0 < kept <= now or now >= next_time(settings, kept, zone)
 
 
 def may_snapshot(
-    rule: BackupSettings, history: FolderHistory, now: float, *, watched: int, zone: tzinfo | None = None
+    settings: BackupSettings, history: FolderHistory, now: float, *, watched: int, zone: tzinfo | None = None
 ) -> bool:
     """Whether a run that begins now may make a snapshot: always, unless its folder is watched.
 
     Those get one as scheduled, though not often, and all `watched` folders share what there is for changes.
     """
     last = history.snapshot
-    if not rule.watch or not 0 < last <= now:
+    if not settings.watch or not 0 < last <= now:
         return True
-    if now >= next_time(rule, last, zone) and (rule.at is not None or now >= last + _SNAPSHOT_S):
+    if now >= next_time(settings, last, zone) and (settings.at is not None or now >= last + _SNAPSHOT_S):
         return True
     return now >= last + _SNAPSHOT_S * watched
 
 
-def next_run_by(rule: BackupSettings, history: FolderHistory, zone: tzinfo | None = None) -> float:
+def next_run_by(settings: BackupSettings, history: FolderHistory, zone: tzinfo | None = None) -> float:
     """Return by when a folder is to be stored again (Unix seconds)."""
-    due = next_time(rule, history.kept, zone) if history.kept else history.since
-    return min(due, history.kept + _WATCHED_S) if rule.watch and history.kept else due
+    due = next_time(settings, history.kept, zone) if history.kept else history.since
+    return min(due, history.kept + _WATCHED_S) if settings.watch and history.kept else due
 
 
-def is_overdue(rule: BackupSettings, history: FolderHistory, now: float, zone: tzinfo | None = None) -> bool:
+def is_overdue(settings: BackupSettings, history: FolderHistory, now: float, zone: tzinfo | None = None) -> bool:
     """Whether a folder should have been stored again, and was not; without a known reason, a day is granted."""
-    return now >= next_run_by(rule, history, zone) + (0 if history.problem else DAY)
+    return now >= next_run_by(settings, history, zone) + (0 if history.problem else DAY)
 
 
 def describe_slower(reason: str) -> str:
@@ -82,18 +82,18 @@ def describe_slower(reason: str) -> str:
 
 
 class RunOrder(Struct, frozen=True):
-    """What a run is to do for a home: it waits a little for `quiet_s` seconds without a change.
-
-    It may make a `snapshot`, and have the current view follow the folder. Then those snapshots of the folder are
-    forgotten that no rule in `forget` keeps.
-    """
+    """The input of the child process that runs one scheduled backup. Nodes of earlier releases send it, too."""
 
     home: str
-    rule: BackupSettings
+    """The path of the data directory."""
+    settings: BackupSettings = field(name="rule")
     history: FolderHistory
     quiet_s: float
+    """For how many seconds the folder should be unchanged before it is read."""
     snapshot: bool = False
+    """Whether the run may make a regular snapshot, and remove deleted files from the catalog."""
     forget: KeepRules = KeepRules()
+    """The keep rules to apply afterwards, unless the backup has its own."""
 
 
 class Pace(Struct, frozen=True):

@@ -187,4 +187,4 @@ async def test_files_of_another_device_are_not_mixed_with_unasked(tmp_path: Path
         with NodeProcess.started(laptop, "--listen", "none", "--http", "off"):
             order = order_for(laptop, letters)
             assert "another device" in (await run_once(order)).problem
-            assert (await run_once(replace(order, rule=replace(order.rule, named=True)))).files == 1
+            assert (await run_once(replace(order, settings=replace(order.settings, named=True)))).files == 1

@@ -282,8 +282,8 @@ Path("a/b/file").touch(); tell()
 @pytest.mark.parametrize(
     "setting",
     [
-        'reports = watcher.watch_folder(watcher.inotify_reports, watcher.BackupSettings(".", "", one_file_system=True), '
-        'Path("none"), 0)',
+        "reports = watcher.watch_folder(watcher.inotify_reports, "
+        'watcher.BackupSettings(".", "", one_file_system=True), Path("none"), 0)',
         'import capsa.client.scan.mounts as mounts; mounts.OWN_KIND = "tmpfs"',
     ],
     ids=["another file system", "a mount of capsa"],

@@ -26,10 +26,6 @@ from capsa.errors import UsageError
 from capsa.platform.pipes import STDIN_PATH
 from capsa.platform.processes import check_command
 
-_AS_GIVEN: Final = (
-    *("copies", "retain", "one_file_system", "caches", "download_cloud_files"),
-    *("local_copy", "before", "after", "stdin_from"),
-)
 EXCLUSIONS: Final = ("exclude", "exclude_file", "exclude_if_present")
 _CONFLICTS: Final = {
     "stdin_from": (*EXCLUSIONS, "exclude_larger_than", "watch", "dry_run"),
@@ -93,6 +89,11 @@ class BackupArguments(TypedDict, total=False):
     """These three are for a target in a bucket, as in `BucketArguments`."""
 
 
+_CONVERTED: Final = {*EXCLUSIONS, "exclude_larger_than", "every", "watch"}
+_AS_GIVEN: Final = (BackupArguments.__annotations__.keys() & BackupSettings.__struct_fields__) - _CONVERTED
+"""The arguments that are copied unchanged to the field of the same name in `BackupSettings`."""
+
+
 def check_conflicts(options: BackupArguments) -> None:
     if (command := options.get("stdin_from")) is not None and not command.strip():
         raise UsageError(
@@ -125,36 +126,36 @@ def default_settings(path: Path, key: str) -> BackupSettings:
 
 
 def apply_arguments(
-    kept: BackupSettings | None, path: Path, key: str, options: BackupArguments, now: float, *, is_scheduled: bool
+    saved: BackupSettings | None, path: Path, key: str, options: BackupArguments, now: float, *, is_scheduled: bool
 ) -> BackupSettings:
     """Return the settings of a folder with those that were given; `UsageError` if one cannot be used."""
     given: dict[str, Any] = {name: value for name, value in options.items() if name in _AS_GIVEN}
-    rule = kept or default_settings(path, key)
-    given = {"stdin_from": rule.stdin_from if rule.folder == str(path) else ""} | given
+    settings = saved or default_settings(path, key)
+    given = {"stdin_from": settings.stdin_from if settings.folder == str(path) else ""} | given
     for name, values in _exclusions(path, options).items():
-        given[name] = (*(one for one in getattr(rule, name) if not is_scheduled and one not in values), *values)
+        given[name] = (*(one for one in getattr(settings, name) if not is_scheduled and one not in values), *values)
     if "exclude_larger_than" in options:
         given["exclude_larger_than"] = parse_size(size) if (size := str(options["exclude_larger_than"])) else None
-    rule = replace(rule, folder=str(path), forget=options.get("keep") or rule.forget, **given)
-    make_put_options(now, {"retain": rule.retain or None, "copies": rule.copies or 0})
-    for command in (rule.before, rule.after, rule.stdin_from):
+    settings = replace(settings, folder=str(path), forget=options.get("keep") or settings.forget, **given)
+    make_put_options(now, {"retain": settings.retain or None, "copies": settings.copies or 0})
+    for command in (settings.before, settings.after, settings.stdin_from):
         check_command(command)
-    if rule.local_copy not in LOCAL_COPY:
-        raise UsageError(f"{rule.local_copy!r} does not say whether to keep a local copy.", "Give auto, yes or no.")
+    if settings.local_copy not in LOCAL_COPY:
+        raise UsageError(f"{settings.local_copy!r} does not say whether to keep a local copy.", "Give auto, yes or no.")
     if not is_scheduled:
-        return rule
+        return settings
     if "daily" in options and "every" in options:
         raise UsageError("--daily and --every cannot be combined.", "Leave out one of them.")
-    if options.get("watch") and (rule.stdin_from or path.is_file()):
+    if options.get("watch") and (settings.stdin_from or path.is_file()):
         raise UsageError("--watch is for folders.", at_terminal("Give --every for a single file."))
-    _check_exclusions(rule)
-    if rule.retain:
-        parse_duration(rule.retain)  # a day would pass
+    _check_exclusions(settings)
+    if settings.retain:
+        parse_duration(settings.retain)  # a day would pass
     at = parse_time_of_day(options["daily"]) if "daily" in options else None
     every = parse_every(options["every"]) if "every" in options else DAY
-    has_default_rules = not options.get("keep") and (kept is None or kept.forget == USUAL_RULES)
-    forget = default_rules(every) if has_default_rules else rule.forget
-    return replace(rule, at=at, every=every, watch=options.get("watch", False), forget=forget, stopped=False)
+    has_default_rules = not options.get("keep") and (saved is None or saved.forget == USUAL_RULES)
+    forget = default_rules(every) if has_default_rules else settings.forget
+    return replace(settings, at=at, every=every, watch=options.get("watch", False), forget=forget, stopped=False)
 
 
 def _exclusions(path: Path, options: Mapping[str, Any]) -> dict[str, list[str]]:
@@ -198,11 +199,11 @@ def warn_if_source_is_excluded(path: Path, options: BackupArguments) -> list[str
     return []
 
 
-def _check_exclusions(rule: BackupSettings) -> None:
+def _check_exclusions(settings: BackupSettings) -> None:
     """Raise `CapsaError` if the exclusions of a new schedule would keep it from running."""
-    paths = [str(local(one)) for one in rule.exclude_file]
+    paths = [str(local(one)) for one in settings.exclude_file]
     for path in filter(is_transient, paths):
         raise UsageError(f"The exclude file {path} is not a regular file.", "A schedule reads it again for each run.")
-    if not rule.before:  # that command may create the files
-        check_not_excluded(rule)
-        ExcludeFiles().patterns_for(paths, rule.folder, lambda warning: None, for_node=True)
+    if not settings.before:  # that command may create the files
+        check_not_excluded(settings)
+        ExcludeFiles().patterns_for(paths, settings.folder, lambda warning: None, for_node=True)

@@ -96,63 +96,69 @@ async def backup(
     check_keywords(options, BackupArguments.__annotations__)
     check_conflicts(options)
     root, dry_run, began = connection.home.root, options.get("dry_run", False), connection.clock.now()
-    path, key, kept = find_job(root, os.fspath(folder), key)
+    path, key, saved = find_job(root, os.fspath(folder), key)
     is_scheduled = any(options.get(name) for name in ("daily", "every", "watch"))
-    rule = apply_arguments(None if "time" in options else kept, path, key, options, began, is_scheduled=is_scheduled)
+    settings = apply_arguments(
+        None if "time" in options else saved, path, key, options, began, is_scheduled=is_scheduled
+    )
     flags: dict[str, Any] = {name: options.get(name, False) for name in ("dry_run", "reread", "verbose")}
     flags["acknowledged"] = options.get("acknowledge", False) or options.get("meant", False)
     flags["exclude_files"] = exclude_files or ExcludeFiles()
-    order = BackupRequest(rule, report=report, progress=progress, begin=begin, on_copying=on_copying, **flags)
+    request = BackupRequest(settings, report=report, progress=progress, begin=begin, on_copying=on_copying, **flags)
     if "time" in options:
         async with named_lock(root, lock_of(key)):  # a put of the same keys would take its claims for stale
             time = parse_past_time(options["time"], began)
-            order, target_warnings = await _with_target(connection, order, options, on_target)
-            done = await import_folder(connection, order, time)
+            request, target_warnings = await _with_target(connection, request, options, on_target)
+            done = await import_folder(connection, request, time)
             done.warnings += target_warnings
-            await update_targets_after(connection, order, done)
+            await update_targets_after(connection, request, done)
             return done
-    if not rule.before and not rule.stdin_from and (is_scheduled or not rule.after):
-        check_folder(rule.folder)
-    is_moved = kept is not None and _source_of(kept) != _source_of(rule)
-    if kept and not is_moved and not is_scheduled and not history_of(kept, read_records(root).folders, began).kept:
-        await check_first_run(connection, kept)
-    if (kept is None or is_moved) and not options.get("adopt"):
-        await _check_stored_path_is_free(connection, rule, kept)
+    if not settings.before and not settings.stdin_from and (is_scheduled or not settings.after):
+        check_folder(settings.folder)
+    is_moved = saved is not None and _source_of(saved) != _source_of(settings)
+    if saved and not is_moved and not is_scheduled and not history_of(saved, read_records(root).folders, began).kept:
+        await check_first_run(connection, saved)
+    if (saved is None or is_moved) and not options.get("adopt"):
+        await _check_stored_path_is_free(connection, settings, saved)
     warnings = await check_backup_folder(connection, key)
     if is_scheduled and not dry_run:
-        has_new_rules = kept is None or kept.forget != rule.forget
-        preview = await preview_retention(connection, rule) if has_new_rules else RetentionPreview()
+        has_new_rules = saved is None or saved.forget != settings.forget
+        preview = await preview_retention(connection, settings) if has_new_rules else RetentionPreview()
         if not await before_scheduling(preview):
-            rule = replace(rule, forget=KEEP_EVERYTHING)
+            settings = replace(settings, forget=KEEP_EVERYTHING)
         elif preview.warning:
             warnings.append(preview.warning)
-    order, target_warnings = await _with_target(connection, order, options, on_target)
+    request, target_warnings = await _with_target(connection, request, options, on_target)
     if is_scheduled and not dry_run:
-        await save_schedule(connection, rule, is_new=kept is None)
-    elif kept and (is_moved or not kept.movable) and not dry_run:
+        await save_schedule(connection, settings, is_new=saved is None)
+    elif saved and (is_moved or not saved.movable) and not dry_run:
         place = (
-            {"folder": abbreviated(rule.folder), "key": key, "stdin_from": rule.stdin_from or None} if is_moved else {}
+            {"folder": abbreviated(settings.folder), "key": key, "stdin_from": settings.stdin_from or None}
+            if is_moved
+            else {}
         )
         await change_job(connection, key, {**place, "movable": True})
-    if rule.forget is None and kept:
-        rule = replace(rule, forget=read_settings(root).forget)
+    if settings.forget is None and saved:
+        settings = replace(settings, forget=read_settings(root).forget)
     if is_taken(root, lock_of(key)) and not dry_run:
         on_busy(key)
     if options.get("local_copy") == "auto" and not dry_run:
         note_choice(root, key, "auto")
-    done = await run_with_hooks(connection, replace(order, rule=rule))
+    done = await run_with_hooks(connection, replace(request, settings=settings))
     done.warnings += (*warnings, *target_warnings, *warn_if_source_is_excluded(path, options))
-    if dropped := [one for name in EXCLUSIONS for one in getattr(kept, name, ()) if one not in getattr(rule, name)]:
+    if dropped := [
+        one for name in EXCLUSIONS for one in getattr(saved, name, ()) if one not in getattr(settings, name)
+    ]:
         done.warnings += (f"The new exclusions of {key} replace these, which no longer apply: {', '.join(dropped)}",)
     if "local_copy" in options and not dry_run:  # only now, since a full disk could not have recorded it before
         await choose_local_copy(connection, key, options["local_copy"])
-    if order.acknowledged and not dry_run:
+    if request.acknowledged and not dry_run:
         await accept_changes(connection, key)  # pins stay: an earlier change may not have been meant
-    done.schedule = describe_schedule(FolderRecord.of(rule)) if is_scheduled else ""
-    is_as_scheduled = is_scheduled or is_moved or (kept and kept.folder == rule.folder)
+    done.schedule = describe_schedule(FolderRecord.of(settings)) if is_scheduled else ""
+    is_as_scheduled = is_scheduled or is_moved or (saved and saved.folder == settings.folder)
     if is_as_scheduled and not dry_run:  # the node need not do the same again
         records = read_records(root)
-        history = run_of(done).after(history_of(rule, records.folders, began), began)
+        history = run_of(done).after(history_of(settings, records.folders, began), began)
         write_records(root, replace(records, folders={**records.folders, key: history}))
     if not dry_run:
         await _store_and_copy_settings(connection)  # as each scheduled run does: the stored settings may be lost
@@ -163,31 +169,36 @@ async def backup(
 
 
 async def _with_target(
-    connection: CommandContext, order: BackupRequest, options: BackupArguments, on_target: Callable[[AddedTarget], None]
+    connection: CommandContext,
+    request: BackupRequest,
+    options: BackupArguments,
+    on_target: Callable[[AddedTarget], None],
 ) -> tuple[BackupRequest, tuple[str, ...]]:
     """Add the target that the options name, unless this is a dry run; return the order with it, and its warnings."""
     service = cast(BucketArguments, {name: value for name, value in options.items() if name in _SERVICE})
     if "to" not in options and service:
         raise UsageError("--endpoint, --region and --credentials go with --to s3://BUCKET/PREFIX.")
-    if "to" not in options or order.dry_run:
-        return order, ()
-    source = connection.home.root if order.rule.stdin_from else Path(order.rule.folder)
+    if "to" not in options or request.dry_run:
+        return request, ()
+    source = connection.home.root if request.settings.stdin_from else Path(request.settings.folder)
     on_target(added := await use_target(connection, options["to"], service, source=source))
-    return replace(order, target=added.target.id), added.warnings
+    return replace(request, target=added.target.id), added.warnings
 
 
-def _source_of(rule: BackupSettings) -> str:
+def _source_of(settings: BackupSettings) -> str:
     """Return the path that is backed up; nothing for the output of a command, wherever that runs."""
-    return "" if rule.stdin_from else rule.folder
+    return "" if settings.stdin_from else settings.folder
 
 
 async def _check_stored_path_is_free(
-    connection: CommandContext, rule: BackupSettings, kept: BackupSettings | None
+    connection: CommandContext, settings: BackupSettings, saved: BackupSettings | None
 ) -> None:
     """Raise `RefusedError` if a key belongs to another source, such as that of its schedule."""
-    if kept and (kept.stdin_from or status_of(kept.folder)):
-        raise taken(rule.key, f"the backup of {_source_of(kept) or 'a command'}", Path(rule.folder).parent.name)
-    if clash := await find_clash(connection, _source_of(rule), rule.key):
+    if saved and (saved.stdin_from or status_of(saved.folder)):
+        raise taken(
+            settings.key, f"the backup of {_source_of(saved) or 'a command'}", Path(settings.folder).parent.name
+        )
+    if clash := await find_clash(connection, _source_of(settings), settings.key):
         raise clash
 
 

@@ -39,30 +39,33 @@ _SEQUENCE_MIN: Final = 2**62
 """No head has such a number, so that no dot of an imported file names an entry of the catalog."""
 
 
-async def import_folder(connection: CommandContext, order: BackupRequest, time: int) -> BackupSummary:
+async def import_folder(connection: CommandContext, request: BackupRequest, time: int) -> BackupSummary:
     """Make an imported snapshot of that Unix time. If a file fails, none is made: an import can be repeated."""
-    rule, files = replace(order.rule, caches=True), connection.files()
-    sources, done = sources_of(connection.home.root, rule, order.exclude_files), BackupSummary(rule.key, rule.folder)
+    settings, files = replace(request.settings, caches=True), connection.files()
+    sources, done = (
+        sources_of(connection.home.root, settings, request.exclude_files),
+        BackupSummary(settings.key, settings.folder),
+    )
     sources.exclusions.reads_ignore_files = False  # the other program has chosen the files already
 
     def fail(key: str, error: CapsaError | None) -> None:
         assert error is not None
         done.failed += 1
-        order.report(FailedFile(key, error))
+        request.report(FailedFile(key, error))
 
     def jobs() -> Iterator[Job]:
         for found in sources.find():
             if isinstance(found, Placeholder):
                 fail(found.key, only_in_cloud(found.key))
             elif isinstance(found, Skipped):
-                order.report(SkippedFile(found.key, found.what))
+                request.report(SkippedFile(found.key, found.what))
             elif isinstance(found, Stored):
                 fail(found.key, found.error)
             else:
                 yield found
 
     sequence, entries = _SEQUENCE_MIN + int.from_bytes(connection.entropy.take(7), "big"), list[VersionEntry]()
-    async for draft in files.put_unlisted(jobs(), PutOptions(rule.copies, movable=True), order.progress):
+    async for draft in files.put_unlisted(jobs(), PutOptions(settings.copies, movable=True), request.progress):
         if isinstance(draft, Stored):
             fail(draft.key, draft.error)
             continue
@@ -73,17 +76,17 @@ async def import_folder(connection: CommandContext, order: BackupRequest, time: 
             done.remote_copies = remote_copies(done.copies, local=True)
     if done.failed:
         await files.recorder.signer.give_up([entry.claim for entry in entries])
-        raise CapsaError(f"{rule.key} was not imported: not everything could be read.", "Fix that, or exclude it.")
+        raise CapsaError(f"{settings.key} was not imported: not everything could be read.", "Fix that, or exclude it.")
     contents = open_entries(connection.link, entries)
     async with snapshot_service(connection) as service:
-        before, tally = await _compare(connection, rule.key, contents, time, verbose=order.verbose)
+        before, tally = await _compare(connection, settings.key, contents, time, verbose=request.verbose)
         if before and before.created == time and not (tally.new or tally.changed or tally.gone):
             made = before  # an import of many snapshots is repeated after an interruption
         else:
             run = RunRecord(
-                portable(rule.folder), whole=False, imported=True
+                portable(settings.folder), whole=False, imported=True
             )  # what the other program excluded is unknown
-            made = await service.make(rule.key, run=run, past=(contents, time))
+            made = await service.make(settings.key, run=run, past=(contents, time))
         gate = ReleaseGate(await NeededData.open(connection.link, await connection.contents()))
         for some in batched(entries, LIST_MAX):  # the snapshot has claims of its own
             await files.recorder.release(sorted((await gate.check(some)).free))

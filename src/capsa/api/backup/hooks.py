@@ -56,9 +56,9 @@ def open_output(command: str, folder: Path, *, may_be_empty: bool) -> CommandOut
     return CommandOutput(command, name, may_be_empty=may_be_empty, stdin=DEVNULL, cwd=folder, env=_environment())
 
 
-def warn_of_hidden_pipelines(rule: BackupSettings) -> list[str]:
+def warn_of_hidden_pipelines(settings: BackupSettings) -> list[str]:
     """Return a warning for each command of a backup that passes a pipeline to a shell which capsa cannot control."""
-    commands = {"--before": rule.before, "--stdin-from": rule.stdin_from}
+    commands = {"--before": settings.before, "--stdin-from": settings.stdin_from}
     return [
         f"The {option} command passes a pipeline to another shell, where only a failure of its last stage is noticed. "
         "Begin that pipeline with 'set -o pipefail;', or run its later stages here."

@@ -44,52 +44,52 @@ _WAITING_SHARE: Final = 10
 """That wait is also limited to the time between two runs, divided by this number."""
 
 
-async def run_pipeline(connection: CommandContext, order: BackupRequest, sources: PutSources) -> BackupSummary:
+async def run_pipeline(connection: CommandContext, request: BackupRequest, sources: PutSources) -> BackupSummary:
     """Store what has changed in a folder, make its snapshot, and forget old ones."""
-    rule, policy, deletions = order.rule, order.policy, Deletions(connection, order, sources)
+    settings, policy, deletions = request.settings, request.policy, Deletions(connection, request, sources)
     snapshot = await RunSnapshot.open(
-        connection, sources, rule.folder, interim=order.is_interim, acknowledged=order.acknowledged
+        connection, sources, settings.folder, interim=request.is_interim, acknowledged=request.acknowledged
     )
-    is_brief = order.is_interim or order.dry_run
+    is_brief = request.is_interim or request.dry_run
     losses = await (glance_at_losses(connection) if is_brief else find_losses(connection, snapshot.before))
 
     # Scan the folder, and find its changes.
-    changes = FolderChanges(connection, rule, sources)
-    compares_all = order.reread or losses.are_suspected or (losses.are_old and policy.repairs_old_snapshots)
-    await changes.scan(trust_cache=not compares_all, quiet_s=0.0 if order.is_interim else order.quiet_s)
+    changes = FolderChanges(connection, settings, sources)
+    compares_all = request.reread or losses.are_suspected or (losses.are_old and policy.repairs_old_snapshots)
+    await changes.scan(trust_cache=not compares_all, quiet_s=0.0 if request.is_interim else request.quiet_s)
     await snapshot.check_not_emptied()
-    rereads = None if order.is_interim else changes.plan_rereads()
-    if rule.watch and not order.dry_run:
+    rereads = None if request.is_interim else changes.plan_rereads()
+    if settings.watch and not request.dry_run:
         await snapshot.checkpoint()
 
     # Encode, claim and commit them.
-    summary = await store_changes(connection, order, changes, deletions.make_way)
-    if not (HAS_OWNERS or snapshot.before or rule.stdin_from):
+    summary = await store_changes(connection, request, changes, deletions.make_way)
+    if not (HAS_OWNERS or snapshot.before or settings.stdin_from):
         summary.warnings += (_NOT_STORED_ON_WINDOWS,)
     if summary.files <= 1 and await snapshot.is_all_excluded():  # an empty folder counts as one file
-        summary.warnings += (f"The exclusions leave nothing of {rule.key}, so its snapshot is an empty folder.",)
+        summary.warnings += (f"The exclusions leave nothing of {settings.key}, so its snapshot is an empty folder.",)
 
     # Patch the listing of the last snapshot.
-    order.on_stage("finishing", None)
-    ending = _Ending(connection, order, changes, snapshot, deletions, summary, losses)
-    if order.is_interim:
+    request.on_stage("finishing", None)
+    ending = _Ending(connection, request, changes, snapshot, deletions, summary, losses)
+    if request.is_interim:
         await ending.note_checkpoint()
         return summary
     try:
         tally = await ending.compare()
-        if not order.dry_run:
+        if not request.dry_run:
             await ending.make_snapshot(tally)
             await ending.fetch_local_copy()
             await ending.clean_up()
-        elif rule.forget:
-            going = await predict_forgotten(connection, rule.key, rule.forget, snapshot.record(owns=True))
+        elif settings.forget:
+            going = await predict_forgotten(connection, settings.key, settings.forget, snapshot.record(owns=True))
             summary.would_forget = tuple(one.id[:ID_SHOWN] for one in going)
     except CapsaError as error:
         if not policy.defers_errors:
             raise
         summary.left_undone = error.message
     summary.warnings += tuple(deletions.notices)
-    if rereads and not order.dry_run:
+    if rereads and not request.dry_run:
         summary.warnings += rereads.warnings
         rereads.remember(has_announced=summary.snapshot is not None)  # the node logs warnings only with a snapshot
     return summary
@@ -99,7 +99,7 @@ class _Ending(Struct):
     """The steps of a backup after its files are stored. They complete the `summary`."""
 
     connection: CommandContext
-    order: BackupRequest
+    request: BackupRequest
     changes: FolderChanges
     snapshot: RunSnapshot
     deletions: Deletions
@@ -118,7 +118,7 @@ class _Ending(Struct):
         """Count how the folder differs from its last snapshot."""
         summary, snapshot = self.summary, self.snapshot
         await self.changes.note_stored()
-        tally = await snapshot.compare(verbose=self.order.verbose)
+        tally = await snapshot.compare(verbose=self.request.verbose)
         summary.new, summary.changed = summary.new + tally.new, summary.changed + tally.changed  # a dry run has counted
         summary.gone, summary.away, summary.changes = tally.gone, tuple(snapshot.away), tally.changes or {}
         if failed := snapshot.record(owns=True).failed:
@@ -128,20 +128,20 @@ class _Ending(Struct):
 
     async def make_snapshot(self, tally: Tally) -> None:
         """Make the snapshot, unless the policy lets the last one stand."""
-        order, summary, snapshot = self.order, self.summary, self.snapshot
+        request, summary, snapshot = self.request, self.summary, self.snapshot
         await snapshot.check_not_emptied()  # the folder may have been deleted while it was read
-        if not order.policy.waits_for_each_file and (tally.differs or summary.stored):
+        if not request.policy.waits_for_each_file and (tally.differs or summary.stored):
             await self._wait_for_copies()
-        if tally.is_mass_change and not order.acknowledged:
+        if tally.is_mass_change and not request.acknowledged:
             change = FolderChange(snapshot.key, tally.changed + tally.gone, tally.files)
             note_folder_change(self.connection.home.root, change)
             summary.pinned = await snapshot.pin_before()
         await self._repair()  # first, since the new snapshot builds on the last one
-        if order.rule.mirror and tally.unshown and not self.changes.sources.unfinished:
+        if request.settings.mirror and tally.unshown and not self.changes.sources.unfinished:
             await self.deletions.follow()
             self._note_deletions()
         summary.has_leftovers = tally.gone > self.deletions.removed
-        is_forced = order.policy.snapshot is SnapshotRule.ALWAYS or self.deletions.has_made_snapshot
+        is_forced = request.policy.snapshot is SnapshotRule.ALWAYS or self.deletions.has_made_snapshot
         if is_forced or (self.losses.are_suspected and summary.stored) or not snapshot.is_as_before(tally):
             summary.snapshot = await snapshot.make(owns=True)
             if summary.snapshot.damaged and not summary.failed:
@@ -151,21 +151,21 @@ class _Ending(Struct):
         """Fetch the earlier files if the owner wants the local copy back. The backup is complete without them."""
         summary = self.summary
         try:
-            if await fetch_local_copy(self.connection, summary.key, self.order.progress):
+            if await fetch_local_copy(self.connection, summary.key, self.request.progress):
                 summary.remote = 0
         except CapsaError as error:
             summary.warnings += (f"The local copy of {summary.key} is not complete. {error.message} {error.hint}",)
 
     async def clean_up(self) -> None:
         """Write the scan's cache, apply the keep rules, and collect garbage."""
-        connection, rule, summary = self.connection, self.order.rule, self.summary
+        connection, settings, summary = self.connection, self.request.settings, self.summary
         if self.deletions.error is None:
             last = summary.snapshot or (None if summary.stored else self.snapshot.before)
             await self.changes.remember(last.id if last else "", has_remote=summary.remote > 0)
-        summary.late = await find_late_backup(connection, rule.key)
+        summary.late = await find_late_backup(connection, settings.key)
         if summary.snapshot:
             await forget_replaced(connection, self.snapshot.interims, summary.snapshot)
-            await apply_retention(connection, rule, summary)
+            await apply_retention(connection, settings, summary)
         if summary.forgotten:
             await self.deletions.retry()
             self._note_deletions()
@@ -174,18 +174,18 @@ class _Ending(Struct):
     async def _wait_for_copies(self) -> None:
         pause = await ask_pause(self.connection)
         if not (pause.paused_until or pause.pause_reason) and not (await ask_coverage(self.connection)).replace_members:
-            began, seconds = loop_time(), min(_COPIES_S, self.order.rule.every / _WAITING_SHARE)
-            self.order.on_stage("copying", None)
+            began, seconds = loop_time(), min(_COPIES_S, self.request.settings.every / _WAITING_SHARE)
+            self.request.on_stage("copying", None)
             await wait_for_copies(self.connection, (), seconds, unless_full=True)
-            self.order.on_stage("finishing", None)
-            self.order.on_waited(loop_time() - began)
+            self.request.on_stage("finishing", None)
+            self.request.on_waited(loop_time() - began)
 
     async def _repair(self) -> None:
         """Have damaged snapshots claim the content that was stored again."""
         has_stored = self.summary.stored > 0
         if has_stored and self.losses == Losses():  # storing may have revealed a loss
             self.losses = await glance_at_losses(self.connection)
-        may_repair_old = has_stored or self.order.policy.repairs_old_snapshots
+        may_repair_old = has_stored or self.request.policy.repairs_old_snapshots
         if self.losses.are_suspected or (self.losses.are_old and may_repair_old):
             self.summary.repaired = await renew_claims(self.connection) > 0
 

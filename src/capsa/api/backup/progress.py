@@ -42,7 +42,7 @@ class ProgressNotes:
         self._root, self._key, self._now, self._ticks = root, key, now, ticks
         self.enter("preparing", None)
 
-    def follow(self, order: BackupRequest) -> BackupRequest:
+    def follow(self, request: BackupRequest) -> BackupRequest:
         """Return an order that reports its progress here, too."""
 
         def counted(report: Callable[[int], None]) -> Callable[[int], None]:
@@ -53,7 +53,7 @@ class ProgressNotes:
             return count
 
         return replace(
-            order, progress=counted(order.progress), on_copying=counted(order.on_copying), on_stage=self.enter
+            request, progress=counted(request.progress), on_copying=counted(request.on_copying), on_stage=self.enter
         )
 
     def enter(self, stage: Stage, total: int | None) -> None:

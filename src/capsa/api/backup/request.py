@@ -62,7 +62,7 @@ WATCHED: Final = RunPolicy(SnapshotRule.INTERIM)
 class BackupRequest(Struct, frozen=True):
     """How a folder is backed up this time."""
 
-    rule: BackupSettings
+    settings: BackupSettings
     policy: RunPolicy = MANUAL
     quiet_s: float = 0.0
     """The seconds without a change that the run waits for before it reads the folder."""

@@ -39,36 +39,36 @@ from capsa.runtime import loop_time
 _BORROWING: Final = f"This backup is not complete: some of its data is {BORROWED_PLACE}. {BORROWED_HINT}"
 
 
-async def run_with_hooks(connection: CommandContext, order: BackupRequest) -> BackupSummary:
+async def run_with_hooks(connection: CommandContext, request: BackupRequest) -> BackupSummary:
     """Back up a folder, once no other command works on it; a file that fails does not stop the others.
 
     Raises `CapsaError` if nothing can be stored, or `before` fails. `after` runs in any case.
     """
-    rule = order.rule
-    if order.dry_run:
-        return await _run(connection, order)
-    async with named_lock(connection.home.root, lock_of(rule.key)), AsyncExitStack() as stack:
+    settings = request.settings
+    if request.dry_run:
+        return await _run(connection, request)
+    async with named_lock(connection.home.root, lock_of(settings.key)), AsyncExitStack() as stack:
         stack.enter_context(stay_awake("capsa is making a backup."))
-        order = ProgressNotes(connection.home.root, rule.key, connection.clock.now, loop_time).follow(order)
-        before, after = ("", "") if order.is_interim else (rule.before, rule.after)
+        request = ProgressNotes(connection.home.root, settings.key, connection.clock.now, loop_time).follow(request)
+        before, after = ("", "") if request.is_interim else (settings.before, settings.after)
         facts, done = (
-            {"CAPSA_FOLDER": rule.folder, "CAPSA_KEY": rule.key},
-            BackupSummary(rule.key, rule.folder, failed=1),
+            {"CAPSA_FOLDER": settings.folder, "CAPSA_KEY": settings.key},
+            BackupSummary(settings.key, settings.folder, failed=1),
         )
         failure: CapsaError | None = None
         try:
-            await run_hook(before, "before", facts, order.on_wait)
+            await run_hook(before, "before", facts, request.on_wait)
             if before:
-                order.exclude_files.forget_regular_files()
-            done = await _run(connection, order)
-            if await _find_late_damage(connection, done) and not rule.stdin_from:  # the command is not run twice
-                done = await _run_again(connection, order, done)
-            if order.policy.waits_for_each_file:
+                request.exclude_files.forget_regular_files()
+            done = await _run(connection, request)
+            if await _find_late_damage(connection, done) and not settings.stdin_from:  # the command is not run twice
+                done = await _run_again(connection, request, done)
+            if request.policy.waits_for_each_file:
                 await name_holders(connection, done)
-            if not order.is_interim:  # before the hook, which may unmount the disk
-                await update_targets_after(connection, order, done)
-                done = await _replace_lost_data(connection, order, done)
-                done = await _fill_from_folder(connection, order, done)
+            if not request.is_interim:  # before the hook, which may unmount the disk
+                await update_targets_after(connection, request, done)
+                done = await _replace_lost_data(connection, request, done)
+                done = await _fill_from_folder(connection, request, done)
                 await _fail_if_borrowing(connection, done)
                 await count_small_catalog(connection)
         except CapsaError as error:
@@ -78,7 +78,7 @@ async def run_with_hooks(connection: CommandContext, order: BackupRequest) -> Ba
             made = done.snapshot.id[:ID_SHOWN] if done.snapshot else ""
             try:
                 await run_hook(
-                    after, "after", facts | {"CAPSA_EXIT": str(done.exit_code), "CAPSA_SNAPSHOT": made}, order.on_wait
+                    after, "after", facts | {"CAPSA_EXIT": str(done.exit_code), "CAPSA_SNAPSHOT": made}, request.on_wait
                 )
             except CapsaError as error:
                 done.left_undone = f"{done.left_undone} {error.message}".lstrip()
@@ -88,24 +88,26 @@ async def run_with_hooks(connection: CommandContext, order: BackupRequest) -> Ba
         return done
 
 
-async def _run(connection: CommandContext, order: BackupRequest) -> BackupSummary:
-    rule = order.rule
+async def _run(connection: CommandContext, request: BackupRequest) -> BackupSummary:
+    settings = request.settings
     sources = sources_of(
-        connection.home.root, rule, order.exclude_files, had=order.had, may_be_empty=order.acknowledged
+        connection.home.root, settings, request.exclude_files, had=request.had, may_be_empty=request.acknowledged
     )
-    sources = replace(sources, replaces=rule.mirror is not None or not order.policy.is_limited_by_schedule)
-    sources = await with_unfinished_restores(connection, rule, sources)
-    done = await run_pipeline(connection, order, sources)
+    sources = replace(sources, replaces=settings.mirror is not None or not request.policy.is_limited_by_schedule)
+    sources = await with_unfinished_restores(connection, settings, sources)
+    done = await run_pipeline(connection, request, sources)
     done.unmatched, done.warnings = tuple(sources.exclusions.idle), (*done.warnings, *sources.exclusions.warnings)
-    done.warnings += tuple(warn_of_hidden_pipelines(rule))
+    done.warnings += tuple(warn_of_hidden_pipelines(settings))
     if sources.unfinished:
         state = "may not be" if read_all_unfinished(connection.home.root) is None else "is not"
-        done.warnings += (f"A restore of {rule.key} {state} finished, so its missing files stay in the backup.",)
-    if not order.dry_run:
+        done.warnings += (f"A restore of {settings.key} {state} finished, so its missing files stay in the backup.",)
+    if not request.dry_run:
         root, findings = connection.home.root, sources.findings
-        has_history = any(one.key == rule.key for one in settings_or_defaults(root).scheduled)  # which has its failures
+        has_history = any(
+            one.key == settings.key for one in settings_or_defaults(root).scheduled
+        )  # which has its failures
         failed = findings.failed if findings and not has_history else ()
-        note_file_warnings(root, rule.key, done.changing, failed, done.not_backed_up)
+        note_file_warnings(root, settings.key, done.changing, failed, done.not_backed_up)
     return done
 
 
@@ -119,7 +121,7 @@ async def _find_late_damage(connection: CommandContext, done: BackupSummary) -> 
     return done.snapshot.damaged
 
 
-async def _run_again(connection: CommandContext, order: BackupRequest, first: BackupSummary) -> BackupSummary:
+async def _run_again(connection: CommandContext, request: BackupRequest, first: BackupSummary) -> BackupSummary:
     """Store what is lost of a `first` run again, and sum up both runs as one.
 
     The new snapshot replaces the first one, unless that shows something of its own.
@@ -127,12 +129,13 @@ async def _run_again(connection: CommandContext, order: BackupRequest, first: Ba
 
     def report_failure(result: PutResult) -> None:
         if isinstance(result, FailedFile):
-            order.report(result)
+            request.report(result)
 
-    order.on_stage("finishing", None)
-    rule = replace(order.rule, forget=None)
+    request.on_stage("finishing", None)
+    settings = replace(request.settings, forget=None)
     again = await _run(
-        connection, replace(order, rule=rule, report=report_failure, progress=ignore_progress, on_stage=ignore_stage)
+        connection,
+        replace(request, settings=settings, report=report_failure, progress=ignore_progress, on_stage=ignore_stage),
     )
     if first.snapshot is None or again.snapshot is None:
         return first if first.snapshot else again
@@ -155,7 +158,7 @@ async def _run_again(connection: CommandContext, order: BackupRequest, first: Ba
     )
 
 
-async def _replace_lost_data(connection: CommandContext, order: BackupRequest, done: BackupSummary) -> BackupSummary:
+async def _replace_lost_data(connection: CommandContext, request: BackupRequest, done: BackupSummary) -> BackupSummary:
     """Store files again if the update of a target has found that their only copy is gone from it.
 
     The run fails if its snapshot still cannot be restored after that.
@@ -165,25 +168,25 @@ async def _replace_lost_data(connection: CommandContext, order: BackupRequest, d
         return done
     if done.snapshot is not None and not await _find_late_damage(connection, done):
         return done
-    if order.rule.stdin_from:  # the command is not run twice
+    if request.settings.stdin_from:  # the command is not run twice
         return done
-    first, done = done.targets, await _run_again(connection, order, done)
-    await update_targets_after(connection, order, done)
+    first, done = done.targets, await _run_again(connection, request, done)
+    await update_targets_after(connection, request, done)
     done.targets = tuple(one.after(first) for one in done.targets)
     await _find_late_damage(connection, done)
     return done
 
 
-async def _fill_from_folder(connection: CommandContext, order: BackupRequest, done: BackupSummary) -> BackupSummary:
+async def _fill_from_folder(connection: CommandContext, request: BackupRequest, done: BackupSummary) -> BackupSummary:
     """Store files again that a target lacks, because their content has left for another one that is absent."""
     short = [one.id for one in done.targets if one.state == "failed" and one.elsewhere]
-    if not short or done.has_enough_targets is None or done.failed or order.rule.stdin_from:
+    if not short or done.has_enough_targets is None or done.failed or request.settings.stdin_from:
         return done
     first = done.targets
     async with relying_only_on(connection, short[0]):
-        done = await _run_again(connection, order, done)
+        done = await _run_again(connection, request, done)
     done.repaired = False  # nothing was damaged
-    await update_targets_after(connection, order, done)
+    await update_targets_after(connection, request, done)
     done.targets = tuple(one.after(first) for one in done.targets)
     return done
 
@@ -196,18 +199,20 @@ async def _fail_if_borrowing(connection: CommandContext, done: BackupSummary) ->
         done.warnings += (_BORROWING,)
 
 
-async def update_targets_after(connection: CommandContext, order: BackupRequest, done: BackupSummary) -> None:
+async def update_targets_after(connection: CommandContext, request: BackupRequest, done: BackupSummary) -> None:
     """Update the targets that are present, and add to a summary what that has achieved."""
     if await ask_targets(connection):
-        order.on_stage("targets", None)
-    done.targets = tuple(await sync_targets(connection, progress=order.on_copying))
-    done.target, done.alone = order.target, connection.facts.members < 2
+        request.on_stage("targets", None)
+    done.targets = tuple(await sync_targets(connection, progress=request.on_copying))
+    done.target, done.alone = request.target, connection.facts.members < 2
     if not done.targets:
         return
     warnings = await warn_of_overdue_targets(connection)
-    if not order.rule.stdin_from:
-        names = await note_shared_disks(connection, Path(order.rule.folder))
-        warnings += [f"{name} is on the same disk as {order.rule.key}, and would be lost with it." for name in names]
+    if not request.settings.stdin_from:
+        names = await note_shared_disks(connection, Path(request.settings.folder))
+        warnings += [
+            f"{name} is on the same disk as {request.settings.key}, and would be lost with it." for name in names
+        ]
     done.warnings = tuple(dict.fromkeys((*done.warnings, *warnings)))
     if (coverage := await ask_coverage(connection)).replace_members:
         done.has_enough_targets = await is_on_enough_targets(connection, done.snapshot, coverage)

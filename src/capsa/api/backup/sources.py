@@ -35,42 +35,51 @@ __all__ = ["ExcludeFiles", "ExcludedFileError", "check_not_excluded", "sources_o
 
 
 def sources_of(
-    root: Path, rule: BackupSettings, exclude_files: ExcludeFiles, *, had: int = 0, may_be_empty: bool = False
+    root: Path, settings: BackupSettings, exclude_files: ExcludeFiles, *, had: int = 0, may_be_empty: bool = False
 ) -> PutSources:
     """Return what a backup reads. Raises as `check_folder` for a folder that `had` files, and for exclude files."""
-    if rule.stdin_from:
-        output = partial(open_output, rule.stdin_from, Path(rule.folder).parent, may_be_empty=may_be_empty)
-        return make_sources([], rule.key, homes=[root], streams=[output], snapshot=True)
-    check_folder(rule.folder, had)
-    check_not_excluded(rule)
+    if settings.stdin_from:
+        output = partial(open_output, settings.stdin_from, Path(settings.folder).parent, may_be_empty=may_be_empty)
+        return make_sources([], settings.key, homes=[root], streams=[output], snapshot=True)
+    check_folder(settings.folder, had)
+    check_not_excluded(settings)
     sources = make_sources(
-        [rule.folder], rule.key, homes=[root], exclude=rule.exclude, one_file_system=rule.one_file_system, snapshot=True
+        [settings.folder],
+        settings.key,
+        homes=[root],
+        exclude=settings.exclude,
+        one_file_system=settings.one_file_system,
+        snapshot=True,
     )
-    sources.placeholders.acknowledged = read_acknowledged_placeholders(root, rule.key)
-    files, exclusions = [str(local(path)) for path in rule.exclude_file], sources.exclusions
-    exclusions.listed = exclude_files.patterns_for(files, rule.folder, exclusions.warn)
-    tags = rule.exclude_if_present if rule.caches else (CACHE_TAG, *rule.exclude_if_present)
-    if downloads := rule.download_cloud_files:
+    sources.placeholders.acknowledged = read_acknowledged_placeholders(root, settings.key)
+    files, exclusions = [str(local(path)) for path in settings.exclude_file], sources.exclusions
+    exclusions.listed = exclude_files.patterns_for(files, settings.folder, exclusions.warn)
+    tags = settings.exclude_if_present if settings.caches else (CACHE_TAG, *settings.exclude_if_present)
+    if downloads := settings.download_cloud_files:
         allow_downloads()
-    borders = replace(sources.borders, specials=True, tags=tags, size_max=rule.exclude_larger_than, downloads=downloads)
+    borders = replace(
+        sources.borders, specials=True, tags=tags, size_max=settings.exclude_larger_than, downloads=downloads
+    )
     return replace(sources, borders=borders, takes_changing=True)
 
 
-def check_not_excluded(rule: BackupSettings) -> None:
+def check_not_excluded(settings: BackupSettings) -> None:
     """Raise `ExcludedFileError` if the source is a single file that a pattern or the size limit leaves out."""
-    if rule.stdin_from or (status := status_of(rule.folder)) is None or not stat.S_ISREG(status.st_mode):
+    if settings.stdin_from or (status := status_of(settings.folder)) is None or not stat.S_ISREG(status.st_mode):
         return
-    is_large = rule.exclude_larger_than is not None and status.st_size > rule.exclude_larger_than
-    if is_large or matches_source(rule.exclude, Path(rule.folder)):
+    is_large = settings.exclude_larger_than is not None and status.st_size > settings.exclude_larger_than
+    if is_large or matches_source(settings.exclude, Path(settings.folder)):
         option = "--exclude-larger-than" if is_large else "--exclude"
-        raise ExcludedFileError(f"{option} excludes {shown(rule.folder)}.", "To back it up, change that option.")
+        raise ExcludedFileError(f"{option} excludes {shown(settings.folder)}.", "To back it up, change that option.")
 
 
-async def with_unfinished_restores(connection: CommandContext, rule: BackupSettings, sources: PutSources) -> PutSources:
+async def with_unfinished_restores(
+    connection: CommandContext, settings: BackupSettings, sources: PutSources
+) -> PutSources:
     """Return the sources with the keys that unfinished restores are to write into their folder."""
     if (restores := read_all_unfinished(connection.home.root)) is None:
-        restores = [*read_unfinished(connection.home.root), await _assume_restore(connection, rule)]
-    if not (restores := [one for one in restores if one.affects(rule.key, rule.folder)]):
+        restores = [*read_unfinished(connection.home.root), await _assume_restore(connection, settings)]
+    if not (restores := [one for one in restores if one.affects(settings.key, settings.folder)]):
         return sources
     keys, snapshots = HashSet(), {one.id: one for one in await find_recorded_snapshots(connection)}
     for restore in restores:
@@ -82,8 +91,8 @@ async def with_unfinished_restores(connection: CommandContext, rule: BackupSetti
     return replace(sources, unfinished=keys)
 
 
-async def _assume_restore(connection: CommandContext, rule: BackupSettings) -> UnfinishedRestore:
+async def _assume_restore(connection: CommandContext, settings: BackupSettings) -> UnfinishedRestore:
     """Return the restore that stands in for an unreadable record: that of this folder's last backup, in place."""
-    backups = newest_first(one for one in await find_recorded_snapshots(connection) if one.prefix == rule.key)
-    target = os.fsencode(without_links(Path(rule.folder)))
-    return UnfinishedRestore(rule.key, target, backups[0].id if backups else "", in_place=True)
+    backups = newest_first(one for one in await find_recorded_snapshots(connection) if one.prefix == settings.key)
+    target = os.fsencode(without_links(Path(settings.folder)))
+    return UnfinishedRestore(settings.key, target, backups[0].id if backups else "", in_place=True)

@@ -132,29 +132,29 @@ def _read_backups(root: Path, now: float, *, unattended: bool) -> LocalBackups:
     settings, histories = read_settings(root), read_records(root).folders
     days = settings.bin_days or BIN_DAYS
 
-    def describe(rule: BackupSettings) -> LocalBackup:
-        history = history_of(rule, histories, now)
-        waits = is_requested(root, rule.key) or not (history.kept or history.problem)
-        runs, problem = is_taken(root, lock_of(rule.key)), history.problem or describe_failures(rule, history)
+    def describe(job: BackupSettings) -> LocalBackup:
+        history = history_of(job, histories, now)
+        waits = is_requested(root, job.key) or not (history.kept or history.problem)
+        runs, problem = is_taken(root, lock_of(job.key)), history.problem or describe_failures(job, history)
         problem = "Your keys were locked." if history.locked else problem and (f"{problem}." + history.advice).web
         return LocalBackup(
-            rule.key,
-            rule.folder,
-            "stopped" if rule.stopped else "running" if runs else "waiting" if waits else "idle",
-            describe_schedule(FolderRecord.of(rule)),
-            _describe_keeping(rule.forget or settings.forget, days),
+            job.key,
+            job.folder,
+            "stopped" if job.stopped else "running" if runs else "waiting" if waits else "idle",
+            describe_schedule(FolderRecord.of(job)),
+            _describe_keeping(job.forget or settings.forget, days),
             moment_if(history.kept),
             history.files,
-            f"{problem} {describe_cloud_only(root, rule.key)}".strip(),
+            f"{problem} {describe_cloud_only(root, job.key)}".strip(),
             size=history.size,
             runs=tuple(BackupRun(moment(one.began), one.outcome, one.new_bytes, one.reason) for one in history.runs),
-            local_copy=keeps_local_copy(root, rule.key, rule.local_copy),
+            local_copy=keeps_local_copy(root, job.key, job.local_copy),
         )
 
-    rules = settings.keep or ()
+    jobs = settings.keep or ()
     return LocalBackups(
-        tuple(map(describe, rules)),
-        tuple(str(path) for path in usual_folders() if not any(path.is_relative_to(one.folder) for one in rules)),
+        tuple(map(describe, jobs)),
+        tuple(str(path) for path in usual_folders() if not any(path.is_relative_to(one.folder) for one in jobs)),
         _describe_keeping(_RULES, days),
         unattended,
         notifier_of(root, settings) is not None,
@@ -176,17 +176,17 @@ async def add_backup(connection: CommandContext, folder: str, *, keep_all: bool 
     Raises `RefusedError` if it lies in a backup or waits to be restored, `NoWayError` if the keys would be locked.
     With `keep_all`, a new schedule forgets no snapshots.
     """
-    rule, is_new = await _find_rule(connection, folder)
+    job, is_new = await _find_rule(connection, folder)
     if not is_new:
-        return (await continue_backup(connection, rule.folder)).key
-    await save_schedule(connection, replace(rule, forget=KEEP_EVERYTHING) if keep_all else rule, is_new=True)
-    return rule.key
+        return (await continue_backup(connection, job.folder)).key
+    await save_schedule(connection, replace(job, forget=KEEP_EVERYTHING) if keep_all else job, is_new=True)
+    return job.key
 
 
 async def preview_backup(connection: CommandContext, folder: str) -> RetentionPreview:
     """Return which existing snapshots the keep rules of `add_backup` would forget; refuse the folders that it does."""
-    rule, is_new = await _find_rule(connection, folder)
-    return await preview_retention(connection, rule) if is_new else RetentionPreview()
+    job, is_new = await _find_rule(connection, folder)
+    return await preview_retention(connection, job) if is_new else RetentionPreview()
 
 
 async def _find_rule(connection: CommandContext, folder: str) -> tuple[BackupSettings, bool]:
@@ -196,7 +196,7 @@ async def _find_rule(connection: CommandContext, folder: str) -> tuple[BackupSet
     real = without_links(path)
     if not real.name or real.is_relative_to(without_links(root)):
         raise UsageError(f"{path} cannot be backed up.", "Choose a folder with your own files.")
-    kept = {without_links(Path(rule.folder)): rule for rule in read_schedules(root)}
+    kept = {without_links(Path(job.folder)): job for job in read_schedules(root)}
     if real in kept:
         return kept[real], False
     for around in (one for one in real.parents if one in kept and not kept[one].stopped):
@@ -228,6 +228,6 @@ async def _free_stored_path(connection: CommandContext, path: Path, taken: set[s
 
 def back_up_soon(root: Path, key: str) -> None:
     """Have the node back up one of its folders within seconds; `NotFoundError`."""
-    if not any(rule.key == key for rule in read_settings(root).scheduled):
+    if not any(job.key == key for job in read_settings(root).scheduled):
         raise NotFoundError(f"{key} is not backed up from this computer.")
     request_run(root, key)

@@ -57,7 +57,7 @@ async def switch_local_copy(connection: CommandContext, key: str, *, keep: bool)
     Nothing is deleted here. The node soon starts a backup, which drops only data that is verified to be elsewhere.
     Raises `NotFoundError` if the key has no running schedule, and `RefusedError` if no other place has backups.
     """
-    if not any(rule.key == key for rule in read_settings(connection.home.root).scheduled):
+    if not any(job.key == key for job in read_settings(connection.home.root).scheduled):
         raise NotFoundError(f"{key} is not backed up from this computer.")
     if not keep and not await find_other_places(connection):
         raise RefusedError(

@@ -63,10 +63,10 @@ def check_backups(
         findings.append(
             Finding("backup", Level.ERROR, f"Programs are refused by {gateways}: the keys are locked.", remedy)
         )
-    for rule, history in known:
+    for job, history in known:
         # The command of `before` may mount the folder.
-        unreadable = "" if rule.before or rule.stdin_from else _look_at(rule.folder, history.files, rule.exclude_file)
-        findings.append(check_backup(rule, history, now, unreadable=unreadable, open_until=until, pause=pause))
+        unreadable = "" if job.before or job.stdin_from else _look_at(job.folder, history.files, job.exclude_file)
+        findings.append(check_backup(job, history, now, unreadable=unreadable, open_until=until, pause=pause))
     for one in watched_folders(home.root):
         if one.problem:
             findings.append(Finding("backup", Level.ERROR, f"{one.folder} is not being stored: {one.problem}."))

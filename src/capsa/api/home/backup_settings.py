@@ -1,4 +1,7 @@
-"""The folders that a node keeps by itself, and what it runs when something is wrong, as `capsa.toml` has them."""
+"""Read and write the settings in `capsa.toml` that concern backups: `[[keep]]`, `[forget]` and `on_problem`.
+
+`KEEP_SETTINGS` declares the settings of a `[[keep]]` table.
+"""
 
 from __future__ import annotations
 
@@ -9,6 +12,7 @@ from itertools import pairwise
 from pathlib import Path
 from typing import Any, Final, TypeVar
 
+from msgspec import Struct
 from msgspec.structs import asdict
 
 from capsa.client.files.disk_paths import part_of
@@ -26,33 +30,68 @@ from capsa.platform.machine.paths import is_full_path, native_path
 T = TypeVar("T")
 _WORDS_MAX: Final = 64
 _MIRROR_MAX: Final = "10%"
-_EXAMPLES: Final = {
-    "folder": '"~/Photos"',
-    "key": '"photos"',
-    "every": '"1d"',
-    "at": '"03:00"',
-    "watch": "true",
-    "exclude": '["*.tmp"]',
-    "exclude_file": '["~/excludes.txt"]',
-    "exclude_if_present": '[".nobackup"]',
-    "exclude_larger_than": '"2GB"',
-    "stdin_from": '"pg_dump shop"',
-    "one_file_system": "true",
-    "mirror": "true",
-    "mirror_max": '"30%"',
-    "copies": "3",
-    "retain": '"30d"',
-    "caches": "false",
-    "download_cloud_files": "true",
-    "local_copy": '"auto"',
-    "before": '"pg_dump shop > ~/shop/db.sql"',
-    "after": '"curl -s https://ping.example.net/$CAPSA_EXIT"',
-    "forget": "{ keep_daily = 30 }",
-    "stopped": "true",
-    "movable": "true",
-}
-TABLE_NAMES: Final = tuple(_EXAMPLES)
 _KEEP_RULES: Final = tuple(f"keep_{name}" for name in KeepRules.__struct_fields__)
+_DEFAULTS: Final = asdict(BackupSettings("", ""))
+
+
+class KeepSetting(Struct, frozen=True):
+    """How one setting is written in a `[[keep]]` table."""
+
+    example: str
+    """A valid value in TOML, which the error for an invalid value suggests."""
+    is_valid: Callable[[object], bool] | None = None
+    """The check for a value that is copied unchanged to and from the field of the same name in `BackupSettings`.
+
+    It is None for a setting that `_parse_table` and `folder_table` have to convert.
+    """
+
+
+def _is_flag(value: object) -> bool:
+    return isinstance(value, bool)
+
+
+def _is_text(value: object) -> bool:
+    return isinstance(value, str) and "\0" not in value
+
+
+def _is_duration(value: object) -> bool:
+    try:
+        parse_duration(str(value))
+    except UsageError:
+        return False
+    return _is_text(value)
+
+
+def _list_of(is_valid: Callable[[str], bool]) -> Callable[[object], bool]:
+    return lambda value: (texts := _texts(value)) is not None and all(map(is_valid, texts))
+
+
+KEEP_SETTINGS: Final = {
+    "folder": KeepSetting('"~/Photos"'),
+    "key": KeepSetting('"photos"'),
+    "every": KeepSetting('"1d"'),
+    "at": KeepSetting('"03:00"'),
+    "watch": KeepSetting("true", _is_flag),
+    "exclude": KeepSetting('["*.tmp"]', _list_of(_is_text)),
+    "exclude_file": KeepSetting('["~/excludes.txt"]', _list_of(lambda file: file != "~" and is_full_path(file))),
+    "exclude_if_present": KeepSetting('[".nobackup"]', _list_of(is_tag)),
+    "exclude_larger_than": KeepSetting('"2GB"'),
+    "one_file_system": KeepSetting("true", _is_flag),
+    "download_cloud_files": KeepSetting("true", _is_flag),
+    "mirror": KeepSetting("true"),
+    "mirror_max": KeepSetting('"30%"'),
+    "retain": KeepSetting('"30d"', _is_duration),
+    "local_copy": KeepSetting('"auto"', lambda value: value in LOCAL_COPY),
+    "before": KeepSetting('"pg_dump shop > ~/shop/db.sql"', _is_text),
+    "after": KeepSetting('"curl -s https://ping.example.net/$CAPSA_EXIT"', _is_text),
+    "stdin_from": KeepSetting('"pg_dump shop"', _is_text),
+    "stopped": KeepSetting("true", _is_flag),
+    "movable": KeepSetting("true", _is_flag),
+    "forget": KeepSetting("{ keep_daily = 30 }"),
+    "caches": KeepSetting("false", _is_flag),
+    "copies": KeepSetting("3", lambda value: type(value) is int and 0 <= value <= COPIES_MAX),
+}
+"""The settings of a `[[keep]]` table, in the order in which capsa writes them."""
 
 
 def check_names(names: Iterable[str], known: Collection[str], problem: str, listing: str, more: str = "") -> None:
@@ -85,13 +124,13 @@ def parse_folders(value: object, path: Path) -> tuple[BackupSettings, ...]:
         )
     if len(value) > FOLDERS_MAX:
         raise UsageError(f"{path} has more than {FOLDERS_MAX} scheduled backups.", "Back up a parent folder instead.")
-    rules = tuple(_rule(table, path) for table in value)
-    for one, next_one in pairwise(sorted(f"{rule.key}/" for rule in rules)):
+    jobs = tuple(_parse_table(table, path) for table in value)
+    for one, next_one in pairwise(sorted(f"{job.key}/" for job in jobs)):
         if next_one.startswith(one):
             raise UsageError(
                 f"{path} backs up two folders under the name {one[:-1]!r}.", "Give each folder its own name: key = …"
             )
-    return rules
+    return jobs
 
 
 def parse_keep_rules(value: object, path: Path) -> KeepRules:
@@ -114,32 +153,24 @@ def parse_keep_rules(value: object, path: Path) -> KeepRules:
 
 
 def folder_table(folder: FolderRecord, more: Mapping[str, object] | None = None) -> dict[str, object]:
-    """Return the `[[keep]]` table of a folder with `more` settings, without those that have their default."""
-    table: dict[str, object] = {
-        "folder": folder.folder,
-        "key": folder.key,
+    """Return the `[[keep]]` table of a backup job, without the settings that have their default.
+
+    `more` has the settings that a `FolderRecord` lacks because they stay on this computer, such as commands.
+    """
+    converted = {
         "every": _duration(folder.every) if folder.at is None else "",
         "at": "" if folder.at is None else f"{folder.at // 60:02}:{folder.at % 60:02}",
-        "watch": folder.watch,
-        "exclude": list(folder.exclude),
-        "exclude_file": list(folder.exclude_file),
-        "exclude_if_present": list(folder.exclude_if_present),
         "exclude_larger_than": "" if folder.exclude_larger_than is None else str(folder.exclude_larger_than),
-        "one_file_system": folder.one_file_system,
-        "download_cloud_files": folder.download_cloud_files,
-        "mirror": bool(folder.mirror_max),
+        "mirror": True if folder.mirror_max else "",
         "mirror_max": "" if folder.mirror_max == _MIRROR_MAX else folder.mirror_max,
-        "retain": folder.retain,
-        "local_copy": "" if folder.local_copy == "yes" else folder.local_copy,
-        **(more or {}),
-        "forget": folder.forget and forget_table(KeepRules(*folder.forget)),
+        "forget": forget_table(KeepRules(*folder.forget or ())) or "",
     }
-    table = {name: value for name, value in table.items() if value}
-    return (
-        table
-        | ({} if folder.caches else {"caches": False})
-        | ({} if folder.copies is None else {"copies": folder.copies})
-    )
+    values = {**asdict(folder), **converted, **(more or {})}
+    return {
+        name: list(value) if isinstance(value, tuple) else value
+        for name in KEEP_SETTINGS
+        if (value := values.get(name, "")) not in ("", _DEFAULTS.get(name))
+    }
 
 
 def forget_table(rules: KeepRules) -> dict[str, object]:
@@ -153,79 +184,39 @@ def _duration(seconds: int) -> str:
     return next(f"{seconds // size}{unit}" for size, unit in units if seconds % size == 0)
 
 
-def _rule(table: Mapping[str, object], path: Path) -> BackupSettings:
+def _parse_table(table: Mapping[str, object], path: Path) -> BackupSettings:
     check_names(
         table,
-        _EXAMPLES,
+        KEEP_SETTINGS,
         f"[[keep]] in {path} has the unknown setting",
         "A folder has",
         " Other settings belong above the first [[keep]].",
     )
-    folder, exclude = table.get("folder"), table.get("exclude", [])
+    folder = table.get("folder")
     if not isinstance(folder, str) or "\0" in folder or not (folder.startswith("~") or is_full_path(folder)):
         raise _error("folder", path)
-    patterns = _texts(exclude)
-    if patterns is None:
-        raise _error("exclude", path)
-    flags = {
-        name: table.get(name, name == "caches")
-        for name in ("watch", "one_file_system", "mirror", "caches", "download_cloud_files", "stopped", "movable")
-    }
-    for name, flag in flags.items():
-        if not isinstance(flag, bool):
-            raise _error(name, path)
+    copied: dict[str, Any] = {}
+    for name, value in table.items():
+        if is_valid := KEEP_SETTINGS[name].is_valid:
+            if not is_valid(value):
+                raise _error(name, path)
+            copied[name] = tuple(value) if isinstance(value, list) else value
+    if not _is_flag(mirror := table.get("mirror", False)):
+        raise _error("mirror", path)
     if "every" in table and "at" in table:
         raise UsageError(f"{folder} in {path} has both 'every' and 'at'.", "Leave out one of them.")
     where = _expanded(folder, path)
     return BackupSettings(
-        str(where),
-        _stored_path(table, where, path),
-        _every(table, path),
-        _at(table, path),
-        flags["watch"] is True,
-        patterns,
-        flags["one_file_system"] is True,
-        "key" in table,
-        _parse(parse_mirror_limit, "mirror_max", {"mirror_max": _MIRROR_MAX, **table}, path)
-        if flags["mirror"]
-        else None,
-        caches=flags["caches"] is True,
-        download_cloud_files=flags["download_cloud_files"] is True,
+        folder=str(where),
+        key=_stored_path(table, where, path),
+        named="key" in table,
+        every=_every(table, path),
+        at=_at(table, path),
+        mirror=_parse(parse_mirror_limit, "mirror_max", {"mirror_max": _MIRROR_MAX, **table}, path) if mirror else None,
         forget=parse_keep_rules(table["forget"], path) if "forget" in table else None,
-        stopped=flags["stopped"] is True,
-        movable=flags["movable"] is True,
-        **_options(table, path),
-        **_filters(table, path),
+        exclude_larger_than=_parse(parse_size, "exclude_larger_than", table, path),
+        **copied,
     )
-
-
-def _filters(table: Mapping[str, object], path: Path) -> dict[str, Any]:
-    """Return what a backup leaves out besides the patterns of `exclude`."""
-    files, tags = _texts(table.get("exclude_file", [])), _texts(table.get("exclude_if_present", []))
-    if files is None or not all(one != "~" and is_full_path(one) for one in files):
-        raise _error("exclude_file", path)
-    if tags is None or not all(map(is_tag, tags)):
-        raise _error("exclude_if_present", path)
-    size = _parse(parse_size, "exclude_larger_than", table, path)
-    return {"exclude_file": files, "exclude_if_present": tags, "exclude_larger_than": size}
-
-
-def _options(table: Mapping[str, object], path: Path) -> dict[str, Any]:
-    """Return how a folder is stored, and the commands around that."""
-    options = {
-        name: table[name]
-        for name in ("copies", "retain", "local_copy", "before", "after", "stdin_from")
-        if name in table
-    }
-    for name, value in options.items():
-        if name == "copies":
-            is_valid = type(value) is int and 0 <= value <= COPIES_MAX
-        else:
-            is_valid = isinstance(value, str) and "\0" not in value and (name != "local_copy" or value in LOCAL_COPY)
-        if not is_valid:
-            raise _error(name, path)
-    _parse(parse_duration, "retain", table, path)
-    return options
 
 
 def _expanded(folder: str, path: Path) -> Path:
@@ -282,4 +273,6 @@ def _texts(value: object) -> tuple[str, ...] | None:
 
 
 def _error(name: str, path: Path) -> UsageError:
-    return UsageError(f"{name} of a [[keep]] in {path} cannot be used.", f"Write it like {name} = {_EXAMPLES[name]}.")
+    return UsageError(
+        f"{name} of a [[keep]] in {path} cannot be used.", f"Write it like {name} = {KEEP_SETTINGS[name].example}."
+    )

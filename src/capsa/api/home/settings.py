@@ -468,7 +468,7 @@ class HomeSettings(Struct, frozen=True):
     @property
     def scheduled(self) -> tuple[BackupSettings, ...]:
         """Return the folders to keep that are not stopped."""
-        return tuple(rule for rule in self.keep or () if not rule.stopped)
+        return tuple(job for job in self.keep or () if not job.stopped)
 
     @property
     def tls(self) -> TlsFiles:
@@ -521,7 +521,7 @@ def add_folder(
     path = root / SETTINGS_FILE
     text = _read(path) or _template()
     before = _parse(text, path)
-    if any((rule.key, rule.folder) == (folder.key, folder.folder) for rule in before.keep or ()):
+    if any((job.key, job.folder) == (folder.key, folder.folder) for job in before.keep or ()):
         return before
     document, table = tomlkit.parse(text), _inline(folder_table(folder, more))
     tables: dict[str, object] = {}
@@ -541,8 +541,8 @@ def change_folder(root: Path, key: str, changes: Mapping[str, object]) -> None:
     path = root / SETTINGS_FILE
     text = _read(path) or ""
     document: Any = tomlkit.parse(text)
-    for rule, table in zip(_parse(text, path).keep or (), document.get("keep", ()), strict=True):
-        for name, value in _inline(changes).items() if rule.key == key else ():
+    for job, table in zip(_parse(text, path).keep or (), document.get("keep", ()), strict=True):
+        for name, value in _inline(changes).items() if job.key == key else ():
             if value is None:
                 table.pop(name, None)
             elif table.get(name) != value:

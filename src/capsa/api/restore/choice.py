@@ -227,8 +227,8 @@ async def find_later_files(
 
 async def _is_watched(connection: CommandContext, snapshot: StoredSnapshot) -> bool:
     if snapshot.maker == connection.home.node:
-        rules = settings_or_defaults(connection.home.root).keep or ()
-        return any(rule.watch and rule.key == snapshot.prefix for rule in rules)
+        jobs = settings_or_defaults(connection.home.root).keep or ()
+        return any(job.watch and job.key == snapshot.prefix for job in jobs)
     records = await read_settings_records(connection.link, await connection.contents(), frozenset({snapshot.maker}))
     return any(one.watch and one.key == snapshot.prefix for record in records.values() for one in record.folders)
 

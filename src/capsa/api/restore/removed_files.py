@@ -39,8 +39,8 @@ class BackupFolders(Struct, frozen=True):
         root, snapshots = connection.home.root, await find_recorded_snapshots(connection)
         made = {(folder, one.prefix) for one in snapshots if one.run and one.run.owns and (folder := folder_of(one))}
         paths = {key: folder for folder, key in sorted(made) if find_place(root, folder) == (folder, key)}
-        rules = settings_or_defaults(root).keep or ()
-        return cls(paths | {rule.key: Path(rule.folder) for rule in rules if not rule.stdin_from})
+        jobs = settings_or_defaults(root).keep or ()
+        return cls(paths | {job.key: Path(job.folder) for job in jobs if not job.stdin_from})
 
     def backup_of(self, key: str) -> str | None:
         """Return the name of the innermost backup that contains a key."""

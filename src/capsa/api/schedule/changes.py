@@ -37,19 +37,19 @@ class Notice(Struct, frozen=True):
     anew: bool = False
 
 
-async def notice_changes(rules: Sequence[BackupSettings], root: Path) -> AsyncGenerator[Notice, None]:
+async def notice_changes(jobs: Sequence[BackupSettings], root: Path) -> AsyncGenerator[Notice, None]:
     """Yield a notice when a folder begins to be watched, changes, or cannot be watched; it never ends or fails.
 
     Changes in the data directory `root` do not count; on Linux, neither do those in other folders that a backup by
-    these `rules` skips. Changes can be missed: look at the folders now and then.
+    these `jobs` skips. Changes can be missed: look at the folders now and then.
     """
     loop, pause_s = asyncio.get_running_loop(), _RETRY_S[0]
-    order = json.dumps({"rules": to_builtins(rules), "root": str(root)}).encode()
+    order = json.dumps({"rules": to_builtins(jobs), "root": str(root)}).encode()
     slower: dict[int, str] = {}
     while True:
         began, why = loop.time(), "the process that watches it ended"
         try:
-            async with aclosing(_reports(order, len(rules))) as reports:
+            async with aclosing(_reports(order, len(jobs))) as reports:
                 async for place, what, reason in reports:
                     if what != "alive" or reason != slower.get(place):
                         slower[place] = reason
@@ -60,7 +60,7 @@ async def notice_changes(rules: Sequence[BackupSettings], root: Path) -> AsyncGe
             why = f"it cannot be watched ({error.message.rstrip('.')})"
         except (OSError, TypeError, ValueError):
             why = "the process that watches it failed"
-        for place in range(len(rules)):
+        for place in range(len(jobs)):
             if slower.get(place) != why:
                 slower[place] = why
                 yield Notice(place, why)
@@ -93,13 +93,13 @@ async def _reports(order: bytes, count: int) -> AsyncGenerator[tuple[int, str, s
 
 
 async def follow(
-    rules: Sequence[BackupSettings],
+    jobs: Sequence[BackupSettings],
     root: Path,
     put: Callable[[float], Awaitable[bool]],
     fail: Callable[[CapsaError], None],
     slow: Callable[[str, str], None],
 ) -> None:
-    """Call `put` whenever something may be new, until cancelled; `rules` and `root` are as for `notice_changes`.
+    """Call `put` whenever something may be new, until cancelled; `jobs` and `root` are as for `notice_changes`.
 
     It is given for how many seconds a file must not have changed to be read, and returns whether it left some out. What
     it raises is told to `fail`, and it is called again later. `slow` is called with a folder and the reason when its
@@ -110,13 +110,13 @@ async def follow(
     async def notice() -> None:
         nonlocal pace
         slower: dict[int, str] = {}
-        async with aclosing(notice_changes(rules, root)) as notices:
+        async with aclosing(notice_changes(jobs, root)) as notices:
             async for one in notices:
                 pace = pace.returned(loop.time()) if one.anew else pace.changed(loop.time())
                 changed.set()
                 if one.slower != slower.get(one.place, ""):
                     slower[one.place] = one.slower
-                    slow(rules[one.place].folder, one.slower)
+                    slow(jobs[one.place].folder, one.slower)
 
     async with asyncio.TaskGroup() as group:
         group.create_task(notice())

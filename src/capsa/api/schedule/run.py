@@ -56,8 +56,10 @@ _WORK_S: Final = 0.25
 async def run_once(order: RunOrder | str, *, thumbnails: bool = False) -> Run:
     """Store what is new in a folder; given only the path of a home, store its settings, or its `thumbnails`."""
     try:
-        if isinstance(order, RunOrder) and not (order.rule.before or order.rule.after or order.rule.stdin_from):
-            check_folder(order.rule.folder, order.history.files)
+        if isinstance(order, RunOrder) and not (
+            order.settings.before or order.settings.after or order.settings.stdin_from
+        ):
+            check_folder(order.settings.folder, order.history.files)
         async with watch_node(Path(order if isinstance(order, str) else order.home)) as locked, renewing(locked):
             connection = replace(locked, opened=await open_unattended(locked))
             if isinstance(order, RunOrder):
@@ -100,11 +102,11 @@ async def keep_folder(connection: CommandContext, order: RunOrder) -> Run:
         await store_settings(connection)
     history = order.history
     if not history.kept:
-        await check_first_run(connection, order.rule)
-    rule = msgspec.structs.replace(order.rule, forget=order.rule.forget or order.forget)
+        await check_first_run(connection, order.settings)
+    job = msgspec.structs.replace(order.settings, forget=order.settings.forget or order.forget)
     waits: list[float] = []
     policy = SCHEDULED if order.snapshot else WATCHED
-    how = BackupRequest(rule, policy, order.quiet_s, history.files, on_wait=_show_life, on_waited=waits.append)
+    how = BackupRequest(job, policy, order.quiet_s, history.files, on_wait=_show_life, on_waited=waits.append)
     summary = await run_with_hooks(connection, how)
     for warning in summary.warnings if summary.snapshot else ():
         _log.warning("%s", warning)

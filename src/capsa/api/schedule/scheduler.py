@@ -53,7 +53,7 @@ class Scheduler:
     def __init__(
         self,
         root: Path,
-        rules: Sequence[BackupSettings],
+        jobs: Sequence[BackupSettings],
         workers: Workers,
         *,
         keep: KeepFolder | None = None,
@@ -69,9 +69,9 @@ class Scheduler:
         """
         self._root = root
         self._is_paused = is_paused
-        self._rules = {rule.key: rule for rule in rules}
+        self._jobs = {job.key: job for job in jobs}
         self._paces: dict[str, Pace] = {}
-        self._patience_s = _PATIENCE_WATCHED_S if any(rule.watch for rule in rules) else _PATIENCE_S
+        self._patience_s = _PATIENCE_WATCHED_S if any(job.watch for job in jobs) else _PATIENCE_S
         self._workers = workers
         self._records = read_records(root)
         self._keep = keep or self._keep_in_process
@@ -79,7 +79,7 @@ class Scheduler:
         self._started = self._clock.now()
         self._unlocked = unlocked or partial(are_keys_open, root)
         self._forget = forget or KeepRules()
-        self._changed = {key: asyncio.Event() for key in self._rules}
+        self._changed = {key: asyncio.Event() for key in self._jobs}
         self._turn = asyncio.Lock()
         self._writing = asyncio.Lock()
         self._processes: dict[str, Process] = {}
@@ -89,12 +89,12 @@ class Scheduler:
     async def run(self) -> None:
         """Keep the folders until cancelled. A failure ends neither the node nor the runs of any folder."""
         first_look = asyncio.get_running_loop().time() + LOOK_THROUGH_S
-        self._paces = {key: Pace(look_at=first_look) for key in self._rules}
+        self._paces = {key: Pace(look_at=first_look) for key in self._jobs}
         async with asyncio.TaskGroup() as group:
-            if watched := [rule for rule in self._rules.values() if rule.watch]:
+            if watched := [job for job in self._jobs.values() if job.watch]:
                 group.create_task(self._notice(watched))
-            for rule in self._rules.values():
-                group.create_task(self._keep_up(rule))
+            for job in self._jobs.values():
+                group.create_task(self._keep_up(job))
 
     def heed_requests(self) -> None:
         """Look at once at the folders that the owner wants backed up now."""
@@ -102,25 +102,25 @@ class Scheduler:
             if is_requested(self._root, key):
                 changed.set()
 
-    async def _keep_up(self, rule: BackupSettings) -> None:
+    async def _keep_up(self, job: BackupSettings) -> None:
         """Keep one folder whenever it is due."""
-        loop, key = asyncio.get_running_loop(), rule.key
+        loop, key = asyncio.get_running_loop(), job.key
         while True:
             refresh_time_zone()  # a laptop travels
             self._adopt_later_runs()
-            history = history_of(rule, self._records.folders, self._clock.now())
+            history = history_of(job, self._records.folders, self._clock.now())
             try:
                 await self._remember(key, history)
-                if not self._has_to_wait(key) and await self._is_wanted(rule, history):
+                if not self._has_to_wait(key) and await self._is_wanted(job, history):
                     async with self._in_turn():
                         if not self._has_to_wait(key):
-                            await self._keep_one(rule, history)
+                            await self._keep_one(job, history)
             except Exception:  # noqa: BLE001 - it is told, and tried again
-                _log.exception("%s is not backed up", rule.folder)
+                _log.exception("%s is not backed up", job.folder)
                 self._paces[key] = self._paces[key].failed(loop.time())
                 await self._remember(key, Run(problem=_FAILED).after(replace(history, changed=True), self._clock.now()))
                 await asyncio.sleep(LOOK_S)
-            soon = None if self._has_to_wait(key) else self._next_run(rule)
+            soon = None if self._has_to_wait(key) else self._next_run(job)
             self._changed[key].clear()
             with suppress(TimeoutError):
                 async with asyncio.timeout(LOOK_S if soon is None else max(0.0, min(LOOK_S, soon - loop.time()))):
@@ -134,15 +134,15 @@ class Scheduler:
         """Take over what `capsa backup` has recorded of later runs, also for a schedule that it has just added."""
         folders, now = dict(self._records.folders), self._clock.now()
         for key, noted in read_records(self._root).folders.items():
-            is_current = noted.folder == self._rules[key].folder if key in self._rules else noted.kept >= self._started
+            is_current = noted.folder == self._jobs[key].folder if key in self._jobs else noted.kept >= self._started
             if is_current and (folders[key].kept if key in folders else 0) < noted.kept <= now:
                 folders[key] = noted
         self._records = replace(self._records, folders=folders)
 
-    def _next_run(self, rule: BackupSettings) -> float | None:
+    def _next_run(self, job: BackupSettings) -> float | None:
         """Return when a folder is to be read whatever its schedule says, on the loop's clock."""
-        pace = self._paces[rule.key]
-        return pace.next_look() if rule.watch else pace.next_run()
+        pace = self._paces[job.key]
+        return pace.next_look() if job.watch else pace.next_run()
 
     @asynccontextmanager
     async def _in_turn(self) -> AsyncIterator[None]:
@@ -154,42 +154,42 @@ class Scheduler:
             turn.callback(patience.cancel)
             yield
 
-    async def _is_wanted(self, rule: BackupSettings, history: FolderHistory) -> bool:
-        now, pace = asyncio.get_running_loop().time(), self._paces[rule.key]
-        changed = self._next_run(rule)
-        if is_requested(self._root, rule.key) or (changed is not None and now >= changed):
+    async def _is_wanted(self, job: BackupSettings, history: FolderHistory) -> bool:
+        now, pace = asyncio.get_running_loop().time(), self._paces[job.key]
+        changed = self._next_run(job)
+        if is_requested(self._root, job.key) or (changed is not None and now >= changed):
             return True
-        if not (history.problem or is_due(rule, history.kept, self._clock.now())):
+        if not (history.problem or is_due(job, history.kept, self._clock.now())):
             return False
         return now >= pace.rest_until or (history.locked and await self._unlocked())
 
-    async def _keep_one(self, rule: BackupSettings, history: FolderHistory) -> None:
+    async def _keep_one(self, job: BackupSettings, history: FolderHistory) -> None:
         loop = asyncio.get_running_loop()
         began, at = loop.time(), self._clock.now()
-        pace = self._paces[rule.key]
-        self._paces[rule.key] = pace.begun()
+        pace = self._paces[job.key]
+        self._paces[job.key] = pace.begun()
         begun = replace(history, changed=True)  # if this node ends meanwhile, the next one does not know what changed
-        await self._remember(rule.key, begun)
-        self.running.add(rule.key)
+        await self._remember(job.key, begun)
+        self.running.add(job.key)
         try:
-            done = await self._keep_unless_paused(rule, history)
+            done = await self._keep_unless_paused(job, history)
         finally:
-            self.running.discard(rule.key)
-        pace, now = self._paces[rule.key], loop.time()
+            self.running.discard(job.key)
+        pace, now = self._paces[job.key], loop.time()
         if done is None:  # it has not failed, and continues after the pause
-            self._paces[rule.key] = pace.changed(now)
+            self._paces[job.key] = pace.changed(now)
             return
-        self._paces[rule.key] = pace.failed(now) if done.problem else pace.ended(began + done.waited_s, now, busy=False)
-        await self._remember(rule.key, done.after(begun, at))
+        self._paces[job.key] = pace.failed(now) if done.problem else pace.ended(began + done.waited_s, now, busy=False)
+        await self._remember(job.key, done.after(begun, at))
         if done.problem and done.problem != history.problem:
-            _log.warning("%s is not backed up: %s", rule.folder, f"{done.problem}." + done.advice)
+            _log.warning("%s is not backed up: %s", job.folder, f"{done.problem}." + done.advice)
 
-    async def _keep_unless_paused(self, rule: BackupSettings, history: FolderHistory) -> Run | None:
+    async def _keep_unless_paused(self, job: BackupSettings, history: FolderHistory) -> Run | None:
         """Run a backup; return None if an automatic pause has interrupted it."""
-        was_requested = take_request(self._root, rule.key)
-        if was_requested or rule.after:  # that command may have to start a service again that `before` has stopped
-            return await self._keep(rule, history, 0.0 if was_requested else QUIET_S)
-        running = asyncio.ensure_future(self._keep(rule, history, QUIET_S))
+        was_requested = take_request(self._root, job.key)
+        if was_requested or job.after:  # that command may have to start a service again that `before` has stopped
+            return await self._keep(job, history, 0.0 if was_requested else QUIET_S)
+        running = asyncio.ensure_future(self._keep(job, history, QUIET_S))
         try:
             while not running.done() and not self._is_paused():
                 await asyncio.wait([running], timeout=_PAUSE_LOOK_S)
@@ -202,7 +202,7 @@ class Scheduler:
         if history == self._records.folders.get(key):
             return
         known = self._records.folders.items()
-        folders = {old: one for old, one in known if old in self._rules or one.kept >= self._started}
+        folders = {old: one for old, one in known if old in self._jobs or one.kept >= self._started}
         await self._write(replace(self._records, folders={**folders, key: history}))
 
     async def _write(self, records: KeptRecords) -> None:
@@ -214,25 +214,25 @@ class Scheduler:
             except Exception:  # noqa: BLE001 - folders are kept without records, too
                 _log.exception("the results of scheduled backups cannot be recorded")
 
-    async def _notice(self, rules: Sequence[BackupSettings]) -> None:
-        async with aclosing(notice_changes(rules, self._root)) as notices:
+    async def _notice(self, jobs: Sequence[BackupSettings]) -> None:
+        async with aclosing(notice_changes(jobs, self._root)) as notices:
             async for one in notices:
-                rule, now = rules[one.place], asyncio.get_running_loop().time()
-                pace = self._paces[rule.key]
-                self._paces[rule.key] = pace.returned(now) if one.anew else pace.changed(now)
-                self._changed[rule.key].set()
-                if one.slower != self._records.slower.get(rule.key, ""):
+                job, now = jobs[one.place], asyncio.get_running_loop().time()
+                pace = self._paces[job.key]
+                self._paces[job.key] = pace.returned(now) if one.anew else pace.changed(now)
+                self._changed[job.key].set()
+                if one.slower != self._records.slower.get(job.key, ""):
                     if one.slower:
-                        _log.warning("%s: %s", rule.folder, describe_slower(one.slower))
-                    await self._write(replace(self._records, slower={**self._records.slower, rule.key: one.slower}))
+                        _log.warning("%s: %s", job.folder, describe_slower(one.slower))
+                    await self._write(replace(self._records, slower={**self._records.slower, job.key: one.slower}))
 
-    async def _keep_in_process(self, rule: BackupSettings, history: FolderHistory, quiet_s: float) -> Run:
-        if (before := self._processes.get(rule.key)) is not None and before.returncode is None:
+    async def _keep_in_process(self, job: BackupSettings, history: FolderHistory, quiet_s: float) -> Run:
+        if (before := self._processes.get(job.key)) is not None and before.returncode is None:
             return Run(problem=_STALLED)  # not even a signal ends it, and the next one would hang, too
-        watched = sum(other.watch for other in self._rules.values())
-        snapshot = may_snapshot(rule, history, self._clock.now(), watched=watched)
-        order = RunOrder(str(self._root), rule, history, quiet_s, snapshot, self._forget)
-        return await _run_process(order, partial(self._processes.__setitem__, rule.key))
+        watched = sum(other.watch for other in self._jobs.values())
+        snapshot = may_snapshot(job, history, self._clock.now(), watched=watched)
+        order = RunOrder(str(self._root), job, history, quiet_s, snapshot, self._forget)
+        return await _run_process(order, partial(self._processes.__setitem__, job.key))
 
 
 async def are_keys_open(root: Path) -> bool:

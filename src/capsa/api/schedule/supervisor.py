@@ -86,11 +86,11 @@ class Supervisor:
 
         An earlier request is not enough: the scheduler that still had the old settings may have taken it.
         """
-        had_copy = {rule.key for rule in before.scheduled if rule.local_copy != "no"}
-        for rule in self._settings.scheduled:
-            if rule.local_copy == "no" and rule.key in had_copy:
+        had_copy = {job.key for job in before.scheduled if job.local_copy != "no"}
+        for job in self._settings.scheduled:
+            if job.local_copy == "no" and job.key in had_copy:
                 with suppress(CapsaError):  # then the next scheduled run frees the space
-                    request_run(self._home.root, rule.key)
+                    request_run(self._home.root, job.key)
 
     async def _keep(self, settings: HomeSettings) -> None:
         if settings.scheduled:

@@ -48,17 +48,17 @@ _REASON_MAX: Final = 100
 
 
 def watch_folder(
-    source: Source, rule: BackupSettings, root: Path, tick_s: float = _TICK_S
+    source: Source, job: BackupSettings, root: Path, tick_s: float = _TICK_S
 ) -> Generator[Report, None, None]:
     """Report on the folder of a backup, for ever: also on one that comes later, or takes its place."""
-    folder, pause_s = rule.folder, tick_s
+    folder, pause_s = job.folder, tick_s
     while True:
         began = time.monotonic()
         try:
             while (before := _identity(folder)) is None:  # a run says why it cannot be read
                 yield ALIVE, ""
                 time.sleep(tick_s)
-            with closing(source(rule, root, tick_s)) as reports:
+            with closing(source(job, root, tick_s)) as reports:
                 for report in reports:
                     yield report
                     if _identity(folder) != before:
@@ -94,14 +94,14 @@ class _WatchedTree:
         self.watches: set[int] = set()
         self.devices: set[int] = set()
 
-    def walk(self, rule: BackupSettings, root: Path) -> Iterator[None]:
+    def walk(self, job: BackupSettings, root: Path) -> Iterator[None]:
         """Watch the folders that a backup would enter now, and no others; yields as it goes.
 
         Raises `OSError` at a limit, and `CapsaError` if the backup could not begin.
         """
         before, self.watches, self.devices = self.watches, set(), set()
-        sources, top = sources_of(root, rule, ExcludeFiles()), os.path.realpath(rule.folder)
-        rules, borders = sources.exclusions.of(rule.folder), sources.borders_of(Path(top))
+        sources, top = sources_of(root, job, ExcludeFiles()), os.path.realpath(job.folder)
+        rules, borders = sources.exclusions.of(job.folder), sources.borders_of(Path(top))
         self.decisive = {
             os.fsencode(name) for tag in (IGNORE_FILE, *borders.tags) for name in tag.partition(":")[0].split("/")
         }
@@ -124,16 +124,16 @@ class _WatchedTree:
 
 
 def inotify_reports(
-    rule: BackupSettings, root: Path, tick_s: float, mounts: Path | None = None
+    job: BackupSettings, root: Path, tick_s: float, mounts: Path | None = None
 ) -> Generator[Report, None, None]:
     """Report on a folder on Linux. At a limit, it frees its watches for other folders and programs, and raises."""
     with closing(open_watches(mounts)) as system:
         tree = _WatchedTree(system)
-        is_stale, rest_until, slower, stamps = True, 0.0, "", _exclude_file_stamps(rule)
+        is_stale, rest_until, slower, stamps = True, 0.0, "", _exclude_file_stamps(job)
         while True:
             if is_stale and (began := time.monotonic()) >= rest_until:
                 before, told = tree.watches, began
-                for _ in tree.walk(rule, root):
+                for _ in tree.walk(job, root):
                     if time.monotonic() - told > ALIVE_S:
                         told = time.monotonic()
                         yield ALIVE, slower
@@ -144,32 +144,32 @@ def inotify_reports(
                     yield CHANGED if before else BEGAN, slower
             wait_s = min(tick_s, max(0.0, rest_until - time.monotonic())) if is_stale else tick_s
             has_changed, have_folders_changed = system.wait(wait_s, tree.decisive)
-            former, stamps = stamps, _exclude_file_stamps(rule)
+            former, stamps = stamps, _exclude_file_stamps(job)
             is_stale |= have_folders_changed or stamps != former
             yield CHANGED if has_changed else ALIVE, slower
             if has_changed or have_folders_changed:
                 time.sleep(tick_s / 10)  # the kernel merges the events of a file that is being written
 
 
-def _exclude_file_stamps(rule: BackupSettings) -> list[tuple[int, int] | None]:
+def _exclude_file_stamps(job: BackupSettings) -> list[tuple[int, int] | None]:
     """Return values that change with a backup's exclude files, which may be outside the watched folder."""
-    statuses = map(status_of, map(local, rule.exclude_file))
+    statuses = map(status_of, map(local, job.exclude_file))
     return [(found.st_ctime_ns, found.st_size) if found else None for found in statuses]
 
 
-def library_reports(rule: BackupSettings, root: Path, tick_s: float) -> Generator[Report, None, None]:
+def library_reports(job: BackupSettings, root: Path, tick_s: float) -> Generator[Report, None, None]:
     """Report on a folder on macOS and Windows, which watch a tree as a whole."""
-    with closing(watch_tree(rule.folder, str(root), tick_s)) as changes:
+    with closing(watch_tree(job.folder, str(root), tick_s)) as changes:
         next(changes)
         yield BEGAN, ""
         for has_changed in changes:
             yield CHANGED if has_changed else ALIVE, ""
 
 
-def _write_reports(place: int, rule: BackupSettings, root: Path) -> None:
+def _write_reports(place: int, job: BackupSettings, root: Path) -> None:
     told, last = 0.0, None
     with suppress(OSError):  # the pipe is closed
-        for what, slower in watch_folder(inotify_reports if HAS_FOLDER_WATCHES else library_reports, rule, root):
+        for what, slower in watch_folder(inotify_reports if HAS_FOLDER_WATCHES else library_reports, job, root):
             if what != ALIVE or slower != last or time.monotonic() - told >= ALIVE_S:
                 told, last = time.monotonic(), slower
                 os.write(1, f"{json.dumps([place, what, slower[:_REASON_MAX]])}\n".encode())  # several threads write
@@ -185,8 +185,8 @@ def _write_heartbeats() -> None:
 def main() -> None:
     """Read the folders from stdin, and watch each."""
     order = json.loads(sys.stdin.readline())
-    for place, rule in enumerate(msgspec.convert(order["rules"], list[BackupSettings])):
-        threading.Thread(target=_write_reports, args=(place, rule, Path(order["root"])), daemon=True).start()
+    for place, job in enumerate(msgspec.convert(order["rules"], list[BackupSettings])):
+        threading.Thread(target=_write_reports, args=(place, job, Path(order["root"])), daemon=True).start()
     threading.Thread(target=_write_heartbeats, daemon=True).start()
     os.read(0, 1)
 

@@ -109,7 +109,7 @@ async def find_unreadable(connection: CommandContext) -> list[StoredSnapshot]:
 
 async def find_backed_up(connection: CommandContext) -> frozenset[str]:
     """Return the folders that have a schedule on this computer and, if the keys are unlocked, a backup's snapshot."""
-    scheduled = frozenset(rule.key for rule in settings_or_defaults(connection.home.root).keep or ())
+    scheduled = frozenset(job.key for job in settings_or_defaults(connection.home.root).keep or ())
     return scheduled | backed_up_by(await _read_all(connection)) if connection.opened else scheduled
 
 

@@ -34,10 +34,10 @@ class SourceFolder:
         """Take the exclusions of a backup's schedule, or of its last run if it has no schedule."""
         path, filters = local(last_run.folder), last_run.filters
         try:
-            for rule in read_settings(root).keep or ():
-                if rule.key == key:
-                    sources = sources_of(root, rule, ExcludeFiles())
-                    return cls(Path(rule.folder), sources.exclusions.of(rule.folder), sources.borders)
+            for job in read_settings(root).keep or ():
+                if job.key == key:
+                    sources = sources_of(root, job, ExcludeFiles())
+                    return cls(Path(job.folder), sources.exclusions.of(job.folder), sources.borders)
         except CapsaError:
             return cls(path, None, ScanLimits())
         rules = Rules.of(decode_texts(last_run.exclude))

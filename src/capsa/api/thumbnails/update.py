@@ -78,7 +78,7 @@ class _Update:
         self._prefix = prefix
         self._deadline = deadline
         self._cache = ThumbnailCache(connection)
-        self._rules = settings_or_defaults(connection.home.root).keep or ()
+        self._jobs = settings_or_defaults(connection.home.root).keep or ()
         self._stops = 0
         self.renderer = Renderer()
         self.is_complete = True
@@ -126,7 +126,7 @@ class _Update:
         if picture := await workers.run(Lane.DISK, self._cache.read, photo):
             await workers.run(Lane.DISK, self._cache.discard, photo)
         elif picture is None:
-            if self._rules and (source := await workers.run(Lane.DISK, _read_source, self._rules, photo)):
+            if self._jobs and (source := await workers.run(Lane.DISK, _read_source, self._jobs, photo)):
                 picture = await self.renderer.render(_whole(source), len(source))
             else:
                 picture = await self.renderer.render_stored(self._connection, photo)
@@ -136,10 +136,10 @@ class _Update:
         return picture
 
 
-def _read_source(rules: Sequence[BackupSettings], photo: VersionEntry) -> bytes | None:
+def _read_source(jobs: Sequence[BackupSettings], photo: VersionEntry) -> bytes | None:
     """Return a photo from the folder that is backed up, if it is unchanged there: the home may keep no copy."""
-    for rule in (one for one in rules if photo.key.startswith(one.key + SEPARATOR)):
-        path = Path(rule.folder, *map(name_of, photo.key[len(rule.key) + 1 :].split(SEPARATOR)))
+    for job in (one for one in jobs if photo.key.startswith(one.key + SEPARATOR)):
+        path = Path(job.folder, *map(name_of, photo.key[len(job.key) + 1 :].split(SEPARATOR)))
         with suppress(OSError):
             if path.stat().st_size == photo.size and blake3(data := path.read_bytes()).digest() == photo.digest:
                 return data

@@ -103,7 +103,7 @@ class BackedUpFolders:
         except OSError:
             return frozenset()
         if (stamp := (found.st_ino, found.st_ctime_ns, found.st_size)) != self._scheduled[0]:
-            self._scheduled = stamp, frozenset(rule.key for rule in settings_or_defaults(self._root).keep or ())
+            self._scheduled = stamp, frozenset(job.key for job in settings_or_defaults(self._root).keep or ())
         return self._scheduled[1]
 
 

@@ -33,26 +33,30 @@ class PastRun(Struct, frozen=True, omit_defaults=True):
 
 
 class FolderHistory(Struct, frozen=True):
-    """What became of a folder: `kept` is when the last run began that stored it, 0 if none did (Unix seconds).
-
-    It had so many `files` then, and so many more `failed`, the first of them by this `failure`. `problem` says why the
-    last run stored nothing; `locked`: because the owner's keys were. `since` is when its node first heard of it.
-
-    The last `snapshot` was made by the run that began then, and something may have `changed` since. `kept_back` says
-    why there was none, or why what is gone at home is still in the current view.
-    """
+    """The results of the runs of one scheduled backup. All times are Unix seconds."""
 
     since: float = 0.0
+    """When the node first saw this backup in its settings."""
     kept: float = 0.0
+    """When the last run began that stored the folder; 0 if none did."""
     files: int = 0
+    """How many files that run backed up."""
     failed: int = 0
+    """How many further files it could not store."""
     problem: str = ""
+    """Why the latest run stored nothing; empty if it succeeded."""
     locked: bool = False
+    """Whether the `problem` is that the owner's keys were locked."""
     failure: str = ""
+    """Why the first of the `failed` files could not be stored."""
     folder: str = ""
+    """The path of the folder. The history begins again if another folder takes over its stored path."""
     snapshot: float = 0.0
+    """When the last run began that made a snapshot."""
     changed: bool = False
+    """Whether files have been stored since that snapshot."""
     kept_back: str = ""
+    """Why the last run made no snapshot, or left deleted files in the catalog."""
     inherited: float = 0.0
     """Until the first run: when a replaced computer made the backup that the folder was restored from; otherwise 0."""
     size: int | None = None
@@ -68,28 +72,28 @@ class FolderHistory(Struct, frozen=True):
         return self.kept or self.inherited
 
 
-def history_of(rule: BackupSettings, histories: Mapping[str, FolderHistory], now: float) -> FolderHistory:
+def history_of(settings: BackupSettings, histories: Mapping[str, FolderHistory], now: float) -> FolderHistory:
     """Return what became of a folder; nothing yet if its key was that of another folder before."""
-    known = histories.get(rule.key)
-    return known if known and known.folder == rule.folder else FolderHistory(now, folder=rule.folder)
+    known = histories.get(settings.key)
+    return known if known and known.folder == settings.folder else FolderHistory(now, folder=settings.folder)
 
 
-def describe_gap(rule: BackupSettings, history: FolderHistory, now: float, zone: tzinfo | None = None) -> str:
+def describe_gap(settings: BackupSettings, history: FolderHistory, now: float, zone: tzinfo | None = None) -> str:
     """Say since when an overdue folder has not been stored, and why: `Photos not backed up since Tuesday: …`."""
     if not history.last_backup:
         unread = "the backup is still running, or the node has not run since the folder was added"
-        return f"{rule.key} was never backed up: {history.problem or unread}"
+        return f"{settings.key} was never backed up: {history.problem or unread}"
     why = history.problem or "the node was not running, or the backup is still running"
     day, today = (datetime.fromtimestamp(time, UTC).astimezone(zone) for time in (history.last_backup, now))
     since = tell_since(today, day) if history.last_backup <= now else show_moment(history.last_backup, zone)
-    return f"{rule.key} not backed up since {since}: {why}"
+    return f"{settings.key} not backed up since {since}: {why}"
 
 
-def describe_failures(rule: BackupSettings, history: FolderHistory) -> str:
+def describe_failures(settings: BackupSettings, history: FolderHistory) -> str:
     """Say how many files of a folder the last run could not store, and why the first; or what else it left undone."""
     if not history.failed:
-        return f"{rule.key}: {history.kept_back}" if history.kept_back else ""
-    return f"{count_of(history.failed, 'file')} of {rule.key} not backed up: {history.failure}"
+        return f"{settings.key}: {history.kept_back}" if history.kept_back else ""
+    return f"{count_of(history.failed, 'file')} of {settings.key} not backed up: {history.failure}"
 
 
 class Run(Struct, frozen=True):

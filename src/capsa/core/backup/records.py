@@ -6,12 +6,12 @@ A record is input from outside: a thief of the owner's keys may have written it.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Annotated, Final, TypeAlias
+from typing import Annotated, Any, Final, TypeAlias
 
 import msgspec
 from blake3 import blake3
 from msgspec import Meta
-from msgspec.structs import astuple, replace
+from msgspec.structs import asdict, astuple, replace
 
 from capsa.advice import Advice, advise, at_terminal
 from capsa.core.backup.history import FolderHistory
@@ -26,8 +26,8 @@ from capsa.errors import FormatError
 
 VERSION: Final = 1
 SETTLED_MAX: Final = 500
-_ADDED_TO_FOLDERS: Final = (1, 5)
-"""How many of the last fields of a `FolderRecord` earlier versions lack; capsa 0.3.0 lacks five."""
+_EARLIER_FOLDER_LENGTHS: Final = (20, 16)
+"""How many fields a `FolderRecord` had in earlier versions. In release 0.3.0, it had 16."""
 _MARK_SIZE: Final = 8
 _FAILURE_LAG_S: Final = 3600
 _RUN_LAG_S: Final = 6 * 3600
@@ -45,14 +45,13 @@ Mark: TypeAlias = Annotated[bytes, Meta(min_length=_MARK_SIZE, max_length=_MARK_
 
 
 class FolderRecord(msgspec.Struct, frozen=True, array_like=True):
-    """A `[[keep]]` table, as `BackupSettings`; `~` stands for the home directory, `mirror_max` is empty without a mirror.
+    """One backup job, as it is stored for the owner's other computers.
 
-    A path of Windows is written as `/D:/Photos` or `//nas/share/Photos`, which capsa 0.3.0 accepts.
-    Its last run began at `kept` (Unix seconds; 0: never), and may have `failed`. `forget` is as in `SettingsRecord`.
-    Of its `commands` it says only that it has some: they may hold passwords, and no other computer is to run them.
+    The undocumented fields are those of `BackupSettings`. Fields are encoded by position, so add new ones at the end.
     """
 
     folder: Annotated[str, Meta(max_length=4096)]
+    """The path, with `~` for the home directory. Windows paths look like `/D:/Photos`, which release 0.3.0 accepts."""
     key: str
     every: Annotated[int, Meta(ge=EVERY_SECONDS[0], le=EVERY_SECONDS[1])] = DAY
     at: Annotated[int, Meta(ge=0, lt=24 * 60)] | None = None
@@ -60,14 +59,19 @@ class FolderRecord(msgspec.Struct, frozen=True, array_like=True):
     exclude: tuple[str, ...] = ()
     one_file_system: bool = False
     mirror_max: Annotated[str, Meta(max_length=20)] = ""
+    """The setting `mirror_max`; empty if deletions are not mirrored."""
     kept: Count = 0
+    """When the last run began that stored the folder, in Unix seconds; 0 if there was none."""
     failed: bool = False
+    """Whether the last run failed, or left out files."""
     copies: Annotated[int, Meta(ge=0, le=255)] | None = None
     retain: Annotated[str, Meta(max_length=64)] = ""
     caches: bool = True
     local_copy: Annotated[str, Meta(max_length=20)] = "yes"
     forget: Numbers | None = None
+    """The fields of the job's own `KeepRules`, if it has any."""
     commands: bool = False
+    """Whether the job has hooks. They are not stored: they may hold passwords, and no other computer may run them."""
     exclude_file: tuple[str, ...] = ()
     exclude_if_present: tuple[str, ...] = ()
     exclude_larger_than: Count | None = None
@@ -76,32 +80,20 @@ class FolderRecord(msgspec.Struct, frozen=True, array_like=True):
     download_cloud_files: bool = False
 
     @classmethod
-    def of(cls, rule: BackupSettings, path: str = "", history: FolderHistory | None = None) -> FolderRecord:
+    def of(cls, settings: BackupSettings, path: str = "", history: FolderHistory | None = None) -> FolderRecord:
         """Return the record of a folder at a `path` as other computers can use it, with its last run."""
-        limit = rule.mirror
-        return cls(
-            path,
-            rule.key,
-            rule.every,
-            rule.at,
-            rule.watch,
-            rule.exclude,
-            rule.one_file_system,
-            "" if limit is None else f"{limit.percent}%" if limit.count is None else str(limit.count),
-            int(history.kept) if history else 0,
-            bool(history and (history.problem or history.failed)),
-            rule.copies,
-            rule.retain,
-            rule.caches,
-            rule.local_copy,
-            astuple(rule.forget) if rule.forget else None,
-            bool(rule.before or rule.after),
-            rule.exclude_file,
-            rule.exclude_if_present,
-            rule.exclude_larger_than,
-            bool(rule.stdin_from),
-            rule.download_cloud_files,
-        )
+        limit = settings.mirror
+        copied = {name: value for name, value in asdict(settings).items() if name in cls.__struct_fields__}
+        converted: dict[str, Any] = {
+            "folder": path,
+            "mirror_max": "" if limit is None else f"{limit.percent}%" if limit.count is None else str(limit.count),
+            "kept": int(history.kept) if history else 0,
+            "failed": bool(history and (history.problem or history.failed)),
+            "forget": astuple(settings.forget) if settings.forget else None,
+            "commands": bool(settings.before or settings.after),
+            "is_output": bool(settings.stdin_from),
+        }
+        return cls(**(copied | converted))
 
     @property
     def period(self) -> int:
@@ -146,7 +138,8 @@ class SettingsRecord(msgspec.Struct, frozen=True, array_like=True):
         return record
 
     def encode(self) -> bytes:
-        folders = [min((without_added(one, count) for count in _ADDED_TO_FOLDERS), key=len) for one in self.folders]
+        added = [len(FolderRecord.__struct_fields__) - length for length in _EARLIER_FOLDER_LENGTHS]
+        folders = [min((without_added(one, count) for count in added), key=len) for one in self.folders]
         return encode(without_added(replace(self, folders=folders), 1))
 
 

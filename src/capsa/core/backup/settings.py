@@ -19,36 +19,54 @@ LOCAL_COPY: Final = ("auto", "yes", "no")
 
 
 class BackupSettings(Struct, frozen=True):
-    """A folder to keep under a key: `every` so many seconds, or `at` so many minutes after local midnight.
+    """What a backup stores, how it does so, and when it is repeated.
 
-    With `watch`, changes are stored soon, and those that were not noticed within the hour. `named` is whether the owner
-    chose the key. `exclude` takes patterns of gitignore(5). With `mirror`, what is gone leaves the current view.
-    `copies` to `after` are the options of `capsa backup`; `forget` takes the place of the home's rules. The node leaves
-    a `stopped` folder alone. What it stores of a `movable` one may be packed anew, as all that `capsa backup` stores.
+    A running node of an earlier release sends these fields by name to its child processes. So a field cannot be
+    renamed, and a new field needs a default.
     """
 
     folder: str
+    """The absolute path of the folder or file to back up."""
     key: str
+    """The stored path of the folder."""
     every: int = DAY
+    """The seconds between two scheduled runs, unless `at` is set."""
     at: int | None = None
+    """The time of a daily run, in minutes after local midnight."""
     watch: bool = False
+    """Whether changes are stored soon after they are made. Unreported changes are stored within an hour."""
     exclude: tuple[str, ...] = ()
+    """The patterns of the files to leave out, in the syntax of gitignore(5)."""
     one_file_system: bool = False
+    """Whether to skip other file systems that are mounted inside the folder."""
     named: bool = False
+    """Whether the user chose the stored path. Only then may it already have another computer's files."""
     mirror: MirrorLimit | None = None
+    """How many deleted files one run may remove from the catalog; None if deleted files stay in it."""
     copies: int | None = None
+    """The number of remote copies; None for the owner's default."""
     retain: str = ""
+    """For how long the stored files cannot be removed, such as `30d`; empty for no such protection."""
     caches: bool = True
+    """Whether to include folders that contain a `CACHEDIR.TAG`."""
     local_copy: str = "yes"
+    """Whether to keep a local copy: `auto`, `yes` or `no`."""
     before: str = ""
+    """A shell command to run before the backup. If it fails, nothing is stored."""
     after: str = ""
+    """A shell command to run after the backup, even if that failed."""
     forget: KeepRules | None = None
+    """The keep rules for this folder's snapshots, which replace the `[forget]` table."""
     stopped: bool = False
+    """Whether the user has stopped the schedule."""
     movable: bool = False
+    """Whether compaction may repack the files of scheduled runs, which invalidates their caps."""
     exclude_file: tuple[str, ...] = ()
     """The paths of restic's exclude files, which each run reads; `~` is the user's home directory."""
     exclude_if_present: tuple[str, ...] = ()
+    """The names of marker files, as `NAME` or `NAME:TEXT`, that exclude the folder which contains them."""
     exclude_larger_than: int | None = None
+    """The size in bytes above which a file is left out."""
     stdin_from: str = ""
     """A command whose output is backed up as if it were the file `folder`. It runs in the folder above that."""
     download_cloud_files: bool = False

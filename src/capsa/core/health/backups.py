@@ -31,7 +31,7 @@ def check_drills(history: DrillHistory) -> list[Finding]:
 
 
 def check_backup(
-    rule: BackupSettings,
+    settings: BackupSettings,
     history: FolderHistory,
     now: float,
     *,
@@ -42,17 +42,17 @@ def check_backup(
     """Check a folder that may be `unreadable` now, for this reason; a run has the keys `open_until` a Unix time."""
     if history.locked and open_until > now:
         history = replace(history, problem="the keys were locked at the last try", advice=Advice())
-    if is_overdue(rule, history, now):
+    if is_overdue(settings, history, now):
         if pause is not None and not history.problem:
             history = replace(history, problem=f"backups are paused, because {pause.cause}")
-        return Finding("backup", Level.ERROR, f"{describe_gap(rule, history, now)}.", history.advice)
+        return Finding("backup", Level.ERROR, f"{describe_gap(settings, history, now)}.", history.advice)
     if history.problem:
         return Finding(
-            "backup", Level.ERROR, f"The last backup of {rule.key} failed: {history.problem}.", history.advice
+            "backup", Level.ERROR, f"The last backup of {settings.key} failed: {history.problem}.", history.advice
         )
-    if failures := describe_failures(rule, history):
+    if failures := describe_failures(settings, history):
         return Finding("backup", Level.ERROR, f"{failures}.")
-    bound = f"The next backup of {rule.key} will fail"
+    bound = f"The next backup of {settings.key} will fail"
     if unreadable:
         return Finding(
             "backup",
@@ -61,12 +61,12 @@ def check_backup(
             advise(
                 "Restore the folder, or end its backup with `capsa backup --stop {folder}`.",
                 web="Restore the folder, or stop its backup.",
-                folder=rule.folder,
+                folder=settings.folder,
             ),
         )
-    if open_until <= max(now, next_run_by(rule, history)):
+    if open_until <= max(now, next_run_by(settings, history)):
         level, when = (Level.ERROR, "are locked") if open_until <= now else (Level.WARNING, "will be locked by then")
         return Finding("backup", level, f"{bound}: the keys {when}.", UNLOCK_FOR_BACKUPS)
     if not history.last_backup:
-        return Finding("schedule", Level.NOTE, f"{rule.key} is not backed up yet.")
-    return Finding("schedule", Level.OK, f"{rule.key} is backed up as scheduled.")
+        return Finding("schedule", Level.NOTE, f"{settings.key} is not backed up yet.")
+    return Finding("schedule", Level.OK, f"{settings.key} is backed up as scheduled.")

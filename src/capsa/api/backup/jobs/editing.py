@@ -12,7 +12,7 @@ from capsa.api.backup.jobs.listing import RESUME_LOCK, store_settings
 from capsa.api.backup.jobs.resume import dismiss_backup, resume_backup
 from capsa.api.copies.local_copy import note_choice
 from capsa.api.files.sources import is_folder
-from capsa.api.home.backup_settings import TABLE_NAMES, folder_table
+from capsa.api.home.backup_settings import KEEP_SETTINGS, folder_table
 from capsa.api.home.connection import CommandContext
 from capsa.api.home.places import abbreviated, entered, find_place, without_links
 from capsa.api.home.settings import add_folder, change_folder, read_settings
@@ -34,8 +34,8 @@ def read_schedules(root: Path) -> tuple[BackupSettings, ...]:
 
 async def stop_backup(connection: CommandContext, folder: str | os.PathLike[str]) -> str:
     """Stop the schedule of a folder, given by its path or key; return its key. Its snapshots stay."""
-    _, key, kept = find_job(connection.home.root, os.fspath(folder), None)
-    if kept is None:
+    _, key, saved = find_job(connection.home.root, os.fspath(folder), None)
+    if saved is None:
         raise NotFoundError(
             f"{folder} has no schedule on this computer.", at_terminal("`capsa backup --list` shows them.")
         )
@@ -45,12 +45,12 @@ async def stop_backup(connection: CommandContext, folder: str | os.PathLike[str]
 
 async def continue_backup(connection: CommandContext, folder: str | os.PathLike[str]) -> Resumption:
     """Have the node back up a folder again that was stopped here, or that is paused as for `resume_backup`."""
-    path, key, kept = find_job(connection.home.root, os.fspath(folder), None)
-    if kept is None:
+    path, key, saved = find_job(connection.home.root, os.fspath(folder), None)
+    if saved is None:
         return await resume_backup(connection, key, path if is_folder(os.fspath(folder)) else None)
     await check_unattended(connection)
     await change_job(connection, key, {"stopped": None})
-    return Resumption(key, kept.folder, describe_schedule(FolderRecord.of(kept)), ())
+    return Resumption(key, saved.folder, describe_schedule(FolderRecord.of(saved)), ())
 
 
 async def schedule_local_copy(connection: CommandContext, key: str, choice: Literal["auto", "yes", "no"]) -> None:
@@ -62,9 +62,7 @@ async def choose_local_copy(connection: CommandContext, key: str, choice: Litera
     """Have all later backups of a key follow the owner's choice of a local copy, whether scheduled or not."""
     note_choice(connection.home.root, key, choice)
     # A schedule with `auto` follows the note.
-    if any(
-        rule.key == key and rule.local_copy not in (choice, "auto") for rule in read_schedules(connection.home.root)
-    ):
+    if any(job.key == key and job.local_copy not in (choice, "auto") for job in read_schedules(connection.home.root)):
         await schedule_local_copy(connection, key, choice)
 
 
@@ -72,32 +70,32 @@ def find_job(root: Path, text: str, key: str | None) -> tuple[Path, str, BackupS
     """Return the folder that a path, or the key of a kept one, means; its key; and the schedule of that key."""
     if not text:  # to the file system it would be the folder that we are in
         raise UsageError("A path is empty.", "Write . for the current folder.")
-    rules, path = read_schedules(root), entered(text)
-    named = next((rule for rule in rules if rule.key == text.rstrip("/")), None)
+    jobs, path = read_schedules(root), entered(text)
+    named = next((job for job in jobs if job.key == text.rstrip("/")), None)
     path = Path(named.folder) if named and not os.path.lexists(path) else path
     key = None if key is None else typed_new_path(key, folder=True)
-    for rule in rules:
-        if key in (None, rule.key) and without_links(Path(rule.folder)) == without_links(path):
-            return Path(rule.folder), rule.key, rule
+    for job in jobs:
+        if key in (None, job.key) and without_links(Path(job.folder)) == without_links(path):
+            return Path(job.folder), job.key, job
     noted = find_place(root, path)
     key = key or (noted[1] if noted and noted[0] == path else own_part(path))
     if not key:
         raise UsageError(f"{path} has no name to be stored under.", at_terminal("Give it one with --as."))
-    return path, key, next((rule for rule in rules if rule.key == key), None)
+    return path, key, next((job for job in jobs if job.key == key), None)
 
 
-async def save_schedule(connection: CommandContext, rule: BackupSettings, *, is_new: bool) -> None:
+async def save_schedule(connection: CommandContext, settings: BackupSettings, *, is_new: bool) -> None:
     """Have the node back up a folder by these settings; `NoWayError` if it would find the keys locked."""
     await check_unattended(connection)
-    record = FolderRecord.of(rule, abbreviated(rule.folder))
-    more = {"before": rule.before, "after": rule.after, "stdin_from": rule.stdin_from, "movable": True}
+    record = FolderRecord.of(settings, abbreviated(settings.folder))
+    more = {"before": settings.before, "after": settings.after, "stdin_from": settings.stdin_from, "movable": True}
     if not is_new:
-        await change_job(connection, rule.key, dict.fromkeys(TABLE_NAMES) | folder_table(record, more))
+        await change_job(connection, settings.key, dict.fromkeys(KEEP_SETTINGS) | folder_table(record, more))
         return
     async with named_lock(connection.home.root, RESUME_LOCK):
         add_folder(connection.home.root, record, KeepRules(), more)
         with suppress(NotFoundError, RefusedError):  # it takes the place of one that is paused
-            await dismiss_backup(connection, rule.key)
+            await dismiss_backup(connection, settings.key)
     await _try_to_store_settings(connection)
 
 

@@ -258,9 +258,9 @@ async def resume_backup(
     # The lines of an exclude file are stored with each snapshot, and a thief may have named a file with secrets.
     dropped = [one for one in backup.folder.exclude_file if not _may_read(local(one), place, root)]
     files = tuple(one for one in backup.folder.exclude_file if one not in dropped)
-    rule, rules = replace(backup.folder, folder=str(place), exclude_file=files), KeepRules(*backup.record.forget)
+    job, rules = replace(backup.folder, folder=str(place), exclude_file=files), KeepRules(*backup.record.forget)
     if not backup.is_unscheduled:
-        add_folder(root, rule, rules, dry_run=True)
+        add_folder(root, job, rules, dry_run=True)
     notes = await _drop_lost(connection, later)
     for path in dropped:
         notes.append(
@@ -283,8 +283,8 @@ async def resume_backup(
         )
     current_targets = await find_current_targets(connection)
     async with named_lock(root, RESUME_LOCK):
-        is_of_backup = not rule.caches or rule.local_copy != "yes"  # earlier releases had neither setting
-        used = None if backup.is_unscheduled else add_folder(root, rule, rules, {"movable": is_of_backup}).forget
+        is_of_backup = not job.caches or job.local_copy != "yes"  # earlier releases had neither setting
+        used = None if backup.is_unscheduled else add_folder(root, job, rules, {"movable": is_of_backup}).forget
         await _settle(connection, found, is_taken_over=backup.is_unscheduled)
     for begun in read_unfinished(root):  # the folder is complete, or the owner does without the rest
         if begun.affects(key, str(place)):
@@ -314,8 +314,8 @@ async def resume_backup(
 
 def _note_inherited_backup(root: Path, key: str, made: float, now: float) -> None:
     """Note when the restored backup of a scheduled folder was `made`, or the status would say that there is none."""
-    for rule, history in kept_histories(root, now):
-        if rule.key == key and not history.kept:
+    for job, history in kept_histories(root, now):
+        if job.key == key and not history.kept:
             records = read_records(root)
             write_records(root, replace(records, folders={**records.folders, key: replace(history, inherited=made)}))
 

@@ -28,19 +28,19 @@ class RetentionPreview(Struct, frozen=True):
     """Sentences that name the keep rules and these snapshots; empty if no snapshot would be forgotten."""
 
 
-async def preview_retention(connection: CommandContext, rule: BackupSettings) -> RetentionPreview:
+async def preview_retention(connection: CommandContext, settings: BackupSettings) -> RetentionPreview:
     """Return what a backup with these settings would forget if it ran now."""
-    if not rule.forget:
+    if not settings.forget:
         return RetentionPreview()
     next_run = RunRecord(b"", (await connection.contents()).lamport + 1, owns=True)
-    if not (going := await predict_forgotten(connection, rule.key, rule.forget, next_run)):
+    if not (going := await predict_forgotten(connection, settings.key, settings.forget, next_run)):
         return RetentionPreview()
-    existing = sum(one.prefix == rule.key for one in await find_snapshots(connection))
+    existing = sum(one.prefix == settings.key for one in await find_snapshots(connection))
     names = [f"{one.id[:ID_SHOWN]} ({show_moment(one.created)})" for one in going[:_NAMED_MAX]]
     if len(going) > _NAMED_MAX:
         names.append(f"{len(going) - _NAMED_MAX:,} more")
     return RetentionPreview(
         tuple(one.id for one in going),
-        f"The schedule keeps {describe_rules(rule.forget)}. So it will forget {len(going):,} of the "
-        f"{count_of(existing, 'snapshot')} that {rule.key} has now: {join(names)}.",
+        f"The schedule keeps {describe_rules(settings.forget)}. So it will forget {len(going):,} of the "
+        f"{count_of(existing, 'snapshot')} that {settings.key} has now: {join(names)}.",
     )

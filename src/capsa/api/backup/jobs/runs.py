@@ -37,17 +37,19 @@ def run_of(done: BackupSummary) -> Run:
     )
 
 
-async def check_first_run(connection: CommandContext, rule: BackupSettings) -> None:
+async def check_first_run(connection: CommandContext, settings: BackupSettings) -> None:
     """Raise if a folder would replace a paused backup, or mix with another computer's."""
     async with named_lock(connection.home.root, RESUME_LOCK):
         backups = await list_backups(connection)
-    if any((one.key, one.state) == (rule.key, "paused") for one in backups.folders):  # its table was written by hand
+    if any(
+        (one.key, one.state) == (settings.key, "paused") for one in backups.folders
+    ):  # its table was written by hand
         raise RefusedError(
-            f"The backup of {rule.key} is paused.",
-            advise("Run `capsa resume {key}`.", web="Choose Restore my folders.", key=rule.key),
+            f"The backup of {settings.key} is paused.",
+            advise("Run `capsa resume {key}`.", web="Choose Restore my folders.", key=settings.key),
         )
-    if not rule.named:
-        await _check_own(connection, rule.key)
+    if not settings.named:
+        await _check_own(connection, settings.key)
 
 
 async def _check_own(connection: CommandContext, key: str) -> None:

@@ -126,13 +126,13 @@ def kept_histories(root: Path, now: float) -> list[tuple[BackupSettings, FolderH
     )
 
     try:
-        rules = read_settings(root).scheduled
+        jobs = read_settings(root).scheduled
         written = (root / SETTINGS_FILE).stat().st_mtime
     except (CapsaError, OSError):  # `up` and `doctor` report it
         return []
-    histories = read_records(root).folders if rules else {}
+    histories = read_records(root).folders if jobs else {}
     # The node has no record yet of a folder that was just added.
-    return [(rule, history_of(rule, histories, min(written, now))) for rule in rules]
+    return [(job, history_of(job, histories, min(written, now))) for job in jobs]
 
 
 def kept_folders(root: Path, now: float) -> list[KeptFolder]:
@@ -140,15 +140,15 @@ def kept_folders(root: Path, now: float) -> list[KeptFolder]:
     slower = read_records(root).slower
     return [
         KeptFolder(
-            rule.folder,
-            rule.key,
+            job.folder,
+            job.key,
             moment_if(history.last_backup),
-            moment_if(next_time(rule, history.kept) if history.kept else 0),
+            moment_if(next_time(job, history.kept) if history.kept else 0),
             history.failed,
             as_note(f"{history.problem}. {history.advice}") if history.advice else history.problem,
-            slower.get(rule.key, "") if rule.watch else "",
+            slower.get(job.key, "") if job.watch else "",
         )
-        for rule, history in kept_histories(root, now)
+        for job, history in kept_histories(root, now)
     ]
 
 
@@ -252,8 +252,8 @@ def settings_record(root: Path, node: NodeId, settings: HomeSettings, now: float
     """Return the record of what this computer backs up, and of its last runs."""
     histories = read_records(root).folders if settings.scheduled else {}
     folders = [
-        FolderRecord.of(rule, os.fsdecode(portable(rule.folder)), history_of(rule, histories, now))
-        for rule in settings.scheduled
+        FolderRecord.of(job, os.fsdecode(portable(job.folder)), history_of(job, histories, now))
+        for job in settings.scheduled
     ]
     forget = astuple(settings.forget or KeepRules())
     urls = settings.ntfy_url or "", settings.healthcheck_url or ""

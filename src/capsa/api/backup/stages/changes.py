@@ -56,13 +56,13 @@ def worst_copies(one: Copies | None, other: Copies) -> Copies:
 class FolderChanges:
     """The changes of one folder since its last backup. The scan is left in the findings of the sources."""
 
-    def __init__(self, connection: CommandContext, rule: BackupSettings, sources: PutSources) -> None:
+    def __init__(self, connection: CommandContext, settings: BackupSettings, sources: PutSources) -> None:
         assert sources.findings is not None
         self._connection = connection
-        self._rule = rule
+        self._settings = settings
         self.sources = sources
         self.findings = sources.findings
-        self._cache = ScanCache(connection, rule)
+        self._cache = ScanCache(connection, settings)
         self._began = connection.clock.now()
         self._local_copy = True
         self._cached: CachedScan | None = None
@@ -72,13 +72,17 @@ class FolderChanges:
 
     async def scan(self, *, trust_cache: bool, quiet_s: float = 0.0) -> None:
         """Scan the folder; again after a pause if it changed within `quiet_s`, since a file may be half written."""
-        rule, clock = self._rule, self._connection.clock
-        if rule.stdin_from or self.sources.unfinished or not is_folder(rule.folder):
+        settings, clock = self._settings, self._connection.clock
+        if settings.stdin_from or self.sources.unfinished or not is_folder(settings.folder):
             return
-        self.sources.borders_of(Path(rule.folder))  # raises if it is refused: a walk would only report a failed file
-        doubtful = await self._read_cache() if trust_cache and not rule.retain else set()  # retention must be renewed
+        self.sources.borders_of(
+            Path(settings.folder)
+        )  # raises if it is refused: a walk would only report a failed file
+        doubtful = (
+            await self._read_cache() if trust_cache and not settings.retain else set()
+        )  # retention must be renewed
         scan = await self._scan_once(doubtful)
-        for _ in range(0 if rule.before else _QUIET_WAITS_MAX):  # what a command has just written is complete
+        for _ in range(0 if settings.before else _QUIET_WAITS_MAX):  # what a command has just written is complete
             if not 0 <= (age := clock.now() - scan.newest_ns / 1e9) < quiet_s:
                 break
             await asyncio.sleep(quiet_s - age)
@@ -93,7 +97,7 @@ class FolderChanges:
 
     def plan_rereads(self) -> Rereads:
         """After the scan, have all files read on the file systems without change times where that is due."""
-        rereads = Rereads(self._connection.home.root, self._rule, self.findings.scan, self._began)
+        rereads = Rereads(self._connection.home.root, self._settings, self.findings.scan, self._began)
         self.reread_devices = frozenset(rereads.due)
         if rereads.due and (scan := self.findings.scan) and scan.is_incremental:
             scan.compare_all()
@@ -105,8 +109,8 @@ class FolderChanges:
             return set()
         contents = await self._connection.contents()
         with unless_unreadable():
-            if (added := await find_added(contents, self._rule.key, cached.catalog, CHANGES_MAX)) is not None:
-                self.findings.catalog = await read_state(contents, self._rule.key)
+            if (added := await find_added(contents, self._settings.key, cached.catalog, CHANGES_MAX)) is not None:
+                self.findings.catalog = await read_state(contents, self._settings.key)
                 self.findings.snapshot, self._cached = cached.snapshot, cached
                 return cached.doubtful | added
         return set()
@@ -128,7 +132,7 @@ class FolderChanges:
 
         Missing copies are no reason for that, because the node and the update of the targets make them.
         """
-        connection, rule, scan, cached = self._connection, self._rule, self.findings.scan, self._cached
+        connection, settings, scan, cached = self._connection, self._settings, self.findings.scan, self._cached
         self._local_copy = local_copy
         if scan is None or cached is None or not scan.unchanged_files:
             return Unchanged()
@@ -136,7 +140,7 @@ class FolderChanges:
         is_intact = not (status.damaged or status.failure or status.joining)
         is_troubled = status.underreplicated or status.away or not is_intact
         facts = connection.facts
-        wanted = Redundancy(facts.copies if rule.copies is None else facts.copy_rule.goal(rule.copies)).wanted
+        wanted = Redundancy(facts.copies if settings.copies is None else facts.copy_rule.goal(settings.copies)).wanted
         has_sole_targets = (await ask_coverage(connection)).replace_members
         if has_sole_targets and not local_copy and await self._may_leave_for_targets(cached):
             scan.compare_all()
@@ -165,10 +169,10 @@ class FolderChanges:
 
     async def _count_copies(self, scan: Scan, cached: CachedScan) -> Unchanged:
         """Do as `check_unchanged`, by what the node knows of each file."""
-        connection, rule, local_copy = self._connection, self._rule, self._local_copy
+        connection, settings, local_copy = self._connection, self._settings, self._local_copy
         unchanged = Unchanged(scan.unchanged_files, scan.unchanged_size)
         contents, home = await connection.contents(), connection.home.node
-        async for one in each_copies(connection.link, contents, rule.key + SEPARATOR, home=home, prove=False):
+        async for one in each_copies(connection.link, contents, settings.key + SEPARATOR, home=home, prove=False):
             if not scan.is_unchanged(one.version.key):
                 continue
             stays_here = not (local_copy or one.offloaded) and can_drop_local_copy(Stored.kept(one.version, one))
@@ -183,7 +187,7 @@ class FolderChanges:
 
     async def note_stored(self) -> None:
         """Note the state of the catalog now that the changes are stored, and before they are listed."""
-        findings, key = self.findings, self._rule.key
+        findings, key = self.findings, self._settings.key
         if (scan := findings.scan) is None:
             return
         contents = await self._connection.contents()

@@ -34,11 +34,11 @@ from capsa.errors import CapsaError
 class Deletions:
     """The deletions of one backup."""
 
-    def __init__(self, connection: CommandContext, order: BackupRequest, sources: PutSources) -> None:
+    def __init__(self, connection: CommandContext, request: BackupRequest, sources: PutSources) -> None:
         self._connection = connection
         self._sources = sources
-        self._key, limit = order.rule.key, order.rule.mirror
-        self._limit = limit if order.policy.is_limited_by_schedule and limit != ALL_MAY_GO else None
+        self._key, limit = request.settings.key, request.settings.mirror
+        self._limit = limit if request.policy.is_limited_by_schedule and limit != ALL_MAY_GO else None
         self._unshown = ""
         """The path of a deleted file that is missing from every snapshot, if there is one."""
         self.notices: list[str] = []

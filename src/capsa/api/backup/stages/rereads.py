@@ -37,13 +37,13 @@ class _Reading(Struct, frozen=True, array_like=True):
 class Rereads:
     """The file systems without change times that one backup meets."""
 
-    def __init__(self, root: Path, rule: BackupSettings, scan: Scan | None, now: float) -> None:
+    def __init__(self, root: Path, settings: BackupSettings, scan: Scan | None, now: float) -> None:
         """Find the file systems that are due, among that of the source and those that the `scan` has entered."""
         self._notes = StateFiles(root)
         self._readings: dict[str, _Reading] = {}
         self.due = set[int]()
         """The device numbers of the file systems whose files must all be read now."""
-        for key, device in _find_file_systems(rule, scan):
+        for key, device in _find_file_systems(settings, scan):
             last = next(iter(self._notes.read_all(_note_name(key), _Reading)), _Reading())
             if not 0 <= now - last.time < _INTERVAL_SECONDS:
                 self.due.add(device)
@@ -68,15 +68,15 @@ class Rereads:
             self._notes.write(_note_name(key), msgspec.msgpack.encode(note))
 
 
-def _find_file_systems(rule: BackupSettings, scan: Scan | None) -> Iterator[tuple[str, int]]:
+def _find_file_systems(settings: BackupSettings, scan: Scan | None) -> Iterator[tuple[str, int]]:
     """Yield the key at which each file system without change times begins, and its device number."""
-    if rule.stdin_from:
+    if settings.stdin_from:
         return
-    mounts = Mounts(rule.folder)
-    found = [(rule.key, Path(rule.folder), mounts.top.system)]
+    mounts = Mounts(settings.folder)
+    found = [(settings.key, Path(settings.folder), mounts.top.system)]
     for inner, system in mounts.disks.items():
-        if scan is not None and scan.has_entries(key := f"{rule.key}/{inner}"):
-            found.append((key, Path(rule.folder, name_of(inner)), system))
+        if scan is not None and scan.has_entries(key := f"{settings.key}/{inner}"):
+            found.append((key, Path(settings.folder, name_of(inner)), system))
     for key, path, system in found:
         if (status := status_of(path)) and lacks_change_time(system.partition(" ")[0], status):
             yield key, status.st_dev

@@ -55,15 +55,15 @@ class CachedScan(Struct, frozen=True, array_like=True):
 class ScanCache:
     """The cache of one folder. Only the holder of the folder's lock may write it."""
 
-    def __init__(self, connection: CommandContext, rule: BackupSettings) -> None:
+    def __init__(self, connection: CommandContext, settings: BackupSettings) -> None:
         self._connection = connection
-        self._key = rule.key
+        self._key = settings.key
         self._notes = StateFiles(connection.home.root)
-        secret = derive(connection.keys.catalog, Label.FILE_STAMP, salt=f"scan of {rule.key}".encode())
+        secret = derive(connection.keys.catalog, Label.FILE_STAMP, salt=f"scan of {settings.key}".encode())
         self._name, self._cipher = f"scan-{blake3(secret).hexdigest(16)}", AESSIV(secret)
-        mounts = Mounts(rule.folder)
-        copies = connection.facts.copies if rule.copies is None else rule.copies
-        self._settings = [ascii((mounts.top, sorted(mounts.disks.items()), copies, rule.mirror is None)).encode()]
+        mounts = Mounts(settings.folder)
+        copies = connection.facts.copies if settings.copies is None else settings.copies
+        self._settings = [ascii((mounts.top, sorted(mounts.disks.items()), copies, settings.mirror is None)).encode()]
 
     async def read(self) -> CachedScan | None:
         """Return the cached scan; None if it is missing, damaged or outdated."""

@@ -41,17 +41,17 @@ async def forget_replaced(connection: CommandContext, old: Iterable[Snapshot | S
             await forget_snapshots(connection, SnapshotChoice([*ids, new.id]), KeepRules(last=1), with_versions=False)
 
 
-async def apply_retention(connection: CommandContext, rule: BackupSettings, summary: BackupSummary) -> None:
+async def apply_retention(connection: CommandContext, settings: BackupSettings, summary: BackupSummary) -> None:
     """Forget this computer's snapshots of a folder by its keep rules, and add the outcome to a summary."""
-    if rule.forget:
+    if settings.forget:
         with suppress(CapsaError):
-            choice = SnapshotChoice(folder=(rule.key,), own=True)
-            result = await forget_snapshots(connection, choice, rule.forget)
+            choice = SnapshotChoice(folder=(settings.key,), own=True)
+            result = await forget_snapshots(connection, choice, settings.forget)
             summary.forgotten = len(result.forgotten)
             if unreplaced := sum(UNREPLACED in reasons for _, reasons in result.judged):
                 summary.warnings += (
-                    f"The keep rules spare {count_of(unreplaced, 'older snapshot')} of {rule.key}, because data of the "
-                    "newer snapshots is damaged, or is only on a target that is absent.",
+                    f"The keep rules spare {count_of(unreplaced, 'older snapshot')} of {settings.key}, because data "
+                    "of the newer snapshots is damaged, or is only on a target that is absent.",
                 )
 
 

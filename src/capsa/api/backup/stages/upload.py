@@ -22,30 +22,32 @@ from capsa.errors import CapsaError, NoSpaceError, NotFoundError
 
 
 async def store_changes(
-    connection: CommandContext, order: BackupRequest, changes: FolderChanges, before_removal: BeforeRemoval
+    connection: CommandContext, request: BackupRequest, changes: FolderChanges, before_removal: BeforeRemoval
 ) -> BackupSummary:
     """Store the changes of a folder; a file that fails does not stop the others.
 
     Raises the first error if the disk is full, if the source is a single file, or if a scheduled run stored no file.
     """
-    rule, sources, errors = order.rule, changes.sources, list[CapsaError]()
-    options = await _options_for(connection, order, changes)
+    settings, sources, errors = request.settings, changes.sources, list[CapsaError]()
+    options = await _options_for(connection, request, changes)
     if not options.local_copy:
-        await _make_room(connection, rule.key, changes.size or 0)
+        await _make_room(connection, settings.key, changes.size or 0)
     unchanged = await changes.check_unchanged(local_copy=options.local_copy)
-    summary = BackupSummary(rule.key, rule.folder, files=unchanged.files, remote=unchanged.remote, size=unchanged.size)
-    summary.copies = None if order.dry_run else unchanged.copies
-    summary.remote_copies = None if order.dry_run else unchanged.remote_copies
-    order.progress(unchanged.size)
-    order.on_stage("storing", changes.size)
-    is_single = bool(rule.stdin_from) or not is_folder(rule.folder)
+    summary = BackupSummary(
+        settings.key, settings.folder, files=unchanged.files, remote=unchanged.remote, size=unchanged.size
+    )
+    summary.copies = None if request.dry_run else unchanged.copies
+    summary.remote_copies = None if request.dry_run else unchanged.remote_copies
+    request.progress(unchanged.size)
+    request.on_stage("storing", changes.size)
+    is_single = bool(settings.stdin_from) or not is_folder(settings.folder)
     async for result in put_sources(
         connection,
         sources,
         options,
-        dry_run=order.dry_run,
-        progress=order.progress,
-        begin=order.begin,
+        dry_run=request.dry_run,
+        progress=request.progress,
+        begin=request.begin,
         before_removal=before_removal,
     ):
         if isinstance(result, SkippedFile) and result.what == PLACEHOLDER:  # the summary counts them
@@ -59,7 +61,7 @@ async def store_changes(
         else:
             summary.failed += 1
             errors = [result.error] if isinstance(result.error, NoSpaceError) else errors or [result.error]
-        order.report(result)
+        request.report(result)
     placeholders = changes.findings.placeholders
     summary.placeholders, summary.not_backed_up = len(placeholders.found), tuple(sorted(placeholders.not_backed_up))
     summary.unacknowledged = len(placeholders.not_backed_up - placeholders.acknowledged)
@@ -68,10 +70,10 @@ async def store_changes(
         summary.local_copy, summary.local_copy_waits = False, changes.findings.has_waiting or is_all_here
     summary.changing = tuple(sorted(changes.findings.changing))
     summary.busy, summary.failure = len(summary.changing), errors[0].message if errors else ""
-    if errors and (isinstance(errors[0], NoSpaceError) or (order.policy.defers_errors and not summary.files)):
+    if errors and (isinstance(errors[0], NoSpaceError) or (request.policy.defers_errors and not summary.files)):
         raise errors[0]
-    if not order.dry_run and not rule.stdin_from:
-        note_place(connection.home.root, rule.folder, rule.key)
+    if not request.dry_run and not settings.stdin_from:
+        note_place(connection.home.root, settings.folder, settings.key)
     return summary
 
 
@@ -84,17 +86,17 @@ async def _make_room(connection: CommandContext, key: str, size: int) -> None:
         await drop_local_copy(connection, key)
 
 
-async def _options_for(connection: CommandContext, order: BackupRequest, changes: FolderChanges) -> PutOptions:
-    rule, unnoted = order.rule, replace(changes.sources, findings=None)
+async def _options_for(connection: CommandContext, request: BackupRequest, changes: FolderChanges) -> PutOptions:
+    settings, unnoted = request.settings, replace(changes.sources, findings=None)
     return replace(
-        make_put_options(connection.clock.now(), {"retain": rule.retain or None, "new_version": True}),
-        copies=rule.copies,
-        wait=order.policy.waits_for_each_file,
-        reread=order.reread,
+        make_put_options(connection.clock.now(), {"retain": settings.retain or None, "new_version": True}),
+        copies=settings.copies,
+        wait=request.policy.waits_for_each_file,
+        reread=request.reread,
         reread_devices=changes.reread_devices,
-        local_copy=order.dry_run or await wants_local_copy(connection, unnoted, rule.local_copy, changes.size),
-        movable=rule.movable or not order.policy.is_limited_by_schedule,
-        route=Route.HOME if order.is_interim else Route.HOME_AND_TARGETS,
+        local_copy=request.dry_run or await wants_local_copy(connection, unnoted, settings.local_copy, changes.size),
+        movable=settings.movable or not request.policy.is_limited_by_schedule,
+        route=Route.HOME if request.is_interim else Route.HOME_AND_TARGETS,
     )
 
 

@@ -145,27 +145,6 @@ EXAMPLES: Final = (
     ("capsa backup --stop Documents", "stop a scheduled backup; its snapshots are kept"),
 )
 _NAMED_MAX: Final = 10
-_FLAGS: Final = (
-    *("one_file_system", "caches", "download_cloud_files", "watch"),
-    *("acknowledge", "adopt", "dry_run", "reread", "verbose"),
-)
-_VALUES: Final = (
-    "exclude",
-    "exclude_file",
-    "exclude_if_present",
-    "exclude_larger_than",
-    "time",
-    "retain",
-    "local_copy",
-    "before",
-    "after",
-    "daily",
-    "every",
-    "to",
-    "endpoint",
-    "region",
-    "credentials",
-)
 
 
 def add_options(parser: ArgumentParser) -> None:
@@ -229,9 +208,9 @@ async def main(options: Namespace, screen: Screen) -> Exit | None:
         if options.stop or options.resume:
             await _switch(dialogue, options, screen)
             return None
-        rules = read_schedules(connection.home.root)
+        jobs = read_schedules(connection.home.root)
         folders = [(path, options.key) for path in options.paths]
-        if not (folders := folders or [(rule.folder, rule.key) for rule in rules if not rule.stopped]):
+        if not (folders := folders or [(job.folder, job.key) for job in jobs if not job.stopped]):
             raise UsageError("No folder was given, and none has a schedule.", "Run 'capsa backup FOLDER'.")
         if (options.daily or options.every or options.watch) and not options.dry_run:
             await dialogue.require_keys()  # once for all folders
@@ -276,8 +255,9 @@ def _arguments(options: Namespace) -> BackupArguments:
         raise UsageError(
             "capsa does not use shadow copies (VSS).", "Close the programs that lock files, with --before."
         )
-    how: dict[str, Any] = {name: value for name in _VALUES if (value := getattr(options, name)) is not None}
-    how |= {name: True for name in _FLAGS if getattr(options, name)}
+    # An option becomes the argument of the same name. argparse reports a missing option as None or False.
+    given = {name: getattr(options, name, None) for name in BackupArguments.__annotations__ if name != "stdin_from"}
+    how: dict[str, Any] = {name: value for name, value in given.items() if value is not None and value is not False}
     if options.copies is not None:
         how["copies"] = whole_number(options.copies, "--copies")
     if keep := rules_of(options):
@@ -430,11 +410,11 @@ def _summary(
         where = "other computers" if outlook.others else "targets"
         lines.append(f"No local copy: {show_size(done.remote)} are only in the folder and on {where}.")
     if done.schedule:
-        [rule] = [rule for rule in read_schedules(connection.home.root) if rule.key == done.key]
-        keeps = f", and keeps {describe_rules(rule.forget)}" if rule.forget else ""
+        [job] = [job for job in read_schedules(connection.home.root) if job.key == done.key]
+        keeps = f", and keeps {describe_rules(job.forget)}" if job.forget else ""
         subject = "The node backs it up" if connection.facts.serving else "The backup is scheduled"
         lines.append(f"{subject} {done.schedule}{keeps}.")
-        if rule.stdin_from:
+        if job.stdin_from:
             lines.append("The node does not have the variables of this shell: set those that it needs in the command.")
     return lines
 
@@ -494,21 +474,21 @@ def _notes(connection: CommandContext, done: BackupSummary, typed: Collection[st
 
 async def _list(connection: CommandContext, screen: Screen) -> None:
     states = {one.key: one for one in kept_folders(connection.home.root, connection.clock.now())}
-    rules = read_schedules(connection.home.root)
-    for rule in rules:
-        state, when = states.get(rule.key), describe_schedule(FolderRecord.of(rule))
+    jobs = read_schedules(connection.home.root)
+    for job in jobs:
+        state, when = states.get(job.key), describe_schedule(FolderRecord.of(job))
         last = state and state.last
-        facts = {"key": rule.key, "folder": path_as_text(rule.folder), "schedule": when, "stopped": rule.stopped}
-        screen.document(facts | (asdict(state) if state else {}) | {"keep": rule.forget})
+        facts = {"key": job.key, "folder": path_as_text(job.folder), "schedule": when, "stopped": job.stopped}
+        screen.document(facts | (asdict(state) if state else {}) | {"keep": job.forget})
         more = "stopped" if state is None else f"last {show_moment(last.timestamp())}" if last else "not yet backed up"
         problem = f": {state.problem}" if state and state.problem else ""
-        source = "(the output of a command)" if rule.stdin_from else path_as_text(rule.folder)
-        screen.result(safe_line(f"{rule.key}  {source}  {when}; {more}{problem}"))
+        source = "(the output of a command)" if job.stdin_from else path_as_text(job.folder)
+        screen.result(safe_line(f"{job.key}  {source}  {when}; {more}{problem}"))
     others = [one for one in (await list_backups(connection)).folders if one.state != "here"]
     for other in others:
         screen.document(other)
         screen.result(safe_line(other.sentence))
-    if not rules and not others:
+    if not jobs and not others:
         screen.note("No folder has a schedule. 'capsa backup FOLDER --daily 03:00' makes one.")
 
 

@@ -134,7 +134,7 @@ def _commands(root: Path) -> list[str]:
     """Return the commands in the settings. If those are invalid, return every value, since any may be a command."""
     with suppress(CapsaError):
         settings = read_settings(root)
-        hooks = (command for rule in settings.keep or () for command in (rule.before, rule.after, rule.stdin_from))
+        hooks = (command for job in settings.keep or () for command in (job.before, job.after, job.stdin_from))
         return [*(settings.on_problem or ()), *hooks]
     with suppress(CapsaError, OSError), (root / "capsa.toml").open("rb") as file:
         lines = decode_text(file.read(_LOG_SIZE_MAX), "capsa.toml", ascii_matters=True).splitlines()
@@ -186,15 +186,15 @@ def _shown(settings: HomeSettings) -> dict[str, object]:
         if shown.get(name)
     }
     if settings.keep:
-        shown["keep"] = [_shown_rule(rule) for rule in settings.keep]
+        shown["keep"] = [_shown_job(job) for job in settings.keep]
     return shown
 
 
-def _shown_rule(rule: BackupSettings) -> dict[str, object]:
+def _shown_job(settings: BackupSettings) -> dict[str, object]:
     """Return a schedule with its numbers and switches. Of its texts, it shows only which ones are set."""
     return {
         name: HIDDEN if value and isinstance(value, str | tuple) and name not in _PUBLIC_RULE_TEXTS else value
-        for name, value in asdict(rule).items()
+        for name, value in asdict(settings).items()
     }
 
 

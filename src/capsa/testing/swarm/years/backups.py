@@ -114,7 +114,7 @@ class Backups:
             if done.remote:
                 cast.reached.note(Seen.NO_LOCAL_COPY)
             # A schedule that was resumed without stored settings does not mirror.
-            return not done.left_undone and all(rule.mirror for rule in read_settings(connection.home.root).keep or ())
+            return not done.left_undone and all(job.mirror for job in read_settings(connection.home.root).keep or ())
 
         self.results.pop(home, None)
         await self._store(how, chance, store, change=change)
@@ -167,24 +167,24 @@ class Backups:
                 keep += "" if self._has_local_copy else 'local_copy = "no"\n'
                 (root / SETTINGS_FILE).write_text(keep)
                 self._date_settings(how.home)
-            [rule] = read_settings(root).keep or ()
-            if rule.local_copy == "no":
+            [job] = read_settings(root).keep or ()
+            if job.local_copy == "no":
                 self._book.drop_local_copies(how.home, puts)
-            history = history_of(rule, read_records(root).folders, began)
-            write_records(root, KeptRecords({rule.key: replace(history, changed=True)}))
-            order = RunOrder(str(root), rule, history, 0.0, snapshot=True, forget=self._rules)
+            history = history_of(job, read_records(root).folders, began)
+            write_records(root, KeptRecords({job.key: replace(history, changed=True)}))
+            order = RunOrder(str(root), job, history, 0.0, snapshot=True, forget=self._rules)
             before = await self._runs(connection, how.home)
             try:
                 async with self._with_rules(connection, how.home):
                     run = await keep_folder(connection, order)
             except CapsaError as error:
                 run = Run(problem=error.message)
-            write_records(root, KeptRecords({rule.key: run.after(history, began)}))
+            write_records(root, KeptRecords({job.key: run.after(history, began)}))
             await store_settings(connection)
             if not run.problem and not run.failed:
                 new = [one for name, one in (await self._runs(connection, how.home)).items() if name not in before]
                 self._note_backup(how.home, puts, new[0] if run.snapshot and len(new) == 1 else None)
-            return rule.mirror is not None and not (run.problem or run.failed or run.kept_back)
+            return job.mirror is not None and not (run.problem or run.failed or run.kept_back)
 
         is_done = await self._store(how, chance, store)
         if how.steps and how.kill is None:  # the node stores the schedule by itself, whatever becomes of a run
