@@ -7,7 +7,7 @@ import shutil
 import pytest
 
 from capsa.api.desktop.bin_rows import take_back
-from tests.api.schedule.lost_computer import house, tree
+from tests.api.backup.jobs.lost_computer import house, tree
 
 pytestmark = pytest.mark.full
 __all__ = ["house"]

@@ -23,7 +23,7 @@ from capsa.core.backup.records import (
 from capsa.errors import FormatError
 from tests.core.sample_backups import DAY, DOCUMENTS, HOUR, NOW, RECORD
 
-VECTORS = json.loads((Path(__file__).parents[1] / "vectors" / "settings.json").read_text())
+VECTORS = json.loads((Path(__file__).parents[2] / "vectors" / "settings.json").read_text())
 
 
 def test_a_record_is_written_and_read_as_ever():

@@ -41,7 +41,7 @@ from capsa.core.snapshots.runs import RunRecord
 from capsa.errors import IncompleteError, IncompleteWarning, NotFoundError, RefusedError, UnreachableError, UsageError
 from capsa.frontends.cli.demo import processes
 from capsa.node.blocks.fetcher import Fetcher
-from tests.api.schedule.lost_computer import NIGHTLY, house, running, tree
+from tests.api.backup.jobs.lost_computer import NIGHTLY, house, running, tree
 from tests.frontends.cli.commands.backing import deny, on_opening
 from tests.frontends.cli.commands.changing import keep_changing
 
