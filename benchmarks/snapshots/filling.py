@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from capsa.api.home.connection import CommandContext
-from capsa.client.claim.signer import Block, OpenClaim, keep_small
+from capsa.client.claim.signer import Block, OpenClaim, store_small_blocks
 from capsa.client.commit.recorder import CatalogTransaction
 from capsa.client.encode.sealer import SealedFile
 from capsa.client.scan.jobs import Job
@@ -55,7 +55,7 @@ async def _add(connection: CommandContext, numbers: Sequence[int], content: int)
         blocks.append(Block(page.id, memoryview(page.block)))
         items.append(OpenClaim(claim, owner.copies, 0, [blocks[-1].sized]))
         entries.append(SealedFile.of(root, page).entry(path_of(number), items[-1], blocks=1))
-    await keep_small(recorder.link, items[0].id, owner.copies, blocks)
+    await store_small_blocks(recorder.link, items[0].id, owner.copies, blocks)
     await recorder.signer.commit_all(items)
 
     async def publish(transaction: CatalogTransaction) -> None:

@@ -95,7 +95,7 @@ def advise(template: LiteralString, /, web: LiteralString | None = None, **value
     remedies = tuple(_bind(command, values) for command in parts[1::2])
     text = parts[0].format_map(values)
     for remedy, following in zip(remedies, parts[2::2], strict=True):
-        text += _set_off(remedy.command) + following.format_map(values) if following else remedy.command
+        text += _in_quotes(remedy.command) + following.format_map(values) if following else remedy.command
     web_values = {name: value.web if isinstance(value, Advice) else value for name, value in values.items()}
     return Advice(text, text if web is None else web.format_map(web_values), remedies)
 
@@ -115,7 +115,7 @@ def join_advice(*hints: Hint) -> Advice:
     )
 
 
-def _set_off(command: str) -> str:
+def _in_quotes(command: str) -> str:
     """Wrap a command in quotation marks that cannot be confused with the quotes around its arguments."""
     return f"`{command}`" if "'" in command else f"'{command}'"
 

@@ -50,12 +50,12 @@ def set_variables(values: Mapping[str, str], system: str = sys.platform) -> str:
     return "export " + " ".join(f"{name}={shlex.quote(value)}" for name, value in values.items())
 
 
-def worded(usual: T, *, on_windows: T, system: str = sys.platform) -> T:
+def platform_wording(usual: T, *, on_windows: T, system: str = sys.platform) -> T:
     """Choose between the usual wording of a message and its wording for Windows."""
     return on_windows if system == "win32" else usual
 
 
-def with_home(words: Iterable[str], expand: Callable[[str], str], system: str = sys.platform) -> list[str]:
+def expand_tildes(words: Iterable[str], expand: Callable[[str], str], system: str = sys.platform) -> list[str]:
     """Return arguments with a leading `~` expanded, which cmd.exe and Windows PowerShell leave to the program."""
     return [expand(word) if system == "win32" and _IN_HOME.fullmatch(word) else word for word in words]
 

@@ -10,7 +10,7 @@ from pathlib import Path
 from blake3 import blake3
 
 from capsa.api.runtime import ThreadWorkers
-from capsa.client.gets.order import Order, Restored
+from capsa.client.gets.order import Restored, RestoreOptions
 from capsa.client.gets.restore import Restorer
 from capsa.client.scan.jobs import Progress, ignore_progress
 from capsa.core.catalog.entries import Dot, VersionEntry
@@ -107,7 +107,9 @@ class Vault:
 
         workers = ThreadWorkers()
         try:
-            order = Order(Selection.of(prefix), target, overwrite, report, all_links=all_links, progress=progress)
+            order = RestoreOptions(
+                Selection.of(prefix), target, overwrite, report, all_links=all_links, progress=progress
+            )
             await Restorer(self, order, workers=workers, shape=SMALL, patience=0.3).restore(self.ordered)
         finally:
             workers.close()

@@ -9,12 +9,12 @@ import sys
 import pytest
 
 from capsa.shell import (
+    expand_tildes,
+    platform_wording,
     quote_all,
     quote_for_windows,
     quoting_hint,
     set_variables,
-    with_home,
-    worded,
 )
 
 
@@ -44,9 +44,9 @@ def test_a_pasted_command_gets_its_words(tmp_path):
 
 def test_a_leading_tilde_is_expanded_only_where_no_shell_does_it():
     typed, others = ["~", "~/Documents", "~\\Documents"], ["~$*.docx", "~ann/x", "a/~/b", "*~"]
-    expanded = with_home(typed + others, lambda word: "HOME" + word[1:], "win32")
+    expanded = expand_tildes(typed + others, lambda word: "HOME" + word[1:], "win32")
     assert expanded == ["HOME", "HOME/Documents", "HOME\\Documents", *others]
-    assert with_home(typed, lambda word: "HOME" + word[1:], "linux") == typed
+    assert expand_tildes(typed, lambda word: "HOME" + word[1:], "linux") == typed
 
 
 def test_a_quotation_mark_that_a_backslash_escaped_is_recognised():
@@ -60,4 +60,8 @@ def test_variables_and_hints_are_written_for_the_system():
     values = {"KEY": "a+b/c", "PLACE": "Ann's $(b)"}
     assert set_variables(values, "linux") == """export KEY=a+b/c PLACE='Ann'"'"'s $(b)'"""
     assert set_variables(values, "win32") == "$env:KEY = 'a+b/c'; $env:PLACE = 'Ann''s $(b)'"
-    assert [worded("a", on_windows="b", system=system) for system in ("linux", "darwin", "win32")] == ["a", "a", "b"]
+    assert [platform_wording("a", on_windows="b", system=system) for system in ("linux", "darwin", "win32")] == [
+        "a",
+        "a",
+        "b",
+    ]

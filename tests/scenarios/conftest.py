@@ -14,4 +14,4 @@ def unpacked(monkeypatch):
     async def none(link):
         return AllowedFormats()
 
-    monkeypatch.setattr("capsa.client.commit.recorder.ask_forms", none)
+    monkeypatch.setattr("capsa.client.commit.recorder.ask_allowed_formats", none)

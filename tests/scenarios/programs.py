@@ -8,7 +8,7 @@ from capsa.api.view.access_keys import AccessKeys
 from capsa.api.view.guard import BackedUpFolders, Guard, Sight
 from capsa.api.view.objects import ObjectView
 from capsa.api.view.uploads import Uploads
-from capsa.client.encode.intake import IntakeRoom
+from capsa.client.encode.intake import IntakeBuffers
 from capsa.core.access import AccessKey, Right
 from capsa.core.catalog.labels import Labels
 from capsa.core.catalog.markers import Marker
@@ -30,7 +30,7 @@ class Program:
 
     def __init__(self, connection, key):
         root = connection.home.root
-        self.connection, self.uploads, self._room = connection, Uploads(root), IntakeRoom(DEFAULT_SHAPE)
+        self.connection, self.uploads, self._room = connection, Uploads(root), IntakeBuffers(DEFAULT_SHAPE)
         self._guard = Guard(key, AccessKeys(root), BackedUpFolders(root), connection.clock)
 
     async def _look(self):

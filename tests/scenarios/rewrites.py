@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 
 from capsa.client.compaction.compactor import Compactor
-from capsa.client.compaction.survey import Rules, Survey
+from capsa.client.compaction.survey import CompactionRules, Survey
 from capsa.client.listings.snapshots import open_snapshot, read_snapshots
 from capsa.client.scan.jobs import PutOptions, ignore_progress
 from capsa.client.snapshots.maker import SnapshotService
@@ -37,7 +37,7 @@ async def empty_bin(client):
 
 
 async def compact(client, meanwhile=None, service=None):
-    survey = Survey(client.link, await client.files.catalog.contents(), Rules(client.host.clock.now()), SHAPE)
+    survey = Survey(client.link, await client.files.catalog.contents(), CompactionRules(client.host.clock.now()), SHAPE)
     await survey.measure()
     rewrite = survey.usage.choose(10**9, SHAPE)
     assert rewrite.packs

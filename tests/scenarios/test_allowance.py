@@ -7,7 +7,7 @@ import asyncio
 import pytest
 from msgspec.structs import replace
 
-from capsa.client.claim.signer import Block, keep_small
+from capsa.client.claim.signer import Block, store_small_blocks
 from capsa.core.claims import ClaimItem, page_claim
 from capsa.core.ids import block_id
 from capsa.node.store import page_allowance
@@ -70,7 +70,7 @@ def test_what_a_member_calls_pages_has_a_bound_that_outlasts_a_restart(monkeypat
             async def store(client):
                 data, recorder = world.chance.randbytes(size), client.files.recorder
                 claim, block = page_claim(recorder.new_claim()), Block(block_id(data), memoryview(data))
-                await keep_small(client.link, claim, 1, [block])
+                await store_small_blocks(client.link, claim, 1, [block])
                 return await recorder.signer.commit(0, [ClaimItem(claim, 1, 0, (block.id,), (size,))])
 
             return (await circle.run("laptop", store))[0]

@@ -11,7 +11,7 @@ from capsa.client.changes import backlog
 from capsa.client.commit.recorder import CatalogTransaction
 from capsa.client.encode.pack_writer import STREAMS_AT_ONCE
 from capsa.client.encode.sender import Sender
-from capsa.client.gets.order import Order, selected
+from capsa.client.gets.order import RestoreOptions, selected
 from capsa.client.gets.restore import Restorer
 from capsa.client.scan import jobs
 from capsa.client.scan.jobs import PutOptions
@@ -145,7 +145,9 @@ def test_a_restore_fetches_the_next_pack_ahead_unless_all_is_there(tmp_path, mon
 
         async def restore():
             events.clear()
-            order = Order(Selection(""), tmp_path, False, lambda one: events.append(one.error or one.version.key))
+            order = RestoreOptions(
+                Selection(""), tmp_path, False, lambda one: events.append(one.error or one.version.key)
+            )
             restorer = Restorer(client.link, order, workers=client.files.workers, shape=SHAPE)
             await restorer.restore(lambda: selected(contents, order.selection))
 

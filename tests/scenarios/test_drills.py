@@ -19,7 +19,7 @@ from capsa.api.keystore.unlock import stop_keeping
 from capsa.api.members.revoke import revoke
 from capsa.api.snapshots.forget import SnapshotChoice, forget_snapshots
 from capsa.api.snapshots.listing import list_snapshots
-from capsa.client.drill.trial import DrillOrder
+from capsa.client.drill.trial import DrillOptions
 from capsa.client.files.blocks import block_ids
 from capsa.client.gets.reader import FileReader
 from capsa.client.scan.jobs import PutOptions
@@ -98,7 +98,7 @@ class Family:
         return await self.connected(lambda connection: drill(connection, **how), name)
 
     async def sample(self, size):
-        order = DrillOrder(size, self.entropy.take(32))
+        order = DrillOptions(size, self.entropy.take(32))
         return await self.connected(lambda connection: try_and_record(connection, order))
 
     async def look(self, name="ann", share=1.0, backing_up=lambda: False):

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 
 import pytest
 
-from capsa.client.commit.folds import TakenOver
+from capsa.client.commit.folds import MergeBatch
 from capsa.client.commit.recorder import CatalogTransaction
 from capsa.client.members import publish, read_roster
 from capsa.core.catalog.chains import ChainReply, TellChain
@@ -375,7 +375,7 @@ def test_another_device_gives_versions_that_share_a_dot_new_ones_and_a_revocatio
 
 @pytest.mark.full
 def test_where_the_disk_is_too_full_to_join_both_copies_files_can_be_removed(monkeypatch: pytest.MonkeyPatch) -> None:
-    async def merge(transaction: CatalogTransaction, shares: Sequence[TakenOver]) -> None:
+    async def merge(transaction: CatalogTransaction, shares: Sequence[MergeBatch]) -> None:
         raise NoSpaceError("The disk is full.")
 
     async def main(world: World) -> None:

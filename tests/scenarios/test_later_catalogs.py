@@ -7,7 +7,7 @@ import pytest
 
 from capsa.client.catalog.contents import CatalogView
 from capsa.client.commit import recorder
-from capsa.client.commit.folds import TakenOver
+from capsa.client.commit.folds import MergeBatch
 from capsa.core.catalog.entries import NewerEntry, StoredEntry, read_entry
 from capsa.core.catalog.folds import Fold
 from capsa.core.catalog.scan import Cursor, PathRange
@@ -21,7 +21,7 @@ from tests.scenarios.devices import listed, only, recovered, settle_again
 NAMES = ["ann", "ben", "cat"]
 
 
-async def writes_later_values(before: CatalogView, taken: HeadLockTaken, own: NodeId, now: float) -> list[TakenOver]:
+async def writes_later_values(before: CatalogView, taken: HeadLockTaken, own: NodeId, now: float) -> list[MergeBatch]:
     """In place of what a head takes over: entries of another kind, beside and at the keys of files."""
     entries = [
         read_entry(msgspec.msgpack.encode([tag, key, [own, taken.sequence, 2**31 + tag], 1, {"later": [key]}]))
@@ -31,7 +31,7 @@ async def writes_later_values(before: CatalogView, taken: HeadLockTaken, own: No
         fields = msgspec.msgpack.decode(encode(view.current))
         fields[2] = [own, taken.sequence, 2**31]
         entries.append(read_entry(msgspec.msgpack.encode([*fields, "more", None])))
-    return [TakenOver(Fold(bytes(32), 0), tuple(sorted(entries, key=lambda entry: (entry.key, entry.dot))))]
+    return [MergeBatch(Fold(bytes(32), 0), tuple(sorted(entries, key=lambda entry: (entry.key, entry.dot))))]
 
 
 async def kept(circle: Circle, name: str) -> list[bytes]:
@@ -56,7 +56,7 @@ def test_listing_putting_getting_removing_and_recovering_go_on(monkeypatch: pyte
         files = {"album/sea": b"waves", "album/sky": b"clouds"}
         await circle.put("ann", files)
         with monkeypatch.context() as later:
-            later.setattr(recorder, "take_over", writes_later_values)
+            later.setattr(recorder, "find_entries_to_merge", writes_later_values)
             await circle.put("ann", {"new": b"from a later capsa"})
         files["new"] = b"from a later capsa"
         written = await kept(circle, "ann")

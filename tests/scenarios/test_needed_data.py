@@ -34,9 +34,9 @@ from capsa.api.snapshots.forget import SnapshotChoice, forget_snapshots, take_ou
 from capsa.api.snapshots.listing import find_snapshots
 from capsa.api.snapshots.notes import StateFiles
 from capsa.client.changes.detector import ChangeDetector
-from capsa.client.claim.signer import Block, keep_small
+from capsa.client.claim.signer import Block, store_small_blocks
 from capsa.client.copies.replication import ask_replication, ask_summary
-from capsa.client.listings.patch import THUMBNAILS, lasting_batch, new_claim_in
+from capsa.client.listings.patch import THUMBNAILS, claim_prefix_for, new_claim_in
 from capsa.client.listings.snapshots import open_snapshot
 from capsa.client.needs.count import grade_snapshots
 from capsa.client.needs.walk import NeededData
@@ -1008,7 +1008,7 @@ def test_a_damaged_block_that_nothing_claims_is_no_alarm(among):
     async def story(net):
         data = net.world.chance.randbytes(5000)
         block = Block(block_id(data), memoryview(data))
-        await net.at("ann", lambda home: keep_small(home.link, home.files().recorder.new_claim(), 0, [block]))
+        await net.at("ann", lambda home: store_small_blocks(home.link, home.files().recorder.new_claim(), 0, [block]))
         await net.rot(block.id)
         with pytest.raises(NotFoundError):
             await net.at("ann", lambda home: home.link.fetch(block.id))
@@ -1143,7 +1143,10 @@ def test_releasing_unneeded_data_spares_open_puts_publications_and_thumbnails(am
         async def begin(home):
             recorder, data = home.files().recorder, b"under way"
             await Publisher(recorder, StateFiles(home.home.root)).publish("docs", "album")
-            claims = [recorder.new_claim(), new_claim_in(recorder, lasting_batch(recorder, THUMBNAILS, home.home.node))]
+            claims = [
+                recorder.new_claim(),
+                new_claim_in(recorder, claim_prefix_for(recorder, THUMBNAILS, home.home.node)),
+            ]
             await home.files().journal.note_open(claims[:1])
             await recorder.store_pages([NewPage(block_id(data), data, claim) for claim in claims])
 

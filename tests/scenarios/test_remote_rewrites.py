@@ -8,7 +8,7 @@ import pytest
 from msgspec.structs import replace
 
 from capsa.client.bin.listing import ask_blocks
-from capsa.client.compaction.survey import Rules, Survey
+from capsa.client.compaction.survey import CompactionRules, Survey
 from capsa.client.copies.counts import ask_copies
 from capsa.client.files.blocks import blocks_of
 from capsa.client.needs.offload import FileOffloader
@@ -80,7 +80,9 @@ def test_compaction_keeps_the_copies_and_leaves_no_pack_on_this_disk(how):
 
 def test_survey_downloads_no_pack_while_all_are_in_use():
     async def work(client):
-        survey = Survey(client.link, await client.files.catalog.contents(), Rules(client.host.clock.now()), SHAPE)
+        survey = Survey(
+            client.link, await client.files.catalog.contents(), CompactionRules(client.host.clock.now()), SHAPE
+        )
         with mock.patch.object(client.link, "fetch", wraps=client.link.fetch) as fetch:
             await survey.measure()
         assert survey.usage.packs.keys() >= (await packs(client)).keys()

@@ -12,7 +12,7 @@ import pytest
 
 from capsa.api.home.places import local, portable
 from capsa.client.files.disk_paths import is_unfinished
-from capsa.client.gets.attributes import AttributeRules, Outfit
+from capsa.client.gets.attributes import AttributeRules, FileMetadata
 from capsa.client.gets.spool import Spool, Spooled
 from capsa.client.gets.target_tree import TargetTree
 from capsa.core.files.attributes import ACCESS_ACL, NO_OWNER, Account, Attributes, Extras
@@ -144,15 +144,15 @@ def test_owners_attributes_and_special_files_are_named_as_not_restored(tmp_path)
     (path := tmp_path / "file").touch()
     ann, extras = Account(0, "ann"), Extras(extended=((b"user.\xff", b""), (ACCESS_ACL, b"")))
     outfits = [
-        Outfit(0, 0, attributes, AttributeRules())
+        FileMetadata(0, 0, attributes, AttributeRules())
         for attributes in (
             Attributes(0o600, NO_OWNER, NO_OWNER),
             Attributes(0o640, ann, ann, extras),
             Attributes(stat.S_IFIFO | 0o600, ann, ann),
         )
     ]
-    outfits[0].put_on(str(path))
-    outfits[1].put_on(str(path))
+    outfits[0].apply_to(str(path))
+    outfits[1].apply_to(str(path))
     tree = TargetTree(tmp_path)
     assert not tree.make_special(RestorePath((), "file", 0), outfits[2], overwrite=True) and path.is_file()
     tree.close()
@@ -164,7 +164,7 @@ def test_a_folder_is_marked_until_it_is_finished(tmp_path):
     tree, place, path = TargetTree(tmp_path), RestorePath((), "new", 0), tmp_path / "new"
     tree.begin_folder(place)
     assert is_unfinished(path, 0o700)
-    tree.finish_folder(place, Outfit(10**18, 0o700))
+    tree.finish_folder(place, FileMetadata(10**18, 0o700))
     tree.close()
     assert (is_unfinished(path, 0o700), [*path.iterdir()], path.stat().st_mtime_ns) == (False, [], 10**18)
 

@@ -90,6 +90,6 @@ class GapLog:
         """Record that the local node has all pages of these catalog trees."""
         self._whole |= dict.fromkeys(roots, now + _WHOLE_SECONDS)
 
-    def doubt(self) -> None:
+    def mark_for_recheck(self) -> None:
         """Make the next reader check all catalog trees for completeness again, because a page was missing."""
         self._whole.clear()

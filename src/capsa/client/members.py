@@ -52,7 +52,7 @@ async def publish(link: ControlClient, statements: Iterable[Signed]) -> int:
     return (await link.ask(message, StatementsPublished)).told
 
 
-async def ask_forms(link: ControlClient) -> AllowedFormats:
+async def ask_allowed_formats(link: ControlClient) -> AllowedFormats:
     """Ask whether the owner's and the members' computers can read packs and compact pages.
 
     If the local node is too old to answer, neither format is allowed.

@@ -37,12 +37,12 @@ from capsa.platform.durable_files import (
 from capsa.platform.files import open_file
 from capsa.platform.space import SpaceMeter, disk_space
 from capsa.platform.status import read_status
-from capsa.shell import worded
+from capsa.shell import platform_wording
 from capsa.stores.ownership import create_file, make_folder, write_unsynced
 
 TRANSIENT_ERRORS: Final = frozenset({errno.EMFILE, errno.ENFILE, errno.ENOMEM, errno.ESTALE, errno.EBUSY})
 """The errno values that do not indicate damage: a resource is exhausted, the disk was moved, or a file is in use."""
-OVERSTRAINED_HINT: Final = worded(
+OVERSTRAINED_HINT: Final = platform_wording(
     "Close other programs on this computer, or raise its limit of open files ('ulimit -n').",
     on_windows="Close other programs on this computer.",
 )

@@ -7,7 +7,7 @@ from msgspec import structs
 
 from capsa.client.catalog.versions import (
     ID_LENGTH_MIN,
-    Numbered,
+    NumberedVersion,
     number_removed,
     number_versions,
     pick,
@@ -25,8 +25,8 @@ VIEW = PathView.of("a", [NEW, OLD, MIDDLE, removal(MIDDLE, 4)])
 
 
 def test_the_oldest_is_one_and_a_removal_renames_none() -> None:
-    assert number_versions(VIEW) == [Numbered(3, NEW), Numbered(1, OLD)]
-    assert number_versions(PathView.of("a", [OLD, MIDDLE, NEW]))[0] == Numbered(3, NEW)
+    assert number_versions(VIEW) == [NumberedVersion(3, NEW), NumberedVersion(1, OLD)]
+    assert number_versions(PathView.of("a", [OLD, MIDDLE, NEW]))[0] == NumberedVersion(3, NEW)
 
 
 def test_numbers_follow_the_order_of_the_view_between_devices() -> None:
@@ -86,7 +86,7 @@ def test_a_key_without_versions_has_no_current_one() -> None:
 
 def test_of_what_was_removed_the_newest_is_meant_and_numbers_stay() -> None:
     view = PathView.of("a", [OLD, MIDDLE, NEW, removal(OLD, 4), removal(MIDDLE, 5)])
-    assert number_removed(view) == [Numbered(2, MIDDLE), Numbered(1, OLD)]
+    assert number_removed(view) == [NumberedVersion(2, MIDDLE), NumberedVersion(1, OLD)]
     assert pick_removed(view, None) is MIDDLE
     for wanted in ("1", version_id(OLD), version_id(OLD)[:ID_LENGTH_MIN]):
         assert pick_removed(view, wanted) is OLD

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from capsa.client.catalog.contents import CatalogView
 from capsa.client.commit import recorder
-from capsa.client.commit.folds import TakenOver
+from capsa.client.commit.folds import MergeBatch
 from capsa.core.catalog.entries import StoredEntry
 from capsa.core.catalog.entry_copy import EntryShare
 from capsa.core.catalog.folds import KEPT_APART, Fold
@@ -52,11 +52,11 @@ async def test_a_catalog_that_has_forked_is_kept_apart(
 
         async def contradicting(
             before: CatalogView, taken: c.HeadLockTaken, own_: NodeId, now: float
-        ) -> list[TakenOver]:
-            good = [TakenOver(GOOD, (version("b"),))] * others
-            return [*good, TakenOver(BAD, (replace(own, size=7),))]
+        ) -> list[MergeBatch]:
+            good = [MergeBatch(GOOD, (version("b"),))] * others
+            return [*good, MergeBatch(BAD, (replace(own, size=7),))]
 
-        monkeypatch.setattr(recorder, "take_over", contradicting)
+        monkeypatch.setattr(recorder, "find_entries_to_merge", contradicting)
         told = published(ann, monkeypatch)
         assert (await ann.put(source, "c")).error is None
         assert [head.folds for head in told] == [(GOOD,) if others else (Fold(BAD.head, KEPT_APART),)]

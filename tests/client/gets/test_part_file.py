@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from capsa.client.gets.attributes import Outfit
+from capsa.client.gets.attributes import FileMetadata
 from capsa.client.gets.batch import finish_all
 from capsa.client.gets.target_file import PartFile, part_path
 from capsa.core.ids import BlockId, Buffer
@@ -268,7 +268,7 @@ def test_a_get_to_which_nothing_came_leaves_nothing(target: Path) -> None:
 
 def test_an_empty_file_is_whole_and_another_gets_part_file_stays(target: Path) -> None:
     part = PartFile(target, ROOT)
-    part.apply_metadata(Outfit(0, 0o644))
+    part.apply_metadata(FileMetadata(0, 0o644))
     part.take_name()
     with closing(PartFile(target, ROOT, overwrite=True)) as others:
         part.close()

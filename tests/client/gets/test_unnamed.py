@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from capsa.client.gets import target_file
-from capsa.client.gets.attributes import Outfit
+from capsa.client.gets.attributes import FileMetadata
 from capsa.client.gets.batch import finish_all
 from capsa.client.gets.target_file import OpenFolder, OpenTarget, UnnamedFile, may_be_unnamed
 from capsa.errors import CapsaError, RefusedError
@@ -39,7 +39,7 @@ def begun(target: Path, folder: int, content: bytes) -> UnnamedFile:
     """A file with its content, time and mode, which still has no name."""
     file = UnnamedFile(OpenFolder(target.parent, folder, True), target.name)
     file.write(content)
-    file.apply_metadata(Outfit(NOON_NS, 0o640))
+    file.apply_metadata(FileMetadata(NOON_NS, 0o640))
     return file
 
 

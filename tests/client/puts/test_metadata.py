@@ -11,7 +11,7 @@ import pytest
 
 from capsa.api.runtime import ThreadWorkers
 from capsa.client.bin.restorer import RestoreRequest
-from capsa.client.gets.order import Order, Restored, selected
+from capsa.client.gets.order import Restored, RestoreOptions, selected
 from capsa.client.gets.restore import Restorer
 from capsa.client.scan.jobs import PutOptions, Stored
 from capsa.client.scan.walk import walk
@@ -101,7 +101,7 @@ async def restore(client: Client, target: Path, *, overwrite: bool = False) -> l
     workers = ThreadWorkers()
     try:
         contents, selection = await client.files.catalog.contents(), Selection("t")
-        order = Order(selection, target, overwrite, told.append)
+        order = RestoreOptions(selection, target, overwrite, told.append)
         await Restorer(client.link, order, workers=workers, shape=SMALL).restore(partial(selected, contents, selection))
     finally:
         workers.close()

@@ -15,7 +15,7 @@ import pytest
 
 from capsa.client.scan.exclusions import NO_RULES, Rules
 from capsa.client.scan.jobs import Job, Stored
-from capsa.client.scan.mounts import ScanLimits, made_up_devices
+from capsa.client.scan.mounts import ScanLimits, virtual_devices
 from capsa.client.scan.sources import Fingerprint
 from capsa.client.scan.walk import Found, Skipped, folder_id, walk
 from capsa.core.files.filenames import spell_exactly
@@ -293,7 +293,7 @@ def test_homes_are_skipped_whatever_they_are_called(tree: Path) -> None:
 
 def test_file_systems_of_the_kernel_are_found_by_their_type() -> None:
     """Wherever they are mounted: `/proc` is where it is for sure."""
-    devices = made_up_devices()
+    devices = virtual_devices()
     assert (Path("/proc").stat().st_dev in devices) == Path("/proc/self/mountinfo").exists()
     assert Path("/tmp").stat().st_dev not in devices
 

@@ -133,7 +133,7 @@ async def test_a_disk_that_takes_nothing_and_others_who_write_only_slow_it_down(
     several = await asyncio.gather(*(lines(tmp_path, catalogs, workers) for _ in range(5)))
     assert several == [wanted] * 5
     catalogs.add(LAPTOP, version("new", 2))
-    with NameIndex(tmp_path, KEYS, workers, catalogs.contents())._alone():
+    with NameIndex(tmp_path, KEYS, workers, catalogs.contents())._write_lock():
         assert await lines(tmp_path, catalogs, workers) == await scanned(catalogs)
 
 

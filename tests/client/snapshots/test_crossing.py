@@ -88,9 +88,9 @@ async def test_taking_a_file_out_of_a_snapshot_loses_no_other(tmp_path: Path, mo
         with monkeypatch.context() as away:
             away.setattr(Claimer, "claim", claim_nothing)
             with pytest.raises(UnreachableError, match="snapshot was not changed"):
-                await home.service.take_out([PathRange.only("two")], [made])
+                await home.service.remove_paths([PathRange.only("two")], [made])
         assert await read_snapshots(home.client.link, await home.client.files.catalog.contents()) == [made]
-        await home.service.take_out([PathRange.only("two")], [made])
+        await home.service.remove_paths([PathRange.only("two")], [made])
         [now] = await read_snapshots(home.client.link, await home.client.files.catalog.contents())
         assert await home.keys(now) == ["one"] and await home.read(now, "one") == noise(30_000, "one")
 
@@ -220,7 +220,7 @@ async def test_a_longer_series_is_rewritten_with_no_more_heads(tmp_path):
             made = [await home.service.make() for _ in range(length)]
             catalog, device = home.client.files.catalog, made[0].device
             before = (await catalog.contents()).newest[device].sequence
-            await home.service.take_out([PathRange.only("two")], made)
+            await home.service.remove_paths([PathRange.only("two")], made)
             heads.append((await catalog.contents()).newest[device].sequence - before)
             now = await read_snapshots(home.client.link, await catalog.contents())
             assert [await home.keys(one) for one in now] == [["one"]] * length
@@ -240,7 +240,7 @@ async def test_a_snapshot_stays_if_its_unfinished_replacement_was_removed_meanwh
 
         monkeypatch.setattr(SnapshotFiles, "switch", remove_first)
         with pytest.raises(CapsaError, match="still in 1"):
-            await home.service.take_out([PathRange.only("two")], [made])
+            await home.service.remove_paths([PathRange.only("two")], [made])
         assert await read_snapshots(home.client.link, await home.client.files.catalog.contents()) == [made]
         assert await home.read(made, "one") == noise(30_000, "one")
 
@@ -259,6 +259,6 @@ async def test_the_snapshots_before_one_that_cannot_be_rewritten_stay_rewritten(
 
         monkeypatch.setattr(Claimer, "claim", claim_without_three)
         with pytest.raises(UnreachableError, match="snapshot was not changed"):
-            await home.service.take_out([PathRange.only("two")], [first, second])
+            await home.service.remove_paths([PathRange.only("two")], [first, second])
         now = await read_snapshots(home.client.link, await home.client.files.catalog.contents())
         assert sorted([await home.keys(one) for one in now]) == [["one"], ["one", "three", "two"]]

@@ -71,7 +71,7 @@ async def test_garbage_that_is_still_there_stays_below_and_emptied_snapshots_go(
 
     async def work(client):
         await client.put({"docs/thesis": b"###", "ransom": b"pay"}, FURTHER)
-        await snapshots_of(client).take_out([PathRange.only("docs/note")], await ann.snapshots(client))
+        await snapshots_of(client).remove_paths([PathRange.only("docs/note")], await ann.snapshots(client))
 
     await ann.circle.run("ann", work)
     assert await ann.go_back("ann", "other") == []

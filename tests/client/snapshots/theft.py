@@ -60,7 +60,7 @@ class Story:
             await client.put(GARBAGE, FURTHER)
             service = snapshots_of(client)
             await service.make("docs")
-            await service.take_out([PathRange.under("docs/")], await self.snapshots(client))
+            await service.remove_paths([PathRange.under("docs/")], await self.snapshots(client))
             assert not [one async for one in client.files.remover.remove(list(GARBAGE)) if one.error]
             await service.forget(await self.snapshots(client))
             await client.link.ask(c.EmptyBin(), c.BinEmptied)

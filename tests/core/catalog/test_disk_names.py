@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from capsa.client.gets.order import Order
+from capsa.client.gets.order import RestoreOptions
 from capsa.core.catalog.disk_names import exact_names, full_path
 from capsa.core.catalog.notes import describe
 from capsa.core.files.attributes import with_name
@@ -37,4 +37,4 @@ def test_a_name_counts_only_under_its_own_key(name):
 @pytest.mark.parametrize("rest", [b"../../../../../../x", b"/etc/x", b"a//b", b"a/."])
 def test_a_forged_long_path_does_not_lead_out(rest):
     with pytest.raises(RefusedError):
-        Order(Selection("top"), Path(), False, id).place(named(shorten(f"{ANCHOR}/{REST}"), rest))
+        RestoreOptions(Selection("top"), Path(), False, id).place(named(shorten(f"{ANCHOR}/{REST}"), rest))

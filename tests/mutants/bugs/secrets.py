@@ -91,7 +91,7 @@ SECRETS: Final[tuple[Mutant, ...]] = (
             """
         hasher = blake3(key.encode(), key=self._name_key)
         if private:
-            hasher.update(length_prefixed(b"", _PRIVATE))  # no key has a zero byte
+            hasher.update(length_prefixed(b"", _PRIVATE))  # no path has a zero byte
         return hasher.digest()
 """,
             """

@@ -68,7 +68,7 @@ SNAPSHOTS: Final[tuple[Mutant, ...]] = (
         Edit(
             "client/snapshots/maker.py",
             """
-            await self._claim_anew(found, found)
+            await self._rewrite_snapshots(found, found)
 """,
             "\n",
         ),

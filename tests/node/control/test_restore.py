@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from capsa.api.runtime import ThreadWorkers
-from capsa.client.gets.order import Order, Restored, selected
+from capsa.client.gets.order import Restored, RestoreOptions, selected
 from capsa.client.gets.restore import Restorer
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.files.restore_paths import Selection
@@ -43,7 +43,7 @@ async def test_a_folder_comes_from_whoever_keeps_its_word(tmp_path: Path, lie: s
                     for version in versions:
                         yield version
 
-                order = Order(Selection.of("t"), tmp_path / "out", False, told.append)
+                order = RestoreOptions(Selection.of("t"), tmp_path / "out", False, told.append)
                 await Restorer(cid.link, order, workers=workers, shape=SMALL).restore(again)
             workers.close()
             assert any(isinstance(message, Get) for message in eve.asked)

@@ -8,7 +8,7 @@ import pytest
 from msgspec.structs import replace
 
 from capsa.api.runtime import ThreadWorkers
-from capsa.client.gets.blocks import LastingBlocks, PatientBlocks
+from capsa.client.gets.blocks import RequiredBlocks, RetryingBlocks
 from capsa.client.gets.reader import FileReader
 from capsa.core.control import status as q
 from capsa.errors import UnreachableError
@@ -146,7 +146,9 @@ async def test_a_laptop_that_changes_networks_goes_on_fetching(
         async with network.client("ann") as ann, network.client("ben") as ben:
             stored = await ann.put(write(tmp_path / "film", noise(SIZE)), "film")
             workers = ThreadWorkers()
-            patient = FileReader(PatientBlocks(LastingBlocks(ben.link)), workers=workers, shape=SMALL)  # as 'capsa get'
+            patient = FileReader(
+                RetryingBlocks(RequiredBlocks(ben.link)), workers=workers, shape=SMALL
+            )  # as 'capsa get'
             assert await Client(ben.link, ben.files, patient).get(stored, tmp_path / "back") == noise(SIZE)
             workers.close()
         assert laptop.old

@@ -15,7 +15,7 @@ from capsa.api.home.connection import CommandContext
 from capsa.api.targets.listing import ask_targets, named_target
 from capsa.api.targets.space import find_last_backups, offer_releases
 from capsa.api.targets.tasks import run_task
-from capsa.client.bin.listing import removed_of
+from capsa.client.bin.listing import removed_versions_of
 from capsa.client.scan.jobs import Progress, ignore_progress
 from capsa.core.control.target_bins import DescribeTargetBin, TargetBin
 from capsa.core.control.targets import TargetLine, Task
@@ -137,7 +137,7 @@ async def _count_files(
     contents, files, lost = await connection.contents(), 0, 0
     lost_names, other_names = dict[str, None](), dict[str, None]()
     async for view in contents.scan_all(""):
-        removed = (one.version for one in (removed_of(view, contents) if view.removed else ()))
+        removed = (one.version for one in (removed_versions_of(view, contents) if view.removed else ()))
         for version in (*view.versions, *removed):
             if version.claim in claims and not (version.is_snapshot or version.is_folder_metadata):
                 files, lost = files + 1, lost + (version.claim in only_there)

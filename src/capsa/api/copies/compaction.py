@@ -21,10 +21,10 @@ from capsa.api.snapshots.create import snapshot_service
 from capsa.api.snapshots.notes import StateFiles, compaction_turn
 from capsa.client.compaction.compactor import Compactor
 from capsa.client.compaction.estimate import IncrementalSurvey, Spans
-from capsa.client.compaction.survey import Rules, Survey
+from capsa.client.compaction.survey import CompactionRules, Survey
 from capsa.client.copies.replication import cached_summary
 from capsa.client.listings.publications import read_publications
-from capsa.client.members import ask_forms
+from capsa.client.members import ask_allowed_formats
 from capsa.client.needs.offload import ask_room
 from capsa.client.scan.jobs import Progress, ignore_progress
 from capsa.core.control.commands import Done
@@ -128,7 +128,7 @@ async def _compact(
     async with snapshot_service(connection) as snapshots, compaction_turn(connection.home.root):
         on_begin()
         first = survey = await _survey(connection, puts=puts)
-        may_pack = (await ask_forms(connection.link)).for_owner
+        may_pack = (await ask_allowed_formats(connection.link)).for_owner
         left = _alive(first) if asked else max(_MOVED_MAX, _alive(first) // _UNASKED_SHARE)
         while may_pack and (budget := min(left, _MOVED_MAX, await _room(connection, survey))) > 0:
             rewrite = survey.usage.choose(budget, DEFAULT_SHAPE, _PIECES_MAX)
@@ -177,9 +177,9 @@ async def _update_survey(connection: CommandContext) -> Survey:
     return survey
 
 
-async def _rules(connection: CommandContext, *, puts: bool) -> Rules:
+async def _rules(connection: CommandContext, *, puts: bool) -> CompactionRules:
     published = combine(await read_publications(connection.link, connection.home.network, own=True)).folders
-    return Rules(connection.clock.now(), [folder.key for folder in published], puts)
+    return CompactionRules(connection.clock.now(), [folder.key for folder in published], puts)
 
 
 async def _room(connection: CommandContext, survey: Survey) -> int:

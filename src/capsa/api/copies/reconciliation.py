@@ -23,7 +23,7 @@ from capsa.client.compaction.conflicts import resolve_conflicts
 from capsa.client.copies.counts import wait_for_inheritance
 from capsa.client.copies.replication import cached_summary, do_all_answer
 from capsa.client.needs.count import Grading
-from capsa.client.needs.unneeded import ClaimSweeper, Swept
+from capsa.client.needs.unneeded import ClaimSweeper, SweepResult
 from capsa.client.needs.walk import NeededData
 from capsa.client.scan.jobs import ignore_progress
 from capsa.client.snapshots.earlier_versions import EarlierVersions
@@ -179,13 +179,13 @@ async def follow_compactions(connection: CommandContext) -> list[str]:
     return invalid
 
 
-async def release_claims(connection: CommandContext, *, at_once: bool = False) -> Swept:
+async def release_claims(connection: CommandContext, *, at_once: bool = False) -> SweepResult:
     """Release the claims that nothing needs, as `ClaimSweeper.run` does. Only `at_once` is a hindrance an error."""
-    files, home, swept = connection.files(), connection.home, Swept(hindered=True)
+    files, home, swept = connection.files(), connection.home, SweepResult(hindered=True)
     devices = home.node, *(await connection.roster()).revoked_devices(home.owner)
     async with snapshot_service(connection) as snapshots:
         with nullcontext() if at_once else if_possible():
-            await snapshots.tidy()
+            await snapshots.release_pending()
             await files.catalog.release_stale()
             needed = await NeededData.open(connection.link, await connection.contents())
             await EarlierVersions(files.recorder, StateFiles(home.root), needed).remove_postponed()

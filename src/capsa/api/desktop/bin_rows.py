@@ -14,7 +14,7 @@ from capsa.api.files.bin import BinDetails, list_bin, restore
 from capsa.api.home.connection import CommandContext
 from capsa.api.restore.removed_files import BackupFolders, write_to_disk
 from capsa.api.results import FailedFile, StoredFile
-from capsa.client.bin.listing import removed_of
+from capsa.client.bin.listing import removed_versions_of
 from capsa.client.catalog.contents import CatalogView
 from capsa.core.catalog.scan import PathRange
 from capsa.core.files.names import SEPARATOR, folders_of, prefix_spellings, spellings
@@ -104,7 +104,7 @@ async def take_back(connection: CommandContext, row: str, *, to_disk: bool = Fal
     key = await contents.spelling(Selection.spellings(row))
     is_taken = await _is_taken(contents, key) and not (is_folder and await contents.is_folder(key))
     folders = await BackupFolders.find(connection) if to_disk else BackupFolders({})
-    removed = [one.version for one in removed_of(await contents.look_up(key), contents)]
+    removed = [one.version for one in removed_versions_of(await contents.look_up(key), contents)]
     is_in_the_way = not is_folder and folders.has_other(key, next(iter(removed), None))
     to = await _free_stored_path(contents, folders, key) if is_taken or is_in_the_way else None
     done = TakenBack(to or key)

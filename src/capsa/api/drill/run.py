@@ -16,7 +16,7 @@ from capsa.api.members.lost_catalogs import find_lost_catalogs, record_lost_cata
 from capsa.api.targets.listing import ask_targets
 from capsa.client.catalog.current import read_contents
 from capsa.client.drill.link import DrillLink
-from capsa.client.drill.trial import DrillOrder, Trial
+from capsa.client.drill.trial import DrillAttempt, DrillOptions
 from capsa.client.scan.jobs import Progress, ignore_progress
 from capsa.core.control.catalog import EndDrill
 from capsa.core.control.commands import Done
@@ -40,12 +40,12 @@ async def drill(
     if words is not None:
         await connection.workers.run(Lane.DISK, check_words, connection.home, words, connection.clock)
     seed = connection.entropy.take(SEED_SIZE)
-    order = DrillOrder(None if everything else SAMPLE_SIZE, seed, on_miss=on_miss, progress=progress)
+    order = DrillOptions(None if everything else SAMPLE_SIZE, seed, on_miss=on_miss, progress=progress)
     done = await try_and_record(connection, order)
     return msgspec.structs.replace(done, words_checked=words is not None, kit=await try_printed_card(connection))
 
 
-async def try_and_record(connection: CommandContext, order: DrillOrder) -> Drill:
+async def try_and_record(connection: CommandContext, order: DrillOptions) -> Drill:
     """Make one try, which begins with what earlier drills found lost."""
     root = connection.home.root
     history = await connection.workers.run(Lane.DISK, read_drills, root)
@@ -75,14 +75,14 @@ async def _find_lost_catalogs(connection: CommandContext) -> tuple[str, ...]:
 
 
 async def _try_all(
-    connection: CommandContext, order: DrillOrder, suspects: Mapping[str, int]
+    connection: CommandContext, order: DrillOptions, suspects: Mapping[str, int]
 ) -> tuple[Drill, dict[str, int]]:
     """Try the members, then each target by itself, so that none hides what another lacks; return the new suspects, too.
 
     While the members have not passed, the node tries each hour, and would read the targets as often.
     """
     new_trial = partial(
-        Trial, connection.link, connection.owner(), lambda link: replace(connection, link=link).reader()
+        DrillAttempt, connection.link, connection.owner(), lambda link: replace(connection, link=link).reader()
     )
     trial = new_trial(order)
     members, lost = await trial.run(suspects), trial.suspects

@@ -16,7 +16,7 @@ from capsa.api.home.node_status import ask_transfers
 from capsa.api.keystore.unattended import open_unattended
 from capsa.api.keystore.unlock import are_lent, ask_how_long
 from capsa.client.catalog.current import ask_heads
-from capsa.client.drill.trial import DrillOrder
+from capsa.client.drill.trial import DrillOptions
 from capsa.core.drill import SEED_SIZE, Drill
 from capsa.runtime import Lane, flat_task_group, loop_time
 
@@ -53,7 +53,7 @@ class UnattendedDrill:
         try:
             async with flat_task_group() as group:
                 watching = group.create_task(self._watch_keys())
-                done = await try_and_record(connection, DrillOrder(self._size, seed, proven, self._turn))
+                done = await try_and_record(connection, DrillOptions(self._size, seed, proven, self._turn))
                 watching.cancel()
         finally:
             await on_disk(Lane.DISK, write_proven, root, seed, proven)

@@ -24,7 +24,7 @@ from capsa.api.results import FailedFile, Loss, RemovedFile, SkippedFile, TrashE
 from capsa.api.snapshots.create import snapshot_service
 from capsa.api.snapshots.listing import Snapshot, find_backed_up
 from capsa.client.batches import abatched
-from capsa.client.bin.listing import BinState, OnSilent, examine, list_binned, removed_of
+from capsa.client.bin.listing import BinState, OnSilent, check_restorable, list_binned, removed_versions_of
 from capsa.client.bin.restorer import RESTORED_MAX, RestoreRequest
 from capsa.client.catalog.current import CurrentContents
 from capsa.client.catalog.versions import pick_removed, version_id
@@ -183,9 +183,9 @@ async def _restore_older(
     """Restore the other removed versions of these keys, as far as the bins have them, below the `newest`."""
     targets = {one.version.key: one.key for one in newest}
     views = await contents.look_up_all(targets)
-    older = [one for view in views.values() for one in removed_of(view, contents)[:0:-1]]
+    older = [one for view in views.values() for one in removed_versions_of(view, contents)[:0:-1]]
     for some in batched(older, RESTORED_MAX):
-        found = await examine(connection.link, some, now=connection.clock.now())
+        found = await check_restorable(connection.link, some, now=connection.clock.now())
         versions = [one.removed.version for one in found if one.state is BinState.WHOLE]
         wanted = [RestoreRequest(one, targets[one.key]) for one in versions]
         for stored in await connection.files().restorer.reinstate(wanted, progress) if wanted else ():
@@ -295,8 +295,8 @@ async def _find_under(connection: CommandContext, contents: CurrentContents, key
     async for some in abatched(views, RESTORED_MAX):
         if hidden := [view.hidden for view in some if view.hidden]:
             yield [*hidden]
-        batch = [one for view in some if not view.hidden for one in removed_of(view, contents)[:1]]
+        batch = [one for view in some if not view.hidden for one in removed_versions_of(view, contents)[:1]]
         yield [
             one.removed.version if one.blocks.found else SkippedFile(one.removed.version.key, one.state)
-            for one in await examine(connection.link, batch, now=connection.clock.now())
+            for one in await check_restorable(connection.link, batch, now=connection.clock.now())
         ]

@@ -23,7 +23,7 @@ from capsa.client.files.disk_paths import is_renamed, status_of, target_of
 from capsa.client.files.media import own_name
 from capsa.client.gets.attributes import AttributeRules
 from capsa.client.gets.blocks import PostponedError
-from capsa.client.gets.order import Comparison, Order, Restored, Wanted
+from capsa.client.gets.order import Comparison, Restored, RestoreOptions, Wanted
 from capsa.client.gets.origins import RestoredOrigins
 from capsa.client.gets.reader import FileReader, Writable, check_is_file
 from capsa.client.gets.restore import Restorer
@@ -182,7 +182,9 @@ async def get_folder(
     done: asyncio.Queue[Restored | None] = asyncio.Queue()
     rules = None if isinstance(contents, OthersContents) else AttributeRules(numeric_ids, privileged)
     progress = prefetcher.counting_once(progress) if prefetcher else progress
-    order = Order(selection, target, overwrite, done.put_nowait, progress, all_links, name, rules, compared, wanted)
+    order = RestoreOptions(
+        selection, target, overwrite, done.put_nowait, progress, all_links, name, rules, compared, wanted
+    )
     restorer = Restorer(prefetcher or connection.link, order, workers=connection.workers)
     is_first = prefetcher is None or not prefetcher.rounds
     origins = None if isinstance(contents, OthersContents) else await _open_origins(connection, contents, order)
@@ -220,7 +222,9 @@ async def get_folder(
         raise nothing_under(selection.key)
 
 
-async def _open_origins(connection: CommandContext, shown: CatalogView, order: Order) -> RestoredOrigins | None:
+async def _open_origins(
+    connection: CommandContext, shown: CatalogView, order: RestoreOptions
+) -> RestoredOrigins | None:
     """Return the notes on restored files of the owner's other computers; None if there never were any."""
     journal = Journal(connection.link, connection.keys, connection.entropy)
     current = shown if isinstance(shown, CurrentContents) else await connection.contents()

@@ -27,7 +27,7 @@ from capsa.api.results import FailedFile, RemovedFile, SkippedFile, StoredFile, 
 from capsa.client.catalog.contents import CatalogView
 from capsa.client.catalog.versions import Expected
 from capsa.client.commit.changes import CONDITION_UNKNOWN
-from capsa.client.commit.holders import NoHolderError, is_alone
+from capsa.client.commit.holders import NoHolderError, lacks_remote_copy
 from capsa.client.scan.jobs import Job, Progress, ignore_progress
 from capsa.client.scan.jobs import PutOptions as PutOptions  # noqa: PLC0414 - a value that the faces pass in
 from capsa.client.scan.sources import StreamSource
@@ -129,7 +129,7 @@ async def _compare_placeholders(sources: PutSources, contents: CatalogView) -> N
 
 
 def _is_alone(stored: StoredFile) -> bool:
-    return is_alone(stored.copies.wanted - 1, stored.copies.durable)
+    return lacks_remote_copy(stored.copies.wanted - 1, stored.copies.durable)
 
 
 async def _for_network(connection: CommandContext, options: PutOptions) -> PutOptions:

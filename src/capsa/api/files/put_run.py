@@ -19,7 +19,7 @@ from msgspec.structs import asdict, replace
 
 from capsa.api.files.sources import PutSources
 from capsa.api.results import FailedFile, RemovedFile, SkippedFile, StoredFile, narrow, stored_file_of
-from capsa.client.changes.detector import LinkClashError, What
+from capsa.client.changes.detector import ChangeKind, LinkClashError
 from capsa.client.claim.journal import Journal, Origin
 from capsa.client.commit.changes import ClashError
 from capsa.client.commit.removal import Removed, Remover
@@ -174,7 +174,7 @@ class PutRun:
             self._note(stored.key, stored.error, stored.first_claim)
             if (findings := self._sources.findings) is not None:
                 if stored.growing or stored.is_left_short:
-                    findings.doubt(stored.key)
+                    findings.mark_for_recheck(stored.key)
                 if stored.size and stored.local and not self._options.local_copy:
                     findings.has_waiting |= can_drop_local_copy(stored, to_targets=True)
             yield stored
@@ -202,7 +202,7 @@ class PutRun:
             if error is not None:
                 yield FailedFile(found.key, error)
             else:  # it is new if other keys would make way for it
-                what = found.what if found.error is None and found.what else What.NEW
+                what = found.what if found.error is None and found.what else ChangeKind.NEW
                 yield PlannedFile(found.key, found.size, what, found.metadata_changed)
         while self._aside:
             yield self._aside.popleft()

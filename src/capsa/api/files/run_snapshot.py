@@ -298,7 +298,7 @@ class RunSnapshot:
             if len(versions) > 1:
                 entries[place] = next(filter(self._findings.was_read, versions), entry)
                 if entries[place] != entry:
-                    self._findings.doubt(view.key)
+                    self._findings.mark_for_recheck(view.key)
         self._findings.check_shown(view.key, entries)
         return sorted(entries, key=lambda one: one.dot) if len(entries) > 1 else entries
 

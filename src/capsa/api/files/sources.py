@@ -21,7 +21,7 @@ from capsa.client.files.disk_paths import own_part, part_of, status_of
 from capsa.client.scan.attributes import AttributeReader
 from capsa.client.scan.exclusions import Exclusions
 from capsa.client.scan.jobs import Job, Stored
-from capsa.client.scan.mounts import Mounts, ScanLimits, made_up_devices, own_devices
+from capsa.client.scan.mounts import Mounts, ScanLimits, own_devices, virtual_devices
 from capsa.client.scan.sources import FileSource, Readable, StreamSource
 from capsa.client.scan.walk import Found, Select, folder_id, named_exactly, select_all, shown, walk
 from capsa.core.hash_set import HashSet
@@ -148,7 +148,7 @@ def make_sources(
         _check_apart(paths)
     found = (folder_id(root) for root in homes if root is not None)
     borders = ScanLimits(
-        frozenset(each for each in found if each is not None), made_up_devices(paths), own_devices(paths)
+        frozenset(each for each in found if each is not None), virtual_devices(paths), own_devices(paths)
     )
     for path in map(Path, paths):  # a scan skips the data directory, but the shell may have expanded `*` in it
         if path.name == SAVED_FILE and folder_id(path.parent) in borders.homes:

@@ -112,10 +112,10 @@ class CommandContext:
 
     def reader(self, *, listed: bool = False, workers: ThreadWorkers | None = None) -> FileReader:
         """Return what reads files by their caps. A missing block of a file that is `listed` in the catalog is lost."""
-        from capsa.client.gets.blocks import LastingBlocks
+        from capsa.client.gets.blocks import RequiredBlocks
         from capsa.client.gets.reader import FileReader
 
-        return FileReader(LastingBlocks(self.link) if listed else self.link, workers=workers or self.workers)
+        return FileReader(RequiredBlocks(self.link) if listed else self.link, workers=workers or self.workers)
 
 
 @asynccontextmanager

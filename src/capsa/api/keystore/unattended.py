@@ -23,13 +23,13 @@ from capsa.errors import CapsaError, LockedError, RefusedError, UsageError, from
 from capsa.platform.files import open_file
 from capsa.platform.privacy import how_to_make_private, is_readable_by_others
 from capsa.runtime import Lane, Workers
-from capsa.shell import worded
+from capsa.shell import platform_wording
 from capsa.stores.ownership import write_file, write_unsynced
 
 CREDENTIAL: Final = "capsa-passphrase"
 """The name of the credential that systemd may give the node (systemd.exec(5), `LoadCredentialEncrypted=`)."""
 MEANING: Final = "Anyone who can read that file and the data directory can read and remove all your files."
-WAYS: Final = worded(
+WAYS: Final = platform_wording(
     advise(
         "Run `capsa unlock --unattended --passphrase-file FILE` or, on a desktop, `capsa unlock --keychain`; or give "
         "the node's service the systemd credential {credential}.",

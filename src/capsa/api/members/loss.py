@@ -22,7 +22,7 @@ from capsa.client.batches import abatched
 from capsa.client.bin.listing import BinState, list_binned
 from capsa.client.copies.answers import ask_holders
 from capsa.client.copies.counts import BATCH_MAX, VersionCopies
-from capsa.client.copies.forecast import Remains, forecast, prove_remains
+from capsa.client.copies.forecast import RemainingCopies, forecast, prove_remains
 from capsa.client.copies.replication import ask_replication, locate_versions
 from capsa.client.link import ControlClient
 from capsa.client.needs.walk import NeededData
@@ -55,7 +55,7 @@ class LossCount:
         self._names: dict[bool, dict[str, None]] = {False: {}, True: {}}
         """Some keys without a copy, by whether they can still be read."""
 
-    def add(self, left: Remains, kind: str = "lost") -> None:
+    def add(self, left: RemainingCopies, kind: str = "lost") -> None:
         """Count one version; `kind` is the field of `Loss` for it if it has no copy, by default that of a file."""
         copies, counts = left.copies, self._counts
         if kind == "lost":
@@ -102,8 +102,11 @@ async def foresee(connection: CommandContext, nodes: Collection[NodeId]) -> Loss
 
 
 async def _add_targets(
-    connection: CommandContext, found: Sequence[Remains], targets: Sequence[TargetLine], going: Collection[NodeId]
-) -> Sequence[Remains]:
+    connection: CommandContext,
+    found: Sequence[RemainingCopies],
+    targets: Sequence[TargetLine],
+    going: Collection[NodeId],
+) -> Sequence[RemainingCopies]:
     """Count these independent targets for the versions that would be left on at most one node that answers.
 
     Beside a node, targets are further copies, and do not replace those that members should have.
@@ -114,7 +117,7 @@ async def _add_targets(
     located = await locate_versions(connection.link, versions, home=connection.home.node)
     replications = {version.claim: one for version, one in zip(versions, located, strict=True)}
 
-    def add(left: Remains) -> Remains:
+    def add(left: RemainingCopies) -> RemainingCopies:
         version = left.copies.version
         if (replication := replications.get(version.claim)) is None:
             return left
@@ -128,7 +131,7 @@ async def _add_targets(
         is_safe_on_targets = bool(replication.has_enough_targets) and replication.grade is Grade.SAFE
         copies = max(int(is_safe_on_targets), len(having))
         wanted = copies if replication.has_enough_targets else max(copies, left.copies.wanted)
-        return Remains(VersionCopies(version, copies, wanted), targets=names) if copies else left
+        return RemainingCopies(VersionCopies(version, copies, wanted), targets=names) if copies else left
 
     return [add(left) for left in found]
 

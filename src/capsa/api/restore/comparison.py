@@ -25,7 +25,7 @@ from capsa.api.snapshots.restores import read_created_folders
 from capsa.client.batches import abatched
 from capsa.client.files.disk_paths import encode_path, part_of, status_of
 from capsa.client.gets.order import hard_link_identity
-from capsa.client.gets.target_tree import Existence, ExistingFile, Look, OnlineOnlyError, TargetTree, look
+from capsa.client.gets.target_tree import Existence, ExistingFile, Look, OnlineOnlyError, TargetTree, compare_existing
 from capsa.client.scan.attributes import AttributeReader
 from capsa.client.scan.exclusions import IGNORE_FILE, IGNORE_SIZE_MAX, NO_RULES, Rules
 from capsa.client.scan.jobs import Job, Stored
@@ -208,7 +208,7 @@ class DiskComparison:
             return Existence.SAME if is_alike else Existence.NOTHING
         try:
             if is_alike and stat.S_ISREG(status.st_mode):
-                return look(self._tree, place, version, status, overwrite=True)
+                return compare_existing(self._tree, place, version, status, overwrite=True)
             if is_alike and stat.S_ISLNK(status.st_mode):
                 target = encode_path(read_link(place.name, folder=self._tree.open(place.folders)))
                 is_alike = blake3(spell_target(target).encode()).digest() == version.digest

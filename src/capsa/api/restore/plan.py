@@ -19,7 +19,7 @@ from capsa.api.snapshots.listing import Snapshot, find_snapshots
 from capsa.api.snapshots.point_in_time import When, catalog_at
 from capsa.api.snapshots.restores import UnfinishedRestore, read_unfinished
 from capsa.client.catalog.contents import CatalogView
-from capsa.client.gets.order import Order, selected
+from capsa.client.gets.order import RestoreOptions, selected
 from capsa.client.listings.pages import fetch_all_pages
 from capsa.client.listings.snapshots import StoredSnapshot, open_remains, open_snapshot, read_forgotten
 from capsa.client.snapshots.series import newest_first
@@ -159,10 +159,12 @@ class RestorePlan(Struct):
         return is_destination or not self.filter.admits(key, is_folder=True)
 
     @property
-    def order(self) -> Order:
+    def order(self) -> RestoreOptions:
         """Return the order that selects and places the files."""
         key, path = self.summary.key, self.path
-        return Order(Selection(key), path.parent, False, lambda _: None, name=path.name, wanted=self.filter.wants)
+        return RestoreOptions(
+            Selection(key), path.parent, False, lambda _: None, name=path.name, wanted=self.filter.wants
+        )
 
 
 async def plan_restore(

@@ -37,7 +37,7 @@ from capsa.api.snapshots.listing import find_snapshots
 from capsa.api.snapshots.notes import lock_of, named_lock, postponing_compaction
 from capsa.api.snapshots.restores import dismiss_unfinished, note_begun, note_finished
 from capsa.client.files.disk_paths import status_of
-from capsa.client.gets.attributes import AttributeRules, Outfit
+from capsa.client.gets.attributes import AttributeRules, FileMetadata
 from capsa.client.gets.opened_folders import OpenedFolders
 from capsa.client.gets.order import Comparison
 from capsa.client.gets.prefetch import POSTPONED, Prefetcher
@@ -253,7 +253,7 @@ class _Writer:
         above = zip(sorted(folders_of(self._done.key), reverse=True), path.parents, strict=False)
         for key, folder in reversed([pair for pair in above if status_of(pair[1]) is None]):
             for stored in (await (await connection.shown()).look_up(key)).metadata[:1]:
-                outfit = Outfit(stored.mtime_ns, 0, read_attributes(stored), rules)
+                outfit = FileMetadata(stored.mtime_ns, 0, read_attributes(stored), rules)
                 if outfit.attributes is None:
                     outfit.mode = (await connection.reader(listed=True).open(stored.cap)).mode
                 with closing(TargetTree(folder.parent)) as tree:

@@ -15,7 +15,7 @@ from capsa.api.home.connection import CommandContext
 from capsa.client.batches import abatched
 from capsa.client.catalog.contents import CatalogView
 from capsa.client.catalog.current import CurrentContents
-from capsa.client.catalog.recovery import OWN_FILES
+from capsa.client.catalog.recovery import INTERNAL_PREFIX
 from capsa.client.gets.order import Wanted, selected
 from capsa.client.gets.prefetch import Prefetcher
 from capsa.client.gets.spool import Spooled
@@ -200,7 +200,7 @@ class HolderVisits:
 
     async def _keep_records(self) -> None:
         """Have the node keep the records of snapshots and schedules: the next run needs them, too."""
-        views = (await self._connection.contents()).scan_all(OWN_FILES)
+        views = (await self._connection.contents()).scan_all(INTERNAL_PREFIX)
         async for roots in abatched((entry.root async for view in views for entry in view.snapshots), LIST_MAX):
             await self._connection.link.ask(Gather(tuple(roots)), Gathered)
 

@@ -20,7 +20,7 @@ from capsa.api.snapshots.point_in_time import catalog_at
 from capsa.client.catalog.contents import CatalogView
 from capsa.client.catalog.current import CurrentContents
 from capsa.client.search.index import NameIndex, read_names
-from capsa.client.search.resolver import Fate, FoundLine, Resolver
+from capsa.client.search.resolver import ResolvedHit, Resolver, VersionState
 from capsa.core.batches import batched
 from capsa.core.catalog.scan import PathRange
 from capsa.core.files.names import SEPARATOR, prefix_spellings
@@ -90,7 +90,7 @@ async def find_files(
     """
     async for found in _find(connection, pattern, options, details=details):
         hit = found.hit
-        version = None if found.fate in (Fate.GONE, Fate.UNKNOWN) and not of_gone else found.version
+        version = None if found.fate in (VersionState.GONE, VersionState.UNKNOWN) and not of_gone else found.version
         yield FoundFile(
             hit.key,
             Kind(hit.kind).name.lower(),
@@ -106,7 +106,7 @@ async def find_files(
 
 async def _find(
     connection: CommandContext, pattern: str, options: FindArguments, *, details: bool
-) -> AsyncIterator[FoundLine]:
+) -> AsyncIterator[ResolvedHit]:
     check_keywords(options, FindArguments.__annotations__)
     contents: CatalogView = await connection.contents()
     prefix = await contents.spelling(prefix_spellings(options.get("prefix", "")), prefix=True)
@@ -131,7 +131,7 @@ async def _find(
 
 async def _find_published(
     connection: CommandContext, path: str, query: Query, *, details: bool
-) -> AsyncIterator[FoundLine]:
+) -> AsyncIterator[ResolvedHit]:
     """Yield what fits below a path such as `@Ann/films`, `@Ann` (all that she publishes), or `@` (all members)."""
     if query.scope is not Scope.NEWEST:
         raise UsageError(
@@ -205,7 +205,7 @@ async def search(connection: CommandContext, text: str, *, after: str, limit: in
 async def search_albums(connection: CommandContext, text: str, *, after: str, limit: int) -> Listing:
     """Search all that other members publish, as `search` does. An album that is damaged or lost is left out."""
     check_limit(limit)
-    words, found = parse_words(text), list[FoundLine]()
+    words, found = parse_words(text), list[ResolvedHit]()
     for path in sorted(album.path + SEPARATOR for album in await list_albums(connection) if not album.own):
         if len(found) <= limit and (keys := PathRange.under(path).common(PathRange().after(after))):
             with suppress(IntegrityError, NotFoundError):
@@ -214,7 +214,9 @@ async def search_albums(connection: CommandContext, text: str, *, after: str, li
     return _as_listing(found, limit)
 
 
-async def _first_found(connection: CommandContext, contents: CatalogView, query: Query, count: int) -> list[FoundLine]:
+async def _first_found(
+    connection: CommandContext, contents: CatalogView, query: Query, count: int
+) -> list[ResolvedHit]:
     hits: list[Hit] = []
     async for some in _each_hits(connection, contents, query):
         hits += some
@@ -223,7 +225,7 @@ async def _first_found(connection: CommandContext, contents: CatalogView, query:
     return await _resolver(connection, contents).resolve(hits[:count], every=True)
 
 
-def _as_listing(found: list[FoundLine], limit: int) -> Listing:
+def _as_listing(found: list[ResolvedHit], limit: int) -> Listing:
     return Listing(
         tuple(file_of(one.version, one.copies) for one in found[:limit] if one.version is not None),
         tuple(one.hit.key for one in found[:limit] if one.version is None),

@@ -308,5 +308,5 @@ async def take_out(connection: CommandContext, ranges: Sequence[PathRange]) -> S
     async with snapshot_service(connection) as service:
         showing = await find_showing(connection, ranges)
         if showing.own:
-            await service.take_out(ranges, showing.own)
+            await service.remove_paths(ranges, showing.own)
     return showing

@@ -128,7 +128,7 @@ async def _remove_from_snapshots(connection: CommandContext, plan: Reclamation) 
         return
     async with snapshot_service(connection) as service:
         showing = [one for one in await find_recorded_snapshots(connection) if one.id in plan.snapshots]
-        await service.take_out(_ranges_of(plan.versions), showing)
+        await service.remove_paths(_ranges_of(plan.versions), showing)
 
 
 async def _remove_from_catalog(connection: CommandContext, use: Use, versions: Sequence[VersionEntry]) -> None:

@@ -20,11 +20,11 @@ from capsa.api.view.files import hide, hiding
 from capsa.api.view.name_forms import check_name_form, check_renaming, name_form_for
 from capsa.api.view.objects import ObjectView
 from capsa.api.view.tree import Children, Item, Tree, item_of
-from capsa.client.bin.listing import removed_of
+from capsa.client.bin.listing import removed_versions_of
 from capsa.client.bin.restorer import RESTORED_MAX, RestoreRequest
 from capsa.client.catalog.versions import Expected, version_id
 from capsa.client.commit.changes import VERSIONS_MAX, Change, ChangeSet, ClashError
-from capsa.client.commit.holders import is_alone, update_target
+from capsa.client.commit.holders import lacks_remote_copy, update_target
 from capsa.client.commit.recorder import CatalogTransaction
 from capsa.client.encode.intake import Observer
 from capsa.client.scan.jobs import PutOptions, check_put_path, ignore_progress
@@ -325,7 +325,7 @@ class DriveView:
         )
         kept = [one.copies async for one in carried if one.unchanged]
         if kept and not is_folder:  # the target has these bytes, and nothing was recorded
-            if is_alone(kept[0].wanted - 1, kept[0].durable):
+            if lacks_remote_copy(kept[0].wanted - 1, kept[0].durable):
                 await update_target(sight.connection.link, target)
             if there is not None and source.version is not None:
                 await self.describe(there, source.version.mtime_ns, properties_of(source))
@@ -371,7 +371,7 @@ class DriveView:
         if not dots or draft.version is None or draft.kind is not Kind.FILE or not self._is_fresh(draft.version):
             return
         with suppress(CapsaError):  # what fails stays in the bin
-            removed = [one.version for one in removed_of(await sight.contents.look_up(key), sight.contents)]
+            removed = [one.version for one in removed_versions_of(await sight.contents.look_up(key), sight.contents)]
             wanted = [RestoreRequest(one, key) for one in reversed(removed) if one.dot in dots]
             for some in batched(wanted, RESTORED_MAX):
                 await sight.files.restorer.reinstate(some, ignore_progress)

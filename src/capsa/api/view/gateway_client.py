@@ -21,7 +21,7 @@ from capsa.api.view.guard import BackedUpFolders, Guard, Sight
 from capsa.api.view.objects import ObjectView
 from capsa.api.view.uploads import Uploads
 from capsa.client.batches import SharedAnswer
-from capsa.client.encode.intake import IntakeRoom
+from capsa.client.encode.intake import IntakeBuffers
 from capsa.client.publications.reader import SIGN
 from capsa.core.access import AccessKey
 from capsa.core.files.pages import DEFAULT_SHAPE
@@ -40,7 +40,7 @@ class GatewayClient(AsyncClient):
         self.access_keys = AccessKeys(self._root)
         self.uploads = Uploads(self._root)
         self._backed_up = BackedUpFolders(self._root)
-        self._room = IntakeRoom(DEFAULT_SHAPE)
+        self._room = IntakeBuffers(DEFAULT_SHAPE)
         self._saves = SafeSaves()
         self._look = SharedAnswer(self._look_now)
 

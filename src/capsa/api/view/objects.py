@@ -16,8 +16,8 @@ from msgspec.structs import replace
 
 from capsa.api.files.open_file import AsyncStoredFile
 from capsa.api.view.guard import Guard, Look, Sight
-from capsa.client.commit.changes import UNPLACED, Arrival, Change, Changed, ClashError
-from capsa.client.encode.intake import Content, Destination, Intake, IntakeRoom, Observer
+from capsa.client.commit.changes import UNPLACED, Change, Changed, ClashError, NewVersion
+from capsa.client.encode.intake import Content, Destination, Intake, IntakeBuffers, Observer
 from capsa.client.scan.jobs import PutOptions
 from capsa.core.access import Right
 from capsa.core.catalog import histories
@@ -67,7 +67,7 @@ def id_of(layer: Layer) -> str:
 class ObjectView:
     """What one request of a program sees, and may change. Its methods raise `DeniedError`, and `NoFolderError`."""
 
-    def __init__(self, guard: Guard, sight: Sight, look: Look, room: IntakeRoom) -> None:
+    def __init__(self, guard: Guard, sight: Sight, look: Look, room: IntakeBuffers) -> None:
         self.guard = guard
         self.sight = sight
         self.room = room
@@ -190,7 +190,7 @@ class ObjectView:
         seconds = (await self.rules(name)).retention
         return replace_fields(to, retain_until=int(self.now) + 1 + seconds) if seconds and not to.retain_until else to
 
-    async def arrive(self, name: str, intake: Intake, to: Destination, content: Content, labels: Labels) -> Arrival:
+    async def arrive(self, name: str, intake: Intake, to: Destination, content: Content, labels: Labels) -> NewVersion:
         """Return the version of an object whose bytes have all come."""
         if _is_folder(name) and content.size:
             raise UsageError("A name that ends with a slash is a folder, and can have no content.")
@@ -217,7 +217,7 @@ class ObjectView:
         await mover.require_separate_copies(f"{name} was stored", {arrival.claim.id})
         return copied
 
-    async def record(self, name: str, arrival: Arrival, condition: Condition | None) -> VersionEntry:
+    async def record(self, name: str, arrival: NewVersion, condition: Condition | None) -> VersionEntry:
         """Add a version that has arrived to the catalog."""
         keeping = Keeping.UNREPLACEABLE if is_replaceable(arrival.entry) else Keeping.ALL
 

@@ -12,7 +12,7 @@ from msgspec import Struct
 
 from capsa.client.batches import abatched
 from capsa.client.catalog.current import CurrentContents
-from capsa.client.catalog.versions import Numbered, number_removed, number_versions
+from capsa.client.catalog.versions import NumberedVersion, number_removed, number_versions
 from capsa.client.files.blocks import block_ids
 from capsa.client.link import ControlClient
 from capsa.core.catalog.entries import VersionEntry
@@ -110,19 +110,21 @@ class BinnedVersion(Struct, frozen=True):
         return BinState.UNKNOWN if self.blocks.silent else BinState.PARTLY if self.blocks.found else BinState.GONE
 
 
-def removed_of(view: PathView, contents: CurrentContents) -> list[RemovedVersion]:
+def removed_versions_of(view: PathView, contents: CurrentContents) -> list[RemovedVersion]:
     """Return the removed versions of a path, newest first and without duplicates.
 
     A version is left out if the path has the same content again, or had it in a later version that was moved elsewhere.
     """
     present = {_content(version) for version in view.versions}
     moved = {_content(version): version.lamport for version in reversed(view.removed) if view.has_moved(version)}
-    found: dict[bytes, Numbered] = {}
+    found: dict[bytes, NumberedVersion] = {}
     for one in number_removed(view):
         content = _content(one.version)
         if content not in present and moved.get(content, -1) <= one.version.lamport:
             found.setdefault(one.version.root_key, one)
-    return [RemovedVersion(one.version, one.number, _recorded(one.version, view, contents)) for one in found.values()]
+    return [
+        RemovedVersion(one.version, one.number, _removal_time(one.version, view, contents)) for one in found.values()
+    ]
 
 
 def _hidden_in(view: PathView) -> list[RemovedVersion]:
@@ -134,7 +136,7 @@ def _content(version: VersionEntry) -> tuple[object, ...]:
     return version.kind, version.size, version.digest
 
 
-def _recorded(version: VersionEntry, view: PathView, contents: CurrentContents) -> int | None:
+def _removal_time(version: VersionEntry, view: PathView, contents: CurrentContents) -> int | None:
     """Return the Unix time at which a version was removed; None unless a device's newest catalog head removed it."""
     times = []
     for removal in view.removals:
@@ -160,9 +162,9 @@ async def list_binned(
     `on_silent` gets the names of the nodes that did not answer, and may have blocks that were not found.
     """
     views = (view async for view in contents.scan_all(prefix, after) if view.removed or view.hidden)
-    removed = (one async for view in views for one in (*_hidden_in(view), *removed_of(view, contents)))
+    removed = (one async for view in views for one in (*_hidden_in(view), *removed_versions_of(view, contents)))
     async for batch in abatched(removed, LIST_MAX):
-        for binned in await examine(link, batch, now=now, shape=shape):
+        for binned in await check_restorable(link, batch, now=now, shape=shape):
             recorded = binned.removed.recorded
             if binned.state is BinState.UNKNOWN:
                 on_silent(binned.blocks.silent_names)
@@ -170,7 +172,7 @@ async def list_binned(
                 yield binned
 
 
-async def examine(
+async def check_restorable(
     link: ControlClient, removed: Sequence[RemovedVersion], *, now: float, shape: Shape = DEFAULT_SHAPE
 ) -> list[BinnedVersion]:
     """Find out which blocks of up to 1,024 removed versions still exist.
@@ -185,7 +187,7 @@ async def examine(
         if one.version.blocks == 1 or not root.found:
             return root
         async with slots:
-            return await _walk(link, one.version, shape)
+            return await _count_tree_blocks(link, one.version, shape)
 
     async with flat_task_group() as group:
         looks = [group.create_task(look(one, root)) for one, root in zip(removed, roots, strict=True)]
@@ -200,23 +202,23 @@ def _as_binned(one: RemovedVersion, blocks: BlockCounts, now: float) -> BinnedVe
     return BinnedVersion(one, blocks, at, until)
 
 
-async def _walk(link: ControlClient, version: VersionEntry, shape: Shape) -> BlockCounts:
+async def _count_tree_blocks(link: ControlClient, version: VersionEntry, shape: Shape) -> BlockCounts:
     blocks = BlockCounts()
     batch: list[BlockId] = []
     try:
         async for block in block_ids(link, version.cap, shape=shape, whole=True):
             batch.append(block)
             if len(batch) == LIST_MAX:
-                blocks = blocks.plus(await _ask(link, batch))
+                blocks = blocks.plus(await _count_blocks(link, batch))
                 batch.clear()
-    except LostConnectionError:  # the home's node is gone, not the file
+    except LostConnectionError:  # the local node is gone, not the file
         raise
     except (IntegrityError, NotFoundError, UnreachableError):
         blocks = blocks.plus(BlockCounts(walked=False))
-    return blocks.plus(await _ask(link, batch)) if batch else blocks
+    return blocks.plus(await _count_blocks(link, batch)) if batch else blocks
 
 
-async def _ask(link: ControlClient, blocks: Sequence[BlockId]) -> BlockCounts:
+async def _count_blocks(link: ControlClient, blocks: Sequence[BlockId]) -> BlockCounts:
     return reduce(BlockCounts.plus, await ask_blocks(link, blocks), BlockCounts())
 
 

@@ -17,7 +17,7 @@ from msgspec.structs import replace
 
 from capsa.advice import at_terminal
 from capsa.client.claim.signer import OpenClaim
-from capsa.client.commit.changes import Arrival
+from capsa.client.commit.changes import NewVersion
 from capsa.client.commit.folders import folders_around
 from capsa.client.commit.recorder import CatalogTransaction
 from capsa.client.commit.writer import Catalog
@@ -134,7 +134,7 @@ class BinRestorer:
 
         Unlike `restore`, this accepts paths that now have other content.
         """
-        stored = await self._bring_back(wanted, progress, further=True)
+        stored = await self._restore_as_newest(wanted, progress, further=True)
         await self._restore_folders(stored)
         return stored
 
@@ -186,7 +186,9 @@ class BinRestorer:
             views = await (await self._catalog.contents()).look_up_all(folders)
             gone = [view.removed_metadata[0] for view in views.values() if view.removed_metadata and not view.metadata]
             for batch in batched(gone, RESTORED_MAX):
-                await self._bring_back([RestoreRequest(version, version.key) for version in batch], ignore_progress)
+                await self._restore_as_newest(
+                    [RestoreRequest(version, version.key) for version in batch], ignore_progress
+                )
 
     async def _restore(self, wanted: Sequence[RestoreRequest], progress: Progress) -> list[Stored]:
         path_statuses = await (await self._catalog.contents()).survey(one.key for one in wanted)
@@ -201,10 +203,10 @@ class BinRestorer:
             else:
                 returning.append(one)
         if returning:
-            outcomes.update({stored.key: stored for stored in await self._bring_back(returning, progress)})
+            outcomes.update({stored.key: stored for stored in await self._restore_as_newest(returning, progress)})
         return [outcomes[one.key] for one in wanted]
 
-    async def _bring_back(
+    async def _restore_as_newest(
         self, wanted: Sequence[RestoreRequest], progress: Progress, *, further: bool = False
     ) -> list[Stored]:
         return await self.finish([replace(one, further=further) for one in await self._open(wanted)], progress)
@@ -241,7 +243,7 @@ class BinRestorer:
             sharing.setdefault(one.root, []).append(one)
         for groups in batched(sharing.values(), TAKEN_BACK_MAX):
             firsts = [group[0] for group in groups]
-            reply = await self._take_back(firsts[0].claim.id, [BlockInfo(one.root, 0) for one in firsts], firsts)
+            reply = await self._recover_blocks(firsts[0].claim.id, [BlockInfo(one.root, 0) for one in firsts], firsts)
             for index, (group, size) in enumerate(zip(groups, reply.sizes, strict=True)):
                 for one in group:
                     if not size:
@@ -256,13 +258,13 @@ class BinRestorer:
 
         async def take(infos: Sequence[BlockInfo]) -> None:
             try:
-                await self._take_back(one.claim.id, infos, [one] * len(infos))
+                await self._recover_blocks(one.claim.id, infos, [one] * len(infos))
             finally:
                 slots.release()
             progress(sum(info.stop - info.start for info in infos))
 
         async def fetch(block: BlockId) -> memoryview:
-            await self._take_back(one.claim.id, [BlockInfo(block, 0)], [one])
+            await self._recover_blocks(one.claim.id, [BlockInfo(block, 0)], [one])
             if one.error is not None:
                 raise _IncompleteError("")
             return await self._link.fetch(block)
@@ -287,7 +289,7 @@ class BinRestorer:
         except _IncompleteError:
             pass
 
-    async def _take_back(
+    async def _recover_blocks(
         self, claim: ClaimId, infos: Sequence[BlockInfo], restoring: Sequence[PendingRestore]
     ) -> TakenBack:
         """Have the local node recover blocks from its bin or from other nodes, and record which are missing.
@@ -320,7 +322,7 @@ class BinRestorer:
     async def _record(self, restoring: Sequence[PendingRestore]) -> list[Stored]:
         changes = [
             self._catalog.put(
-                Arrival(one.entry, one.claim, one.fetched),
+                NewVersion(one.entry, one.claim, one.fetched),
                 further=one.further or one.new_metadata,
                 new_metadata=one.new_metadata,
             )
@@ -358,7 +360,7 @@ async def _reinstate(
         twins = [twin for twin in twins if twin.cap == entry.cap or not is_shared(views[one.key], twin)]
         if twins and entry.packing and twins[0].id != entry.claim:
             entry = with_packing(entry, replace(entry.packing, first=twins[0].id))
-        if all(twin.claim != entry.claim for twin in twins):  # else the node went away before it could answer
+        if all(twin.claim != entry.claim for twin in twins):  # else committed before the connection was lost
             entry = transaction.add_version(entry, entry.lamport)
             transaction.remove(one.key, twins, release=False)
             for twin in twins:

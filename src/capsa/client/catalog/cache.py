@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from math import inf
 from typing import Final
 
-from capsa.client.catalog.contents import CatalogView, LastingPages
+from capsa.client.catalog.contents import CatalogPageCache, CatalogView
 from capsa.client.catalog.current import CurrentContents, Owner
 from capsa.client.catalog.spent import SpentIndex
 from capsa.client.link import ControlClient
@@ -24,7 +24,7 @@ class CatalogCache:
     """
 
     def __init__(self, spent: SpentIndex | None = None) -> None:
-        self.pages = LastingPages()
+        self.pages = CatalogPageCache()
         self.companion: object = None
         """Any data that a reader has derived from the cached catalog. It is cleared together with the cache."""
         self.album: tuple[object, CatalogView] | None = None
@@ -43,7 +43,7 @@ class CatalogCache:
         self._used = True
         if self._timer is None:
             self._expire()
-        if self._last is None or self._last[0] != heads or not self._last[1].is_plain or self._last[1].is_doubted():
+        if self._last is None or self._last[0] != heads or not self._last[1].is_plain or self._last[1].needs_recheck():
             contents = await CurrentContents(link, owner, heads, self.pages).read()
             if self._spent is not None and contents.is_plain:
                 contents.spent = self._spent.pages_of(contents.entries)
@@ -56,7 +56,7 @@ class CatalogCache:
             self._timer.cancel()
         if self._spent is not None:
             self._spent.save()
-        self.pages, self.companion, self._last, self._timer = LastingPages(), None, None, None
+        self.pages, self.companion, self._last, self._timer = CatalogPageCache(), None, None, None
         self.album = self.thumbnails = None
 
     def _expire(self) -> None:

@@ -22,7 +22,7 @@ from capsa.errors import NotFoundError, UnreachableError
 
 PAGES_CACHED_MAX: Final = 128
 """The maximum number of catalog pages that one view caches. A page of 64 KiB takes up to ten times that in memory."""
-ITEMS_LASTING_MAX: Final = 40_000
+CACHED_ENTRIES_MAX: Final = 40_000
 """The maximum number of entries in the long-lived cache of catalog pages, which then takes about 20 MB."""
 
 _READ_AHEAD: Final = 64
@@ -30,7 +30,7 @@ _READ_AHEAD: Final = 64
 T = TypeVar("T")
 
 
-class LastingPages:
+class CatalogPageCache:
     """An LRU cache of decrypted catalog pages that outlives single reads of the catalog.
 
     The pages contain the encryption keys of files, so drop the cache when the owner's keys are locked.
@@ -39,7 +39,7 @@ class LastingPages:
     def __init__(self) -> None:
         self._pages: OrderedDict[BlockId, Page] = OrderedDict()
         self._items = 0
-        self.items_max = ITEMS_LASTING_MAX
+        self.items_max = CACHED_ENTRIES_MAX
         self.added = 0
         """The total number of pages that were ever added to the cache."""
 
@@ -72,7 +72,7 @@ class CatalogView:
         link: ControlClient,
         roots: Mapping[NodeId, PageRef | None],
         pages: dict[BlockId, Page] | None = None,
-        lasting: LastingPages | None = None,
+        lasting: CatalogPageCache | None = None,
         made: Mapping[BlockId, bytes] | None = None,
     ) -> None:
         """Create a view of the trees in `roots`, which maps each device to the root page of its tree.
@@ -144,10 +144,10 @@ class CatalogView:
             # Keep the pages of the owner's other devices locally, so that the catalog can be read offline.
             return await self._link.fetch(block, keep=True)
         except (NotFoundError, UnreachableError):
-            self._link.gaps.doubt()
+            self._link.gaps.mark_for_recheck()
             raise
 
-    async def do_without(self, device: NodeId, *, lost: bool) -> bool:
+    async def tolerate_gap(self, device: NodeId, *, lost: bool) -> bool:
         """Whether a reader may continue although a block of a device's catalog is missing; if so, record the gap.
 
         `lost` says that no node has the block, rather than that its holders are offline.

@@ -17,7 +17,7 @@ from typing import Final
 from msgspec import Struct
 
 from capsa.advice import advise
-from capsa.client.catalog.contents import CatalogView, LastingPages
+from capsa.client.catalog.contents import CatalogPageCache, CatalogView
 from capsa.client.link import ControlClient
 from capsa.core.batches import batched
 from capsa.core.catalog.branches import lacks
@@ -103,7 +103,7 @@ class CurrentContents(CatalogView):
         link: ControlClient,
         owner: Owner,
         heads: Iterable[bytes],
-        lasting: LastingPages | None = None,
+        lasting: CatalogPageCache | None = None,
     ) -> None:
         """Parse the signed catalog heads. `lasting` is an optional page cache. Call `read` to handle gaps and forks."""
         self.copies = owner.copies
@@ -149,7 +149,7 @@ class CurrentContents(CatalogView):
         """Whether the catalog is just the newest tree of each device, without forks or missing pages."""
         return not (self.branches or self.partial or self.gaps or self.awaited)
 
-    def is_doubted(self) -> bool:
+    def needs_recheck(self) -> bool:
         """Whether it is time to check again that the local node has all catalog pages of the other devices."""
         others = {root.id for device, root in self.roots.items() if root and device != self.owner.device}
         return bool(others and self._link.gaps.unchecked(others, asyncio.get_running_loop().time()))
@@ -175,11 +175,11 @@ class CurrentContents(CatalogView):
     async def read(self) -> CurrentContents:
         """Choose the trees to read, allowing for missing pages and forks, and return `self`."""
         with suppress(UnknownKindError):  # a node of an older capsa still runs: a missing page fails its reader
-            await self._bridge_gaps()
+            await self._fetch_or_fall_back()
         await self._read_branches()
         return self
 
-    async def do_without(self, device: NodeId, *, lost: bool) -> bool:
+    async def tolerate_gap(self, device: NodeId, *, lost: bool) -> bool:
         reply = await self._link.ask(TellDevice(device), DeviceReport)
         if not reply.own and not reply.revoked:
             self._note(Gap(device, reply.name))
@@ -198,7 +198,7 @@ class CurrentContents(CatalogView):
         self.gaps[gap.device] = gap
         self._link.gaps.note(gap)
 
-    async def _bridge_gaps(self) -> None:
+    async def _fetch_or_fall_back(self) -> None:
         """Fetch the catalog pages of the other devices, and fall back to earlier trees where pages are missing.
 
         This must precede all reading, because a reader that met a gap later could not retract the entries that it has
@@ -276,7 +276,7 @@ class CurrentContents(CatalogView):
                         below |= {child.page: page.height > 1 for child in page.items}
                 except LostConnectionError:
                     raise
-                except (NotFoundError, UnreachableError) as error:  # the copy at home had rotted
+                except (NotFoundError, UnreachableError) as error:  # the local copy is corrupt
                     missing[ref.id] = isinstance(error, NotFoundError)
             level = below
         self.missing_pages |= dict.fromkeys(missing)
@@ -368,6 +368,6 @@ async def find_missing_roots(link: ControlClient, network: NetworkId, home: Node
                 link.gaps.note(Gap(device, reply.name))
 
 
-async def read_contents(link: ControlClient, owner: Owner, lasting: LastingPages | None = None) -> CurrentContents:
+async def read_contents(link: ControlClient, owner: Owner, lasting: CatalogPageCache | None = None) -> CurrentContents:
     """Return the catalog as it is now; `lasting` is the cache to use."""
     return await CurrentContents(link, owner, await ask_heads(link), lasting).read()

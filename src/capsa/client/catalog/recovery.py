@@ -7,7 +7,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from capsa.client.catalog.contents import LastingPages
+from capsa.client.catalog.contents import CatalogPageCache
 from capsa.client.catalog.current import CurrentContents, Owner
 from capsa.client.link import ControlClient
 from capsa.core.batches import batched
@@ -19,7 +19,7 @@ from capsa.errors import IntegrityError, NotFoundError, UnreachableError
 
 ANSWERS_WANTED: Final = 3
 """The number of members that should answer during a recovery. Fewer members could withhold the newest catalogs."""
-OWN_FILES: Final = ".capsa-"
+INTERNAL_PREFIX: Final = ".capsa-"
 """The prefix of the stored paths of capsa's internal files, such as snapshot records."""
 _LOST: Final = (IntegrityError, NotFoundError, UnreachableError)
 
@@ -47,7 +47,7 @@ class Recovered(Struct, frozen=True):
     """The names of the owner's other computers that did not answer."""
 
 
-async def recover(link: ControlClient, owner: Owner, pages: LastingPages | None = None) -> Recovered:
+async def recover(link: ControlClient, owner: Owner, pages: CatalogPageCache | None = None) -> Recovered:
     """Collect the owner's catalog heads from all reachable members, and read the newest available catalogs.
 
     A repeated call asks again, and may find more. This computer's own catalog is never read from an earlier head,
@@ -59,13 +59,13 @@ async def recover(link: ControlClient, owner: Owner, pages: LastingPages | None 
     while last:
         more = await link.ask(HearAll(last), HeardAll)
         lines, last = lines + list(more.heads), more.last
-    pages = pages or LastingPages()
+    pages = pages or CatalogPageCache()
     heads = [Head.parse(line.newest, owner.network) for line in lines]
     lost = [head for head in heads if head.device == owner.device and not await _can_read(link, owner, head, pages)]
     contents = await CurrentContents(link, owner, [head.signed for head in heads if head not in lost], pages).read()
     fallen_back = [device for device in contents.gaps if contents.partial[device]]
     unreadable = [*(head.device for head in lost), *(device for device in contents.gaps if device not in fallen_back)]
-    records = [BlockId(entry.root) async for view in contents.scan_all(OWN_FILES) for entry in view.snapshots]
+    records = [BlockId(entry.root) async for view in contents.scan_all(INTERNAL_PREFIX) for entry in view.snapshots]
     for some in batched(records, LIST_MAX):  # so that snapshots are listed while the others are off
         await link.ask(Gather(tuple(some)), Gathered)
     return Recovered(
@@ -81,7 +81,7 @@ async def recover(link: ControlClient, owner: Owner, pages: LastingPages | None 
     )
 
 
-async def _can_read(link: ControlClient, owner: Owner, head: Head, pages: LastingPages) -> bool:
+async def _can_read(link: ControlClient, owner: Owner, head: Head, pages: CatalogPageCache) -> bool:
     """Whether all pages of a catalog are available."""
     try:
         await _count_paths(CurrentContents(link, owner, [head.signed], pages))
@@ -97,7 +97,7 @@ async def _count_paths(contents: CurrentContents) -> int:
     return count
 
 
-async def hear_elsewhere(
+async def ask_remote_heads(
     link: ControlClient, network: NetworkId, question: Callable[[bytes], Message] = HearElsewhere
 ) -> tuple[HeardElsewhere, list[Head]]:
     """Ask the other nodes for the owner's catalog heads, as a new computer would.

@@ -26,7 +26,7 @@ Expected: TypeAlias = Callable[[str | None], bool]
 """The precondition of a conditional write. It gets the id of the path's current version, or None if there is none."""
 
 
-class Numbered(Struct, frozen=True):
+class NumberedVersion(Struct, frozen=True):
     """A version that can be fetched, with its number."""
 
     number: int
@@ -38,7 +38,7 @@ def version_id(version: VersionEntry) -> str:
     return format_id(version.id)
 
 
-def number_versions(view: PathView) -> list[Numbered]:
+def number_versions(view: PathView) -> list[NumberedVersion]:
     """Return the versions of a path that are not removed, newest first, with their version numbers.
 
     The oldest known version is 1. Removed ones count, so that a removal renumbers none. But if a version that another
@@ -47,7 +47,7 @@ def number_versions(view: PathView) -> list[Numbered]:
     return _numbered(view, view.versions)
 
 
-def number_removed(view: PathView) -> list[Numbered]:
+def number_removed(view: PathView) -> list[NumberedVersion]:
     """Return the removed versions of a path with their numbers, newest first, except versions that were moved away."""
     return _numbered(view, _binned(view))
 
@@ -56,9 +56,9 @@ def _binned(view: PathView) -> list[VersionEntry]:
     return [version for version in view.removed if not view.has_moved(version)]
 
 
-def _numbered(view: PathView, versions: Iterable[VersionEntry]) -> list[Numbered]:
+def _numbered(view: PathView, versions: Iterable[VersionEntry]) -> list[NumberedVersion]:
     order = _numbers(view)
-    return [Numbered(order[version], version) for version in versions]
+    return [NumberedVersion(order[version], version) for version in versions]
 
 
 def pick(view: PathView, wanted: str | None) -> VersionEntry:

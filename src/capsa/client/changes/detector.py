@@ -38,7 +38,7 @@ COMPARED_TOGETHER: Final = 64
 _Pair: TypeAlias = tuple[Job, VersionEntry]
 
 
-class What(StrEnum):
+class ChangeKind(StrEnum):
     """How a local file compares with the version that is stored under its path."""
 
     NEW = "new"
@@ -52,7 +52,7 @@ class FileStatus(Struct, frozen=True):
     """The result of comparing one local file with the catalog."""
 
     job: Job
-    what: What | None = None
+    what: ChangeKind | None = None
     """Whether the file is new, unchanged, lost or changed; None if there is an `error`."""
     version: VersionEntry | None = None
     """The version that is currently stored under the file's path."""
@@ -105,7 +105,7 @@ class ChangeDetector:
             if reason is not None:
                 statuses[job.key] = FileStatus(job, error=reason)
             elif current is None or not (job.repeatable or once):
-                statuses[job.key] = FileStatus(job, What.NEW, current)
+                statuses[job.key] = FileStatus(job, ChangeKind.NEW, current)
                 unread += [] if current is None else [current]
             else:
                 held.append((job, current))
@@ -118,7 +118,7 @@ class ChangeDetector:
             if version.claim in released:
                 known.pop(job.key, None)
             elif job.key in known:
-                statuses[job.key] = FileStatus(job, What.UNCHANGED, version, metadata=known[job.key])
+                statuses[job.key] = FileStatus(job, ChangeKind.UNCHANGED, version, metadata=known[job.key])
         unknown = [(job, version) for job, version in held if job.key not in known]
         for some in batched(unknown, COMPARED_TOGETHER, size_max=STEP_SIZE, size=lambda pair: pair[1].size):
             compared = await self._compare(some)
@@ -186,13 +186,13 @@ class ChangeDetector:
                 if fingerprint is None or fingerprint.is_racy(now_ns)
                 else SeenFile(job.key, fingerprint, version.id)
             )
-            what = What.UNCHANGED if outcome.same else What.CHANGED
+            what = ChangeKind.UNCHANGED if outcome.same else ChangeKind.CHANGED
             statuses.append(FileStatus(job, what, version, seen=seen, metadata=fingerprint))
         return statuses
 
     async def _compare_modes(self, statuses: Sequence[FileStatus]) -> list[FileStatus]:
         """Drop `metadata` unless the file is unchanged, and its time or permission bits differ from the stored ones."""
-        unchanged = [one for one in statuses if one.what is What.UNCHANGED and one.metadata and one.version]
+        unchanged = [one for one in statuses if one.what is ChangeKind.UNCHANGED and one.metadata and one.version]
         roots = await self._roots.read([one.version for one in unchanged if one.version and not _has_its_mode(one)])
         return [_with_metadata(one, roots) for one in statuses]
 
@@ -201,15 +201,15 @@ class ChangeDetector:
 
         The fingerprint of a file with too few copies is dropped, so that the next put checks the file again.
         """
-        same = [status.version for status in statuses if status.what is What.UNCHANGED and status.version]
+        same = [status.version for status in statuses if status.what is ChangeKind.UNCHANGED and status.version]
         found = await self._catalog.prove(same)
         proven = []
         for status in statuses:
             copies = found.get(status.version.claim) if status.version else None
-            if status.what is not What.UNCHANGED or status.version is None:
+            if status.what is not ChangeKind.UNCHANGED or status.version is None:
                 proven.append(status)
             elif status.version.claim in released or (copies is not None and not copies.durable):
-                proven.append(replace(status, what=What.LOST, seen=None))
+                proven.append(replace(status, what=ChangeKind.LOST, seen=None))
             else:
                 proven.append(replace(status, seen=None) if copies is not None and copies.under_replicated else status)
         return proven
@@ -270,7 +270,7 @@ def _has_its_mode(status: FileStatus) -> bool:
 
 def _with_metadata(status: FileStatus, roots: Mapping[bytes, Root]) -> FileStatus:
     fingerprint, version = status.metadata, status.version
-    if fingerprint is None or version is None or status.what is not What.UNCHANGED:
+    if fingerprint is None or version is None or status.what is not ChangeKind.UNCHANGED:
         return replace(status, metadata=None)
     other_time = not fingerprint.has_mtime(version.mtime_ns)
     if _has_its_mode(status):

@@ -113,23 +113,23 @@ class Findings:
 
     # --- for the next backup
 
-    def doubt(self, key: str) -> None:
+    def mark_for_recheck(self, key: str) -> None:
         """Make the next backup compare a file or folder with the catalog, even if its metadata is unchanged."""
         if self.scan is not None:
-            self.scan.doubt(key)
+            self.scan.mark_for_recheck(key)
 
     def check_shown(self, key: str, shown: Sequence[VersionEntry]) -> None:
         """Make the next backup check a path again, unless the snapshot has exactly what this put read."""
         if self.scan is not None and not self.scan.is_unchanged(key):
             is_right = self.scan.has(key) and all(map(self.was_read, shown)) if shown else not self.has(key)
             if not is_right:
-                self.scan.doubt(key)
+                self.scan.mark_for_recheck(key)
 
-    def doubt_missing(self) -> None:
+    def recheck_unstored(self) -> None:
         """Make the next backup check again every scanned file that this put did not store as it is."""
         assert self.scan is not None
         for key in (*self.failed, *self.changing):
-            self.scan.doubt(key)
+            self.scan.mark_for_recheck(key)
         for key in self.scan.paths_to_compare():
             if not self.has(key):
-                self.scan.doubt(key)
+                self.scan.mark_for_recheck(key)

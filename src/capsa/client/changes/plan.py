@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from msgspec import Struct, field
 
 from capsa.client.catalog.current import Owner
-from capsa.client.changes.detector import FileStatus, What
+from capsa.client.changes.detector import ChangeKind, FileStatus
 from capsa.client.scan.jobs import (
     Job,
     Preview,
@@ -54,7 +54,7 @@ class PutRules:
             job, version = status.job, status.version
             if (error := self._refusal(status)) is not None:
                 plan.refused.append(Stored(job.key, error=error))
-            elif version is None or status.what is not What.UNCHANGED:
+            elif version is None or status.what is not ChangeKind.UNCHANGED:
                 plan.to_send.append(status)
             else:
                 self._plan_unchanged(plan, status, version)
@@ -79,7 +79,7 @@ class PutRules:
 
     def preview(self, status: FileStatus) -> Preview:
         """Return what a put would do with one file."""
-        size = status.version.size if status.version and status.what is What.UNCHANGED else status.job.size
+        size = status.version.size if status.version and status.what is ChangeKind.UNCHANGED else status.job.size
         what = status.what.value if status.what else None
         return Preview(status.job.key, size or 0, what, self._refusal(status), _looks_different(status))
 
@@ -92,10 +92,10 @@ class PutRules:
         version, options, copies = status.version, self._options, self.least.copies
         if version is None:
             return StoragePolicy(copies, options.retain_until, private)
-        retained = version.retain_until if status.what in (What.UNCHANGED, What.LOST) else 0
-        before = version.copies if status.what is What.UNCHANGED else self._owner.lowered_goal(version.copies)
+        retained = version.retain_until if status.what in (ChangeKind.UNCHANGED, ChangeKind.LOST) else 0
+        before = version.copies if status.what is ChangeKind.UNCHANGED else self._owner.lowered_goal(version.copies)
         return StoragePolicy(
-            max(copies, before) if status.what is What.UNCHANGED or options.copies is None else copies,
+            max(copies, before) if status.what is ChangeKind.UNCHANGED or options.copies is None else copies,
             max(options.retain_until, retained),
             private,
             beside=version.digest if status.not_private else None,
@@ -109,18 +109,18 @@ class PutRules:
 
     def _has_new_metadata(self, status: FileStatus) -> bool:
         """Whether a file needs a new version only because its time or permission bits have changed."""
-        is_same = status.what is What.UNCHANGED and not status.not_private
+        is_same = status.what is ChangeKind.UNCHANGED and not status.not_private
         return is_same and status.metadata is not None and self._renews(status.job)
 
     def _refusal(self, status: FileStatus) -> CapsaError | None:
         """Return why a file is not stored, as far as this is known before it is opened; None if it is."""
-        if status.what is What.CHANGED and not self._options.new_version:
+        if status.what is ChangeKind.CHANGED and not self._options.new_version:
             return exists_already(status.job.key)
         return status.error
 
 
 def _looks_different(status: FileStatus) -> bool:
     """Whether a file has the stored content, but a different time, permission bits or attributes."""
-    if status.metadata is not None or status.version is None or status.what is not What.UNCHANGED:
+    if status.metadata is not None or status.version is None or status.what is not ChangeKind.UNCHANGED:
         return status.metadata is not None
     return not look_alike(status.job.attributes, attributes_of(status.version))

@@ -9,7 +9,7 @@ from msgspec import Struct
 
 from capsa.client.batches import abatched
 from capsa.client.claim.signer import OpenClaim, PartBuilder, Signer
-from capsa.client.copies.replication import tell_blocks
+from capsa.client.copies.replication import list_claimed_blocks
 from capsa.client.files.blocks import blocks_of
 from capsa.client.link import ControlClient
 from capsa.core.catalog.entries import VersionEntry
@@ -54,7 +54,7 @@ class Claimer:
         """Claim up to `LIST_MAX` versions."""
         claims = [OpenClaim(request.claim, request.version.copies) for request in requests]
         parts, listed, failed = self._signer.adopting(listed=False), Counter[int](), set[ClaimId]()
-        async for told in tell_blocks(self._link, [request.version.claim for request in requests]):
+        async for told in list_claimed_blocks(self._link, [request.version.claim for request in requests]):
             if told.is_damaged:
                 failed.add(claims[told.place].id)
             else:

@@ -143,7 +143,7 @@ class Journal:
     def _put_name(self, key: str, private: bool) -> bytes:
         hasher = blake3(key.encode(), key=self._name_key)
         if private:
-            hasher.update(length_prefixed(b"", _PRIVATE))  # no key has a zero byte
+            hasher.update(length_prefixed(b"", _PRIVATE))  # no path has a zero byte
         return hasher.digest()
 
     # --- what is remembered of files: their fingerprints, whether they are private, and where they came from

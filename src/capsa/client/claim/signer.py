@@ -195,7 +195,7 @@ class PartBuilder:
             claim.durable = min(claim.durable, durable)
 
 
-async def keep_small(
+async def store_small_blocks(
     link: ControlClient,
     claim: ClaimId,
     copies: int,

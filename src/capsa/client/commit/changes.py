@@ -12,8 +12,8 @@ from capsa.advice import advise, at_terminal
 from capsa.client.catalog.contents import CatalogView
 from capsa.client.claim.signer import Block, OpenClaim
 from capsa.client.commit.folders import folders_around, forget_folders
-from capsa.client.commit.holders import NoHolderError, is_alone, require_target
-from capsa.client.commit.recorder import Cargo, CatalogTransaction, HeadSpread, Recorder
+from capsa.client.commit.holders import NoHolderError, lacks_remote_copy, require_target
+from capsa.client.commit.recorder import CatalogTransaction, HeadReplication, PiggybackedFiles, Recorder
 from capsa.core.catalog.entries import Dot, VersionEntry
 from capsa.core.catalog.histories import Edit, check_unretained, current_without, place_of_renewal
 from capsa.core.catalog.lookup import PathStatus
@@ -31,7 +31,7 @@ UNPLACED: Final = Dot(NodeId(bytes(32)), 0, 0)
 CONDITION_UNKNOWN: Final = "A write with a condition is refused now"
 
 
-class Arrival(Struct):
+class NewVersion(Struct):
     """A new file version that is about to be committed to the catalog, with its claim."""
 
     entry: VersionEntry
@@ -50,7 +50,7 @@ class Change(Struct, frozen=True):
     key: str
     decide: Callable[[PathView], Edit]
     """Computes the edit from the path's entries while the catalog is locked. It may raise to refuse the change."""
-    arrival: Arrival | None = None
+    arrival: NewVersion | None = None
     """The new version to add, if any."""
     has_condition: bool = False
     """Whether this is a conditional write, which is refused while a part of the catalog is unreadable."""
@@ -66,7 +66,9 @@ class Change(Struct, frozen=True):
     def needs_target(self) -> bool:
         """Whether the write needs a backup target, as it requires a remote copy that no other node accepted."""
         arrival = self.arrival
-        return self.needs_holder and arrival is not None and is_alone(arrival.entry.copies, arrival.claim.durable)
+        return (
+            self.needs_holder and arrival is not None and lacks_remote_copy(arrival.entry.copies, arrival.claim.durable)
+        )
 
 
 class Changed(Struct, frozen=True):
@@ -75,7 +77,7 @@ class Changed(Struct, frozen=True):
     edit: Edit
     version: VersionEntry | None = None
     known_by: int | None = None
-    """The number of nodes that have the new catalog head, as in `HeadSpread`; None if unknown."""
+    """The number of nodes that have the new catalog head, as in `HeadReplication`; None if unknown."""
     withheld: bool = False
     """Whether releasing the removed data is postponed, because no other node has the new catalog head yet."""
 
@@ -93,7 +95,10 @@ class ChangeSet:
         self.refused: dict[str, CapsaError] = {}
 
     async def publish(
-        self, cargo: Callable[[Sequence[Change]], Cargo | None] = lambda changes: None, *, more_follow: bool = False
+        self,
+        cargo: Callable[[Sequence[Change]], PiggybackedFiles | None] = lambda changes: None,
+        *,
+        more_follow: bool = False,
     ) -> dict[str, Changed]:
         """Commit the changes, and return their results by path. Rejected changes are recorded in `refused`.
 
@@ -101,10 +106,10 @@ class ChangeSet:
         sent together with the catalog pages. Errors of the node are raised.
         """
 
-        async def record(transaction: CatalogTransaction) -> tuple[dict[str, Changed], HeadSpread | None]:
+        async def record(transaction: CatalogTransaction) -> tuple[dict[str, Changed], HeadReplication | None]:
             changes = [change for change in self._changes if change.key not in self.refused]
             statuses = await _look_up(transaction.before, changes)
-            if self._tried and all(_is_in(one, statuses[key].view) for key, one in self._tried.items()):
+            if self._tried and all(_is_committed(one, statuses[key].view) for key, one in self._tried.items()):
                 return self._tried, None
             self._tried = await self._add_all(transaction, changes, statuses)
             accepted = [change for change in changes if change.key in self._tried]
@@ -225,7 +230,7 @@ def _add(transaction: CatalogTransaction, change: Change, edit: Edit, status: Pa
     return Changed(edit, version)
 
 
-def _is_in(changed: Changed, view: PathView) -> bool:
+def _is_committed(changed: Changed, view: PathView) -> bool:
     """Whether a path's catalog entries show that a change was committed."""
     if changed.version is not None:
         return any(one.claim == changed.version.claim for one in (*view.versions, *view.removed, *view.metadata))

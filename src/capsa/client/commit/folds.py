@@ -24,19 +24,21 @@ _PATIENCE_SECONDS: Final = 3.0
 """How long a commit waits for catalog pages from other nodes. A later commit merges the remaining entries."""
 
 
-class TakenOver(Struct, frozen=True):
+class MergeBatch(Struct, frozen=True):
     """A batch of entries to merge from another catalog into this device's catalog."""
 
     fold: Fold
     """The progress of the merge: the source's head, and how many of its entries are merged after this batch."""
     entries: tuple[StoredEntry, ...] = ()
 
-    def dropped(self) -> TakenOver:
+    def dropped(self) -> MergeBatch:
         """Return an empty batch that marks the source catalog as unmergeable, so that it is read separately."""
-        return TakenOver(Fold(self.fold.head, KEPT_APART))
+        return MergeBatch(Fold(self.fold.head, KEPT_APART))
 
 
-async def take_over(before: CurrentContents, taken: HeadLockTaken, own: NodeId, now: float) -> list[TakenOver]:
+async def find_entries_to_merge(
+    before: CurrentContents, taken: HeadLockTaken, own: NodeId, now: float
+) -> list[MergeBatch]:
     """Return a bounded number of entries from inactive devices' catalogs, to be merged by the next commit.
 
     The search stops at the first unavailable page.
@@ -44,7 +46,7 @@ async def take_over(before: CurrentContents, taken: HeadLockTaken, own: NodeId, 
     begun = {fold.head: fold.entries for fold in taken.folds}
     whole = [head for head in before.newest.values() if head.device not in before.partial]
     chosen = choose(whole, taken.folds, own=own, revoked=taken.revoked, now=now)
-    found: list[TakenOver] = []
+    found: list[MergeBatch] = []
     room = LEAVES_MAX
     with suppress(IntegrityError, NotFoundError, UnreachableError, TimeoutError):
         async with asyncio.timeout(_PATIENCE_SECONDS if chosen else None):
@@ -52,7 +54,7 @@ async def take_over(before: CurrentContents, taken: HeadLockTaken, own: NodeId, 
                 start = begun.get(head.digest, 0)
                 roots = before.roots.get(own), before.roots[head.device]
                 share = await before.drive(next_share(*roots, start, room))
-                one = TakenOver(Fold(head.digest, start + len(share.entries)), share.entries)
+                one = MergeBatch(Fold(head.digest, start + len(share.entries)), share.entries)
                 found.append(one if all(map(can_be_taken, share.entries)) else one.dropped())
                 room -= share.leaves
                 if room <= 0:
@@ -60,7 +62,7 @@ async def take_over(before: CurrentContents, taken: HeadLockTaken, own: NodeId, 
     return found
 
 
-def fewer(shares: Sequence[TakenOver]) -> list[TakenOver]:
+def reduce_after_conflict(shares: Sequence[MergeBatch]) -> list[MergeBatch]:
     """Reduce the batches to merge after a conflict with this device's entries: to the first batch, and then to none.
 
     Conflicts arise if a device's catalog has forked. Both sides stay visible as long as they are read separately.

@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from capsa.client.catalog.current import Branch, CurrentContents
-from capsa.client.commit.folds import TakenOver
+from capsa.client.commit.folds import MergeBatch
 from capsa.core.catalog.branches import missing_from, reconcile
 from capsa.core.catalog.chains import is_closed
 from capsa.core.catalog.entry_copy import LEAVES_AT_ONCE, next_share
@@ -35,7 +35,7 @@ def has_forked(before: CurrentContents, device: NodeId) -> bool:
     )
 
 
-def settled(before: CurrentContents, device: NodeId) -> list[Fold]:
+def settled_branches(before: CurrentContents, device: NodeId) -> list[Fold]:
     """Return the side branches that need no merging: the newest catalog has their entries, or their pages are lost.
 
     A head with lost pages is returned only after its fallback, the complete head that it names, has been copied.
@@ -48,7 +48,7 @@ def settled(before: CurrentContents, device: NodeId) -> list[Fold]:
     ][:FOLDS_MAX]
 
 
-def open_heads(before: CurrentContents, ended: Sequence[bytes]) -> list[Head]:
+def unmerged_heads(before: CurrentContents, ended: Sequence[bytes]) -> list[Head]:
     """Return the catalog heads of this computer's abandoned chains whose entries still have to be merged.
 
     Fallback heads come first, because the node stops listing a fallback once the head that names it is copied.
@@ -61,19 +61,19 @@ def open_heads(before: CurrentContents, ended: Sequence[bytes]) -> list[Head]:
     return sorted(heads, key=lambda head: (head.ref not in fallbacks, head not in unreadable))
 
 
-async def take_over_branch(
+async def next_branch_entries(
     before: CurrentContents, taken: HeadLockTaken, chain: NodeId, ended: Sequence[bytes]
-) -> list[TakenOver]:
+) -> list[MergeBatch]:
     """Return the next entries to merge from the first readable side branch of a forked catalog.
 
     Side branches are the chains that this computer has abandoned (`ended`), and the heads of other devices with entries
     that their newest heads lack. The latter are merged because one copy of that data directory may never run again,
     while the other copy releases pages that both need.
 
-    While a branch is unreachable, the newest head of its chain is copied, but not recorded as finished (`open_heads`
+    While a branch is unreachable, the newest head of its chain is copied, but not marked finished (`unmerged_heads`
     says why). Its entries cannot wait: a command could otherwise remove two versions that still share one dot.
     """
-    heads = open_heads(before, ended) + [
+    heads = unmerged_heads(before, ended) + [
         head
         for head, branch in before.branches.items()
         if branch is Branch.BEYOND and head.device not in (chain, *ended)
@@ -93,10 +93,10 @@ async def take_over_branch(
                     return [share]
                 # The last entries record no progress, so they are read each time, but copied only once.
                 if missing := await before.drive(missing_from(into, share.entries)):
-                    return [TakenOver(Fold(head.digest, start), tuple(missing))]
+                    return [MergeBatch(Fold(head.digest, start), tuple(missing))]
         except NotFoundError:  # no member has these pages: what can be read of them was taken over
             if not stays_open and head.complete not in out_of_reach:  # else its fallback would be given up, too
-                return [TakenOver(Fold(head.digest, head.entries))]
+                return [MergeBatch(Fold(head.digest, head.entries))]
         except (UnreachableError, TimeoutError):
             out_of_reach[head.ref] = head.device
         except IntegrityError:
@@ -106,7 +106,7 @@ async def take_over_branch(
 
 async def _read_entries(
     before: CurrentContents, head: Head, start: int, into: PageRef | None, *, is_own: bool
-) -> TakenOver:
+) -> MergeBatch:
     """Return the next entries of a branch from position `start` on, as they fit into the catalog at `into`."""
     source = before.root_of(head)
     share = await before.drive(next_share(into, source, start, LEAVES_AT_ONCE))
@@ -115,4 +115,4 @@ async def _read_entries(
         entries = await before.drive(reconcile(before.roots[head.device], source, entries))
     entries = await before.drive(reconcile(into, source, entries))
     done = start + len(share.entries) if share.entries else head.entries
-    return TakenOver(Fold(head.digest, done), tuple(entries))
+    return MergeBatch(Fold(head.digest, done), tuple(entries))

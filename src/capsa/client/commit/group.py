@@ -6,34 +6,34 @@ from collections.abc import Iterable, Sequence
 
 from msgspec.structs import replace
 
-from capsa.client.claim.signer import Block, OpenClaim, keep_small
-from capsa.client.commit.changes import Arrival, Change, Changed, ChangeSet
+from capsa.client.claim.signer import Block, OpenClaim, store_small_blocks
+from capsa.client.commit.changes import Change, Changed, ChangeSet, NewVersion
 from capsa.client.commit.writer import Catalog
 from capsa.errors import CapsaError, NoSpaceError
 from capsa.runtime import flat_task_group
 
 
-class _ApartError(CapsaError):
+class _SendSeparatelyError(CapsaError):
     """Files and catalog pages that were sent together got too few copies, so they must be sent separately."""
 
 
-class _Cargo:
+class _UnclaimedVersions:
     """New file versions whose blocks are not claimed yet, and can be claimed together with a commit's catalog pages."""
 
-    def __init__(self, catalog: Catalog, arrivals: Iterable[Arrival | None]) -> None:
+    def __init__(self, catalog: Catalog, arrivals: Iterable[NewVersion | None]) -> None:
         self._recorder = catalog.recorder
         self._journal = catalog.journal
         self.arrivals = [one for one in arrivals if one and one.claim.unsigned]
 
     async def send(self, blocks: Sequence[Block], claims: Sequence[OpenClaim]) -> None:
-        """Claim the new versions together with catalog pages. Raises `_ApartError` if any gets too few copies."""
+        """Claim the new versions with catalog pages. Raises `_SendSeparatelyError` if any gets too few copies."""
         try:
             await self.claim(blocks, claims)
         except NoSpaceError:
-            raise _ApartError("") from None
+            raise _SendSeparatelyError("") from None
         if not all(claim.is_complete for claim in (*claims, *(one.claim for one in self.arrivals))):
             await self._recorder.release([one.id for one in claims])  # full nodes take pages only by themselves
-            raise _ApartError("")
+            raise _SendSeparatelyError("")
 
     async def claim(self, blocks: Sequence[Block] = (), claims: Sequence[OpenClaim] = ()) -> None:
         """Send the new versions' root pages and sign their claims, together with the given blocks and claims."""
@@ -43,20 +43,20 @@ class _Cargo:
                 group.create_task(self._keep([one for one in self.arrivals if one.entry.copies == copies], blocks))
         await self._recorder.signer.commit_all([*(one.claim for one in self.arrivals), *claims])
 
-    async def _note(self, arrivals: Sequence[Arrival]) -> None:
+    async def _note(self, arrivals: Sequence[NewVersion]) -> None:
         for one in arrivals:
             one.is_open = True
         if arrivals:
             await self._journal.note_open([one.entry.claim for one in arrivals])
 
-    async def _keep(self, arrivals: Sequence[Arrival], blocks: Sequence[Block]) -> None:
+    async def _keep(self, arrivals: Sequence[NewVersion], blocks: Sequence[Block]) -> None:
         first, roots = arrivals[0].entry, {one.root.id: one.root for one in arrivals if one.root}
-        new = await keep_small(self._recorder.link, first.claim, first.copies, [*roots.values(), *blocks])
+        new = await store_small_blocks(self._recorder.link, first.claim, first.copies, [*roots.values(), *blocks])
         for one in arrivals:
             one.new_bytes += len(one.root.data) if one.root and one.root.id in new else 0
 
 
-class Group:
+class CommitGroup:
     """Concurrent writes that share one commit. Their paths are distinct, and none is inside another."""
 
     def __init__(self, catalog: Catalog, changes: Sequence[Change], *, more_follow: bool = False) -> None:
@@ -83,7 +83,7 @@ class Group:
         try:
             try:
                 await self._record(apart)
-            except _ApartError:
+            except _SendSeparatelyError:
                 await self._record([change.arrival for change in self._undecided() if change.arrival])
         except CapsaError as error:
             self._outcomes |= {change.key: error for change in self._undecided()}
@@ -94,9 +94,9 @@ class Group:
     def _undecided(self) -> list[Change]:
         return [change for change in self._changes if change.key not in self._outcomes]
 
-    async def _record(self, claimed_first: Sequence[Arrival]) -> None:
+    async def _record(self, claimed_first: Sequence[NewVersion]) -> None:
         try:
-            await _Cargo(self._catalog, claimed_first).claim()
+            await _UnclaimedVersions(self._catalog, claimed_first).claim()
         except CapsaError as error:  # removals go on: they may be what makes room
             self._outcomes |= {one.entry.key: error for one in claimed_first}
         if not (changes := self._undecided()):
@@ -109,8 +109,8 @@ class Group:
         for change in self._undecided():
             self._conclude(change, changed[change.key])
 
-    def _cargo_of(self, changes: Sequence[Change]) -> _Cargo | None:
-        cargo = _Cargo(self._catalog, (change.arrival for change in changes))
+    def _cargo_of(self, changes: Sequence[Change]) -> _UnclaimedVersions | None:
+        cargo = _UnclaimedVersions(self._catalog, (change.arrival for change in changes))
         return cargo if cargo.arrivals else None
 
     def _conclude(self, change: Change, changed: Changed) -> None:

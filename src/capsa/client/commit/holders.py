@@ -41,7 +41,7 @@ class NoHolderError(UnreachableError):
         return NoHolderError(key, self._reason, self.advice)
 
 
-def is_alone(others_wanted: int, durable: int) -> bool:
+def lacks_remote_copy(others_wanted: int, durable: int) -> bool:
     """Whether a file wants copies on other nodes, and no other node has it; `durable` counts the local copy."""
     return others_wanted > 0 and durable < 2
 

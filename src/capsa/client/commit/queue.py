@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from capsa.client.commit.changes import Change, Changed
     from capsa.client.commit.writer import Catalog
 
-_TIDY_SECONDS: Final = 60.0
+_STALE_CHECK_SECONDS: Final = 60.0
 _BUSY_SECONDS: Final = 1.0
 """If a commit follows the previous commit within this time, further commits are expected."""
 _GATHER_SHARE: Final = 0.25
@@ -42,7 +42,7 @@ class CommitQueue:
         self._expected = 0
         """The number of changes to wait for: those of the last commit, plus those that were queued when it ended."""
         self._patience = 0.0
-        self._tidied: float | None = None
+        self._stale_checked_at: float | None = None
         self._hopeful = False
         self._busy_until = 0.0
 
@@ -72,13 +72,15 @@ class CommitQueue:
                 await self._gather()
                 taken, began = self._take(), loop_time()
                 for one, outcome in zip(taken, await self._record(taken), strict=True):
-                    _tell(one.done, outcome)
+                    _set_outcome(one.done, outcome)
                 self._expected = min(LIST_MAX, len(taken) + len(self._waiting))
                 self._patience = min(_GATHER_SECONDS_MAX, _GATHER_SHARE * (loop_time() - began))
         finally:
             self._running = None
             for one in (*taken, *self._waiting):
-                _tell(one.done, LostConnectionError("The client was closed before this was stored.", "Send it again."))
+                _set_outcome(
+                    one.done, LostConnectionError("The client was closed before this was stored.", "Send it again.")
+                )
             self._waiting.clear()
 
     async def _gather(self) -> None:
@@ -106,15 +108,15 @@ class CommitQueue:
         return taken
 
     async def _record(self, taken: list[_Waiting]) -> list[Changed | Exception]:
-        from capsa.client.commit.group import Group  # here, since every command has a queue, and most only read
+        from capsa.client.commit.group import CommitGroup  # here, since every command has a queue, and most only read
 
         catalog = taken[-1].catalog
         try:
-            if self._tidied is None or loop_time() - self._tidied > _TIDY_SECONDS:
-                self._tidied = loop_time()
+            if self._stale_checked_at is None or loop_time() - self._stale_checked_at > _STALE_CHECK_SECONDS:
+                self._stale_checked_at = loop_time()
                 with suppress(CapsaError):
                     await catalog.release_stale()
-            group = Group(catalog, [one.change for one in taken], more_follow=loop_time() < self._busy_until)
+            group = CommitGroup(catalog, [one.change for one in taken], more_follow=loop_time() < self._busy_until)
             outcomes = await group.record(hopeful=self._hopeful)
             self._hopeful = self._hopeful if group.has_all_copies is None else group.has_all_copies
             self._busy_until = loop_time() + _BUSY_SECONDS
@@ -123,7 +125,7 @@ class CommitQueue:
             return [error] * len(taken)
 
 
-def _tell(done: asyncio.Future[Changed], outcome: Changed | Exception) -> None:
+def _set_outcome(done: asyncio.Future[Changed], outcome: Changed | Exception) -> None:
     if done.done():
         return
     if isinstance(outcome, Exception):

@@ -10,16 +10,16 @@ from typing import Final, Protocol, TypeVar
 from msgspec import Struct
 from msgspec.structs import replace
 
-from capsa.client.catalog.contents import LastingPages
+from capsa.client.catalog.contents import CatalogPageCache
 from capsa.client.catalog.current import CurrentContents, Owner, ask_heads, read_contents
-from capsa.client.claim.signer import Block, OpenClaim, Signer, keep_small
+from capsa.client.claim.signer import Block, OpenClaim, Signer, store_small_blocks
 from capsa.client.commit import forks
-from capsa.client.commit.folds import TakenOver, fewer, take_over
-from capsa.client.commit.holders import NoHolderError, is_alone, require_target
+from capsa.client.commit.folds import MergeBatch, find_entries_to_merge, reduce_after_conflict
+from capsa.client.commit.holders import NoHolderError, lacks_remote_copy, require_target
 from capsa.client.commit.salvage import Salvage
 from capsa.client.copies.replication import find_irreplaceable
 from capsa.client.link import ControlClient
-from capsa.client.members import ask_forms
+from capsa.client.members import ask_allowed_formats
 from capsa.core.batches import batched
 from capsa.core.catalog.chains import ChainReply, ChangeChain, TellChain, closing_heads, new_chain
 from capsa.core.catalog.entries import MOVED, REMOVES_MAX, Dot, Entry, RemovalEntry, VersionEntry
@@ -68,7 +68,7 @@ _WAITING_PAGES: Final = 64
 T = TypeVar("T")
 
 
-class Replaced(Struct, frozen=True):
+class ReplacedClaim(Struct, frozen=True):
     """A claim, and the new claim of the same bytes that replaces it."""
 
     claim: ClaimId
@@ -89,7 +89,7 @@ class RecordUpdate(Struct, frozen=True):
 _NO_RECORDS: Final = RecordUpdate()
 
 
-class HeadSpread(Struct, frozen=True):
+class HeadReplication(Struct, frozen=True):
     """How far a new catalog head has been replicated."""
 
     known_by: int
@@ -102,7 +102,7 @@ class HeadSpread(Struct, frozen=True):
     """Whether the commit's releases are postponed until another node has the head."""
 
 
-class Cargo(Protocol):
+class PiggybackedFiles(Protocol):
     """Small files that are sent and claimed together with a commit's catalog pages, to save round trips."""
 
     async def send(self, blocks: Sequence[Block], claims: Sequence[OpenClaim]) -> None:
@@ -122,7 +122,7 @@ class Recorder:
         clock: Clock,
         entropy: Entropy,
         packs: bool = False,
-        pages: LastingPages | None = None,
+        pages: CatalogPageCache | None = None,
     ) -> None:
         """Create a recorder. If `packs` is false, it writes only formats that every version of capsa reads.
 
@@ -134,7 +134,7 @@ class Recorder:
         self.signer = signer
         self.clock = clock
         self._entropy = entropy
-        self._pages = pages or LastingPages()
+        self._pages = pages or CatalogPageCache()
 
     async def contents(self) -> CurrentContents:
         """Return the catalog as it is now."""
@@ -143,7 +143,7 @@ class Recorder:
     async def forms(self) -> AllowedFormats:
         """Return which newer storage formats, such as packs, the other computers' versions of capsa allow."""
         if self._forms is None:
-            self._forms = await ask_forms(self.link)
+            self._forms = await ask_allowed_formats(self.link)
         return self._forms
 
     async def transact(self, work: Callable[[CatalogTransaction], Awaitable[T]]) -> T:
@@ -151,8 +151,8 @@ class Recorder:
         async with self.link.recording:
             for _ in range(_TRIES - 1):
                 with suppress(LostConnectionError):
-                    return await self._once(work)
-            return await self._once(work)
+                    return await self._transact_once(work)
+            return await self._transact_once(work)
 
     async def salvage(self) -> None:
         """Copy the readable entries of revoked devices' damaged catalogs into this device's catalog now.
@@ -168,9 +168,9 @@ class Recorder:
         This is called from within the failed transaction. If it fails too, the next transaction does it.
         """
         with suppress(CapsaError):
-            await self._once(lambda _: asyncio.sleep(0))
+            await self._transact_once(lambda _: asyncio.sleep(0))
 
-    async def _once(self, work: Callable[[CatalogTransaction], Awaitable[T]]) -> T:
+    async def _transact_once(self, work: Callable[[CatalogTransaction], Awaitable[T]]) -> T:
         salvage = Salvage()
         while True:
             taken, _, session = await self.link.call(TakeHeadLock(), HeadLockTaken)
@@ -215,7 +215,7 @@ class Recorder:
         await self.link.ask_on(session, ChangeChain(device, statements), Done)
 
     async def store_pages(
-        self, pages: Sequence[NewPage], *, may_use_reserve: bool = True, cargo: Cargo | None = None
+        self, pages: Sequence[NewPage], *, may_use_reserve: bool = True, cargo: PiggybackedFiles | None = None
     ) -> int:
         """Store and claim catalog pages; return their lowest number of copies, including the local copy."""
         copies = self.owner.copies
@@ -226,7 +226,7 @@ class Recorder:
         if cargo is not None:
             await cargo.send(blocks, claims)
         else:
-            await keep_small(self.link, pages[0].claim, copies, blocks, record=may_use_reserve)
+            await store_small_blocks(self.link, pages[0].claim, copies, blocks, record=may_use_reserve)
             await self.signer.commit_all(claims)
         return min(claim.durable for claim in claims)
 
@@ -247,13 +247,13 @@ class Recorder:
         keys, network = self.owner.keys.signing, self.owner.network
         return [make_release(keys, network, batch).signed for batch in batched(claims, RELEASE_CLAIMS_MAX)]
 
-    async def retire(self, replaced: Sequence[Replaced]) -> None:
+    async def retire(self, replaced: Sequence[ReplacedClaim]) -> None:
         """Have the local node release old claims as soon as their replacements have all their copies."""
         for batch in batched(replaced, RELEASE_CLAIMS_MAX):
             claims, successors = tuple(one.claim for one in batch), tuple(one.successor for one in batch)
             await self.link.ask(ScheduleRelease(claims, successors), Done)
 
-    async def reprieve(self, claims: Sequence[ClaimId]) -> None:
+    async def cancel_release(self, claims: Sequence[ClaimId]) -> None:
         """Cancel the scheduled release of claims that the local node wrongly considered stale."""
         for batch in batched(claims, RELEASE_CLAIMS_MAX):
             await self.link.ask(CancelRelease(tuple(batch)), Done)
@@ -282,8 +282,8 @@ class CatalogTransaction:
         Together with the replaced catalog pages, there may be at most `RELEASED_MAX`.
         """
         self._copied: Sequence[Entry] = ()
-        self._superseded: list[Replaced] = []
-        self._retired: list[Replaced] = []
+        self._superseded: list[ReplacedClaim] = []
+        self._retired: list[ReplacedClaim] = []
 
     @property
     def lamport(self) -> int:
@@ -331,18 +331,18 @@ class CatalogTransaction:
         With `at_once`, this commit releases the old claim, provided that the new claim and all catalog pages already
         have their copies.
         """
-        (self._superseded if at_once else self._retired).append(Replaced(old, new))
+        (self._superseded if at_once else self._retired).append(ReplacedClaim(old, new))
 
     async def publish(
         self,
         *,
         records: RecordUpdate = _NO_RECORDS,
         renewing: bool = False,
-        cargo: Cargo | None = None,
+        cargo: PiggybackedFiles | None = None,
         more_follow: bool = False,
         needs_holder: bool = False,
         needs_target: bool = False,
-    ) -> HeadSpread | None:
+    ) -> HeadReplication | None:
         """Commit the transaction by publishing a new catalog head; return None if there are no entries.
 
         The claims of the new versions then count as recorded. Replaced catalog pages are released as soon as no
@@ -367,7 +367,7 @@ class CatalogTransaction:
         self._superseded = [one for one in self._superseded if one.claim not in waiting]
         # Before the head: if that fails, the node finds these claims in the catalog, and keeps them.
         await self._recorder.retire(self._retired)
-        shares = await take_over(self.before, self._taken, self.chain, self._recorder.clock.now())
+        shares = await find_entries_to_merge(self.before, self._taken, self.chain, self._recorder.clock.now())
         needs_holder = needs_target or (needs_holder and self._recorder.owner.copies > 0)
         return await self._publish(
             shares, records, cargo=cargo, more_follow=more_follow, needs_holder=needs_holder, needs_target=needs_target
@@ -387,15 +387,15 @@ class CatalogTransaction:
         before, owner = self.before, self._recorder.owner
         newest = before.newest.get(self.chain)
         is_complete = newest is not None and newest.digest == self._taken.complete
-        if ended and is_complete and not forks.open_heads(before, ended):
+        if ended and is_complete and not forks.unmerged_heads(before, ended):
             ends = (head.signed for one in ended for head in closing_heads(owner.keys, owner.network, NodeId(one)))
             await self._recorder.link.ask_on(self._session, ChangeChain(ends=tuple(ends)), Done)
-        shares = await forks.take_over_branch(before, self._taken, self.chain, ended)
+        shares = await forks.next_branch_entries(before, self._taken, self.chain, ended)
         if shares:
             await self.merge(shares)
         return bool(shares)
 
-    async def merge(self, shares: Sequence[TakenOver], *, may_use_reserve: bool = True) -> None:
+    async def merge(self, shares: Sequence[MergeBatch], *, may_use_reserve: bool = True) -> None:
         """Publish a head that only takes over entries of other catalogs."""
         await self._publish(shares, may_use_reserve=may_use_reserve)
 
@@ -406,21 +406,21 @@ class CatalogTransaction:
 
     async def _publish(
         self,
-        shares: Sequence[TakenOver],
+        shares: Sequence[MergeBatch],
         records: RecordUpdate = _NO_RECORDS,
         *,
         may_use_reserve: bool = True,
-        cargo: Cargo | None = None,
+        cargo: PiggybackedFiles | None = None,
         more_follow: bool = False,
         needs_holder: bool = False,
         needs_target: bool = False,
-    ) -> HeadSpread:
+    ) -> HeadReplication:
         recorder, owner, entries, superseded = self._recorder, self._recorder.owner, self.entries, self._superseded
         update, folds = await self._insert(entries, shares)
-        folds = [*folds, *forks.settled(self.before, self.chain)][:FOLDS_MAX]
+        folds = [*folds, *forks.settled_branches(self.before, self.chain)][:FOLDS_MAX]
         written = [*records.written, *update.pages]
         copies = await self._recorder.store_pages(written, may_use_reserve=may_use_reserve, cargo=cargo)
-        if needs_holder and not needs_target and is_alone(owner.copies, copies):
+        if needs_holder and not needs_target and lacks_remote_copy(owner.copies, copies):
             try:
                 await require_target(recorder.link, entries[0].key)
             except NoHolderError:
@@ -450,14 +450,14 @@ class CatalogTransaction:
             needs_holder=needs_holder,
             needs_target=needs_target,
         )
-        published = await self._hand_over(publish)
+        published = await self._send_head(publish)
         recorder.link.on_recorded(owner.keys)
         recorder.link.on_entries(entries)
         recorder.follow(update)
         known = 1 + published.members
-        return HeadSpread(known if complete else min(copies, known), published.withheld)
+        return HeadReplication(known if complete else min(copies, known), published.withheld)
 
-    async def _hand_over(self, request: PublishHead) -> HeadPublished:
+    async def _send_head(self, request: PublishHead) -> HeadPublished:
         try:
             # Only over the session that holds the lock: if another command had got the lock meanwhile, this head would
             # be the older one, and its entries would be reported as stored, but be in no catalog.
@@ -479,7 +479,7 @@ class CatalogTransaction:
         """Whether releasing obsolete catalog pages can wait, because they are few and the node remembers them."""
         return self._taken.keeps_replaced and len(replaced) + len(self._taken.due) < _WAITING_PAGES
 
-    async def _insert(self, entries: Sequence[Entry], shares: Sequence[TakenOver]) -> tuple[Update, list[Fold]]:
+    async def _insert(self, entries: Sequence[Entry], shares: Sequence[MergeBatch]) -> tuple[Update, list[Fold]]:
         """Insert new and merged entries into the catalog tree; return the update and each merge's progress."""
         recorder, owner = self._recorder, self._recorder.owner
         while True:
@@ -496,7 +496,7 @@ class CatalogTransaction:
             except IntegrityError:
                 if not any(share.entries for share in shares):
                     raise
-                shares = fewer(shares)
+                shares = reduce_after_conflict(shares)
 
     @property
     def _builds_on_complete(self) -> bool:

@@ -76,7 +76,7 @@ class Remover:
         effect.
         """
         for some in batched(dict.fromkeys(keys), PATHS_MAX):
-            (await self._recorder.contents()).check_whole(_NOT_NOW)  # else a hidden key would seem to be missing
+            (await self._recorder.contents()).check_whole(_NOT_NOW)  # else a hidden file would seem to be missing
             left = {key: Removed(key) for key in some}
             while left:
                 outcomes = await self._remove_first(left, version, expected, spared_folders)

@@ -12,7 +12,7 @@ from collections import Counter
 from contextlib import suppress
 
 from capsa.client.catalog.current import CurrentContents
-from capsa.client.commit.folds import TakenOver
+from capsa.client.commit.folds import MergeBatch
 from capsa.core.catalog.entry_copy import LEAVES_AT_ONCE, can_be_taken, next_share
 from capsa.core.catalog.folds import KEPT_APART, Fold
 from capsa.core.catalog.heads import Head
@@ -30,7 +30,7 @@ class Salvage:
         self._skipped = set[NodeId]()
         """Devices with entries that cannot be copied."""
 
-    async def next_shares(self, before: CurrentContents, taken: HeadLockTaken, chain: NodeId) -> list[TakenOver]:
+    async def next_shares(self, before: CurrentContents, taken: HeadLockTaken, chain: NodeId) -> list[MergeBatch]:
         """Return the next salvaged entries to commit; none if all are copied, or the rest is unreadable now."""
         for device in before.remains:
             head = before.newest[device]
@@ -39,7 +39,7 @@ class Salvage:
                     return await self._next_of(head, before, chain)
         return []
 
-    async def _next_of(self, head: Head, before: CurrentContents, chain: NodeId) -> list[TakenOver]:
+    async def _next_of(self, head: Head, before: CurrentContents, chain: NodeId) -> list[MergeBatch]:
         for root in before.remains[head.device].values():
             steps = next_share(before.roots.get(chain), root, self._copied[root.id], LEAVES_AT_ONCE)
             if entries := (await before.drive(steps)).entries:
@@ -47,9 +47,9 @@ class Salvage:
                 taken = tuple(filter(can_be_taken, entries))
                 if len(taken) < len(entries):
                     self._skipped.add(head.device)
-                return [TakenOver(Fold(head.digest, 0), taken)]
+                return [MergeBatch(Fold(head.digest, 0), taken)]
         self._done.add(head.device)
-        return [TakenOver(fold) for fold in _outcome(head, before, has_all=head.device not in self._skipped)]
+        return [MergeBatch(fold) for fold in _outcome(head, before, has_all=head.device not in self._skipped)]
 
 
 def _is_due(head: Head, before: CurrentContents, taken: HeadLockTaken) -> bool:

@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from capsa.client.catalog.current import CurrentContents
 from capsa.client.catalog.versions import Expected, version_id
 from capsa.client.claim.journal import Journal
-from capsa.client.commit.changes import Arrival, Change, ChangeSet
+from capsa.client.commit.changes import Change, ChangeSet, NewVersion
 from capsa.client.commit.recorder import CatalogTransaction, Recorder
 from capsa.client.copies.counts import VersionCopies, ask_copies
 from capsa.client.copies.forecast import prove_remains
@@ -132,7 +132,7 @@ class Catalog:
         """
         self._expected[key] = expected
 
-    def put(self, arrival: Arrival, *, further: bool = False, new_metadata: bool = False) -> Change:
+    def put(self, arrival: NewVersion, *, further: bool = False, new_metadata: bool = False) -> Change:
         """Return the change that adds a version as a put does (`capsa.core.catalog.histories.put`)."""
         key, expected = arrival.entry.key, self._expected.get(arrival.entry.key)
 
@@ -215,7 +215,7 @@ class Catalog:
             with suppress(IntegrityError, NotFoundError, UnreachableError):
                 recorded = await self.recorder.transact(self._recorded)
                 await self.recorder.release(sorted(stale - recorded))
-                await self.recorder.reprieve(sorted(stale & recorded))
+                await self.recorder.cancel_release(sorted(stale & recorded))
 
     async def _recorded(self, transaction: CatalogTransaction) -> set[ClaimId]:
         """Return the claims of all versions in the catalog.

@@ -221,7 +221,7 @@ async def _record(
     for version in old:
         view, entry = views[version.key], new[name := identity_of(version)]
         there = (*view.versions, *view.metadata)
-        if done := [one for one in there if one.claim == entry.claim]:  # the node went away before it could answer
+        if done := [one for one in there if one.claim == entry.claim]:  # committed before the connection was lost
             recorded[name] = done[0]
         elif (now := next((one for one in there if identity_of(one) == name), None)) and can_be_renewed(view, now):
             recorded[name] = transaction.add_version(describe(entry, attributes_of(now)), entry.lamport)

@@ -11,7 +11,7 @@ from msgspec import Struct
 from capsa.client.batches import abatched
 from capsa.client.catalog.current import CurrentContents
 from capsa.client.copies.counts import BATCH_MAX, ask_copies, is_own
-from capsa.client.copies.replication import tell_blocks
+from capsa.client.copies.replication import list_claimed_blocks
 from capsa.client.files.blocks import entries_of, unless_unreadable
 from capsa.client.link import ControlClient
 from capsa.client.listings.snapshots import StoredSnapshot
@@ -32,7 +32,7 @@ _Piece: TypeAlias = tuple[BlockId, int, int, int]
 """A pack, its size, and the offset and stored size of a piece in it."""
 
 
-class Rules(Struct, frozen=True):
+class CompactionRules(Struct, frozen=True):
     """The rules for which versions compaction may move to other packs."""
 
     now: float
@@ -72,7 +72,12 @@ class Survey:
     """Measures how much of each pack the catalog and all snapshots still use."""
 
     def __init__(
-        self, link: ControlClient, contents: CurrentContents, rules: Rules, shape: Shape, earlier: Survey | None = None
+        self,
+        link: ControlClient,
+        contents: CurrentContents,
+        rules: CompactionRules,
+        shape: Shape,
+        earlier: Survey | None = None,
     ) -> None:
         """Prepare a survey. It reuses the pages that the survey `earlier` has fetched from other nodes."""
         self._fetched: dict[tuple[BlockId, int], list[_Piece]] = earlier._fetched if earlier else {}
@@ -139,7 +144,9 @@ class Survey:
 
     async def _footprint(self, version: VersionEntry) -> Footprint:
         assert version.packing is not None
-        packs = {pack: size async for told in tell_blocks(self._link, [version.claim]) for pack, size in told.blocks}
+        packs = {
+            pack: size async for told in list_claimed_blocks(self._link, [version.claim]) for pack, size in told.blocks
+        }
         return Footprint(version.key, version.packing.size, packs)
 
     async def users_of(self, packs: Collection[BlockId]) -> AsyncIterator[PackedNeed]:

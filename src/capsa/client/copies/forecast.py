@@ -25,7 +25,7 @@ Question: TypeAlias = Callable[[tuple[BlockId, ...]], Message]
 """Make a request about some blocks whose reply is a `HoldersReply`."""
 
 
-class Remains(Struct, frozen=True):
+class RemainingCopies(Struct, frozen=True):
     """The copies of a version that would remain if certain nodes left the network."""
 
     copies: VersionCopies
@@ -52,16 +52,16 @@ class _Proof(Struct):
     is_lost: bool = False
     silent: set[str] = field(default_factory=set)
 
-    def remains(self, rule: CopyRule, watched: VersionCopies | None) -> Remains:
+    def remains(self, rule: CopyRule, watched: VersionCopies | None) -> RemainingCopies:
         """Return the copies that would remain, counting even those beyond the wanted number."""
         wanted = count_proven(self.version, self.left, rule, watched).wanted
         copies = VersionCopies(self.version, self.left, wanted)
-        return Remains(copies, self.now > 0, self.is_lost, frozenset(self.silent))
+        return RemainingCopies(copies, self.now > 0, self.is_lost, frozenset(self.silent))
 
 
 async def forecast(
     link: ControlClient, versions: Sequence[VersionEntry], *, home: NodeId, without: Collection[NodeId]
-) -> list[Remains]:
+) -> list[RemainingCopies]:
     """Return the copies of each version that would remain if the nodes in `without` left.
 
     The local node's records are trusted if they show a remaining copy that is online. Otherwise the members are asked,
@@ -73,7 +73,7 @@ async def forecast(
     own = [one.version for one in records if one.wanted and not one.durable and one.version.dot.device == home]
     found, certain = [], await _find_fully_counted(link, own, home)
     for record in records:
-        proof = Remains(record) if record.present else next(proofs)
+        proof = RemainingCopies(record) if record.present else next(proofs)
         if record.wanted and not proof.copies.present:  # the records tell which nodes that are off have it
             is_lost = not record.durable and (proof.is_lost or record.version.claim in certain)
             proof = replace(proof, copies=record, is_lost=is_lost)
@@ -98,7 +98,7 @@ async def prove_remains(
     home: NodeId,
     without: Collection[NodeId] = (),
     question: Question = Holders,
-) -> list[Remains]:
+) -> list[RemainingCopies]:
     """Ask the members about every block of the versions, and return the copies outside the nodes in `without`."""
     proofs, waiting = [_Proof(version) for version in versions], list[tuple[_Proof, BlockId]]()
 
@@ -122,7 +122,7 @@ async def prove_remains(
         try:
             async for block in block_ids(link, proof.version):
                 await add(proof, block)
-        except LostConnectionError:  # the home's node is gone, not the file
+        except LostConnectionError:  # the local node is gone, not the file
             raise
         except (IntegrityError, NotFoundError, UnreachableError) as error:
             proof.now = proof.left = 0

@@ -138,7 +138,7 @@ async def do_all_answer(link: ControlClient) -> bool:
     return not status.suspect and not status.gone
 
 
-class ToldBlocks(Struct, frozen=True):
+class ClaimedBlocks(Struct, frozen=True):
     """The ids and sizes of the blocks that one signed claim part lists for a claim."""
 
     place: int
@@ -148,16 +148,16 @@ class ToldBlocks(Struct, frozen=True):
     is_damaged: bool = False
 
 
-async def tell_blocks(link: ControlClient, claims: Sequence[ClaimId]) -> AsyncIterator[ToldBlocks]:
+async def list_claimed_blocks(link: ControlClient, claims: Sequence[ClaimId]) -> AsyncIterator[ClaimedBlocks]:
     """Yield the blocks of up to `LIST_MAX` claims, from the claim parts that the local node has."""
     part = first = 0
     while True:
         reply = await link.ask(TellBlocks(tuple(claims), part, first), ClaimBlocks)
         blocks, offloaded = zip(map(BlockId, reply.ids), reply.sizes, strict=True), set(reply.offloaded)
         for place, count in zip(reply.claims, reply.blocks, strict=True):
-            yield ToldBlocks(place, [*islice(blocks, count)], place in offloaded)
+            yield ClaimedBlocks(place, [*islice(blocks, count)], place in offloaded)
         for place in reply.damaged:
-            yield ToldBlocks(place, is_damaged=True)
+            yield ClaimedBlocks(place, is_damaged=True)
         if not (part := reply.part):
             return
         first = reply.first

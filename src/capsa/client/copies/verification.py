@@ -63,7 +63,7 @@ async def count_holdings(
 ) -> VersionCopies:
     """Return the copies of a version, given what `find_holdings` found."""
     for known in await ask_copies(link, [version], home=home, prove=False) if holdings.drops_local_copies else ():
-        if known.offloaded:  # only the node knows whether a copy in place of the home's is wanted
+        if known.offloaded:  # only the node knows whether a copy in place of the local copy is wanted
             return VersionCopies(version, min(holdings.least, known.wanted), known.wanted, offloaded=True)
     watched = await ask_watched(link, [version], home=home)
     return count_proven(version, holdings.least, await ask_copy_rule(link), watched.get(version.claim))
@@ -84,7 +84,7 @@ async def prove_each(
             if version.dot.device == home and (await holdings(here_only=True)).least:
                 return None
             return await count_holdings(link, version, await holdings(), home=home)
-        except LostConnectionError:  # the home's node is gone, not the file
+        except LostConnectionError:  # the local node is gone, not the file
             raise
         except (IntegrityError, NotFoundError, UnreachableError):
             return await count_holdings(link, version, Holdings(), home=home)
@@ -254,7 +254,7 @@ class CopyVerifier:
                 if len(batch) == LIST_MAX:
                     await self._verify_blocks(found, batch, version.dot.device, version.copies)
                     batch.clear()
-        except LostConnectionError:  # the home's node is gone, not the file
+        except LostConnectionError:  # the local node is gone, not the file
             raise
         except (IntegrityError, NotFoundError, UnreachableError):
             pass  # the page is among the blocks that are asked for

@@ -18,7 +18,7 @@ from capsa.errors import LostConnectionError, NotFoundError, UnreachableError
 from capsa.runtime import in_parallel
 
 M = TypeVar("M", bound=Message)
-Turn: TypeAlias = Callable[[], AbstractAsyncContextManager[object]]
+FetchGuard: TypeAlias = Callable[[], AbstractAsyncContextManager[object]]
 """Returns a context manager that wraps each remote fetch of a test restore, and may delay it."""
 
 
@@ -34,7 +34,7 @@ class DrillLink(ControlClient):
         self,
         link: ControlClient,
         proven: set[bytes] | None = None,
-        turn: Turn = nullcontext,
+        turn: FetchGuard = nullcontext,
         *,
         at_home: bool = False,
         target: str = "",

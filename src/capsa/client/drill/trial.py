@@ -14,14 +14,14 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from capsa.client.batches import abatched
-from capsa.client.catalog.contents import LastingPages
+from capsa.client.catalog.contents import CatalogPageCache
 from capsa.client.catalog.current import CurrentContents, Owner, ask_heads, read_contents
-from capsa.client.catalog.recovery import OWN_FILES, hear_elsewhere
+from capsa.client.catalog.recovery import INTERNAL_PREFIX, ask_remote_heads
 from capsa.client.copies.answers import ask_holders
 from capsa.client.copies.counts import BATCH_MAX, ask_copies
 from capsa.client.copies.replication import locate_versions
 from capsa.client.copies.verification import CopyVerifier
-from capsa.client.drill.link import DrillLink, Turn
+from capsa.client.drill.link import DrillLink, FetchGuard
 from capsa.client.gets.reader import Discard, FileReader
 from capsa.client.link import ControlClient
 from capsa.client.listings.snapshots import FOLDER
@@ -50,7 +50,7 @@ _Piece: TypeAlias = tuple[VersionEntry, VersionEntry, Sequence[range]]
 """A version, the entry of the catalog that keeps it, and the bytes to fetch."""
 
 
-class DrillOrder(Struct, frozen=True):
+class DrillOptions(Struct, frozen=True):
     """The options of a test restore."""
 
     size: int | None = SAMPLE_SIZE
@@ -58,12 +58,12 @@ class DrillOrder(Struct, frozen=True):
     seed: bytes = b""
     proven: set[bytes] | None = None
     """The ids of the data that earlier attempts of the same test restore have fetched. Each attempt adds to the set."""
-    turn: Turn = nullcontext
+    turn: FetchGuard = nullcontext
     on_miss: Callable[[Miss], None] = lambda miss: None
     progress: Progress = ignore_progress
 
 
-class Trial:
+class DrillAttempt:
     """One attempt at a test restore, from the other members or from one backup target.
 
     `reader_on` returns a reader of files that takes its blocks from a link.
@@ -74,7 +74,7 @@ class Trial:
         link: ControlClient,
         owner: Owner,
         reader_on: Callable[[ControlClient], FileReader],
-        order: DrillOrder,
+        order: DrillOptions,
         target: TargetLine | None = None,
     ) -> None:
         self._link = link
@@ -88,7 +88,7 @@ class Trial:
         self._others = elsewhere(self._proven, order.turn)
         self._reader = reader_on(self._others if order.size else elsewhere())  # all blocks are too many to note
         self._large, self._looking = asyncio.Lock(), asyncio.Lock()
-        self._home_pages = LastingPages()
+        self._home_pages = CatalogPageCache()
         self._missed: defaultdict[Outcome, list[Miss]] = defaultdict(list)
         self._lost: list[VersionEntry] = []
         self._snapshots: dict[VersionEntry, str] = {}
@@ -111,7 +111,7 @@ class Trial:
         if target := self._target:  # the owner's other computers need not use it
             question = partial(HearTarget, target.id, state_key(self._owner.keys))
             known = [head for head in known if head.device in {self._device, *(mark.device for mark in target.heads)}]
-        heard, self._others.heads = await hear_elsewhere(self._link, self._owner.network, question)
+        heard, self._others.heads = await ask_remote_heads(self._link, self._owner.network, question)
         silent = tuple(node.name or format_id(node.node)[:12] for node in heard.silent)
         if heard.answered:
             try:
@@ -169,7 +169,7 @@ class Trial:
             )
             reason = Outcome.WAITING if has_all_states else Outcome.LOST
         elif there.gaps or not behind:
-            reason = await self._why(lost=all(self._others.missing.values()))
+            reason = await self._classify_missing_pages(lost=all(self._others.missing.values()))
         else:
             reason = Outcome.WAITING if all_answered else Outcome.UNREACHABLE
         if behind or there.gaps or there.awaited:
@@ -182,7 +182,7 @@ class Trial:
                     self._miss(Miss(view.key, reason))
         return there
 
-    async def _why(self, *, lost: bool) -> Outcome:
+    async def _classify_missing_pages(self, *, lost: bool) -> Outcome:
         """Classify why pages of the catalog or of a snapshot could not be fetched.
 
         While any data still waits for its first remote copy, the pages count as waiting rather than lost.
@@ -211,12 +211,12 @@ class Trial:
 
     async def _versions(self, there: CurrentContents) -> AsyncIterator[tuple[VersionEntry, VersionEntry]]:
         """Yield the versions of the catalog, then those that only snapshots show, each with the entry that keeps it."""
-        records = [view.snapshots async for view in there.scan_all(OWN_FILES) if view.snapshots]
+        records = [view.snapshots async for view in there.scan_all(INTERNAL_PREFIX) if view.snapshots]
         missing = await self._others.gather(BlockId(entry.root) for entries in records for entry in entries)
         newest = (entries[0] for entries in records)  # a recovery reads no other schedule that a fork has left
         for entry in (one for one in newest if one.root in missing and not one.key.startswith(FOLDER + SEPARATOR)):
             if await self._is_kept(entry) and not await self._is_written_off(entry):
-                self._miss(Miss(entry.key, await self._why(lost=missing[BlockId(entry.root)])))
+                self._miss(Miss(entry.key, await self._classify_missing_pages(lost=missing[BlockId(entry.root)])))
         needed = await NeededData.open(self._others, there)
         self._snapshots = {one.entry: one.name or rfc3339(one.created) for one in needed.snapshots}
         self._awaited = {one.entry for one in needed.snapshots if self._target and one.id in self._target.lacks}
@@ -226,7 +226,9 @@ class Trial:
         for snapshot in needed.unreadable:
             self._unlisted += 1
             if await self._is_kept(snapshot.entry):
-                self._miss(Miss("", await self._why(lost=snapshot in lost), self._snapshots[snapshot.entry]))
+                self._miss(
+                    Miss("", await self._classify_missing_pages(lost=snapshot in lost), self._snapshots[snapshot.entry])
+                )
 
     # --- files
 

@@ -15,8 +15,8 @@ from blake3 import blake3
 from msgspec import Struct
 from msgspec.structs import replace
 
-from capsa.client.claim.signer import Block, OpenClaim, keep_small
-from capsa.client.commit.changes import Arrival
+from capsa.client.claim.signer import Block, OpenClaim, store_small_blocks
+from capsa.client.commit.changes import NewVersion
 from capsa.client.commit.holders import stage_on_target
 from capsa.client.commit.writer import Catalog
 from capsa.client.encode.sealer import Chunk, SealedFile, seal_chunk
@@ -71,7 +71,7 @@ class Content(Struct, frozen=True):
         return len(self.inline) + sum(chunk.length for chunk in self.chunks)
 
 
-class IntakeRoom:
+class IntakeBuffers:
     """The buffer pools and other state that all concurrent uploads of one process share."""
 
     def __init__(self, shape: Shape) -> None:
@@ -91,7 +91,7 @@ class IntakeRoom:
         return self._last_ns
 
 
-class _Loan:
+class _BorrowedBuffers:
     """Buffers borrowed from a pool.
 
     If they are not filled within `LOAN_SECONDS`, they stop counting against the pool.
@@ -114,7 +114,7 @@ class _Loan:
 class Intake:
     """Receives, encrypts and stores the bytes of one uploaded file, or of one part of a multipart upload."""
 
-    def __init__(self, catalog: Catalog, destination: Destination, room: IntakeRoom, workers: Workers) -> None:
+    def __init__(self, catalog: Catalog, destination: Destination, room: IntakeBuffers, workers: Workers) -> None:
         self._link = catalog.recorder.link
         self._signer = catalog.recorder.signer
         self._journal = catalog.journal
@@ -169,7 +169,7 @@ class Intake:
                 while await self._has_more(pieces):
                     is_crowded = BATCH_MAX * room.senders > PLAIN_BUFFERS
                     buffers = await room.plain.take(1 if is_crowded else upload.per_message)
-                    loan = _Loan(room.plain, buffers)
+                    loan = _BorrowedBuffers(room.plain, buffers)
                     try:
                         chunks = [await self._fill(memoryview(buffer), pieces) for buffer in buffers]
                         loan.filling.cancel()
@@ -213,12 +213,12 @@ class Intake:
 
     # --- a version
 
-    def folder(self, mtime_ns: int) -> Arrival:
+    def folder(self, mtime_ns: int) -> NewVersion:
         """Return a new version for an empty folder, ready to be committed."""
         metadata = Metadata(name_on_page(last_part(self._to.key)), MEDIA_TYPE_FOLDER, mtime_ns, FOLDER_MODE)
         return self._arrival(folder_root(metadata, self._room.shape))
 
-    async def file(self, content: Content, mtime_ns: int) -> Arrival:
+    async def file(self, content: Content, mtime_ns: int) -> NewVersion:
         """Return a new file version with the received content, ready to be committed.
 
         Raises `NoHolderError` if the file needs copies and no holder accepts its chunks. The blocks of a very large
@@ -236,7 +236,7 @@ class Intake:
         claim.unsigned += [Block.of(page).sized for page in pages]
         arrival = self._arrival(root, claim, len(content.chunks) + len(pages))
         assert arrival.root is not None
-        await keep_small(self._link, to.claim, to.copies, [*map(Block.of, pages), arrival.root])
+        await store_small_blocks(self._link, to.claim, to.copies, [*map(Block.of, pages), arrival.root])
         if not await self._signer.stage([claim]):
             await stage_on_target(self._link, to.key, claim)
         if len(claim.unsigned) >= PART_BLOCKS_MAX:  # now, so that the writes of others do not wait for it
@@ -249,9 +249,9 @@ class Intake:
         root, rest = tree.finish(metadata, content.digest)
         return root, pages + rest
 
-    def _arrival(self, root: Root, claim: OpenClaim | None = None, blocks_below: int = 0) -> Arrival:
+    def _arrival(self, root: Root, claim: OpenClaim | None = None, blocks_below: int = 0) -> NewVersion:
         page, to = seal_page(self._to.secret, root), self._to
         claim = claim or OpenClaim(to.claim, to.copies, to.retain_until)
         claim.unsigned.append((block := Block.of(page)).sized)
         entry = SealedFile.of(root, page).entry(to.key, claim, blocks=blocks_below + 1)
-        return Arrival(entry, claim, root=block, is_open=self.is_open)
+        return NewVersion(entry, claim, root=block, is_open=self.is_open)

@@ -7,7 +7,7 @@ from collections.abc import Container, Iterable
 from contextlib import suppress
 from typing import Final
 
-from capsa.client.claim.signer import Block, OpenClaim, Signer, SizedBlocks, keep_small
+from capsa.client.claim.signer import Block, OpenClaim, Signer, SizedBlocks, store_small_blocks
 from capsa.client.encode.piece_index import PieceIndex, Row
 from capsa.client.link import ControlClient
 from capsa.core.batches import batched
@@ -70,7 +70,7 @@ class Outbox:
         try:
             (claim, copies), rows = self._first.pop(pack), self._rows.pop(pack, [])
             block = Block(pack.id, memoryview(data))
-            await keep_small(self._link, claim, copies, [block], spread=self._spread, route=self._route)
+            await store_small_blocks(self._link, claim, copies, [block], spread=self._spread, route=self._route)
             await self._index.note(rows)  # now, so that an interrupted put goes on from here
             for name, piece in rows:
                 if self.fresh.get(name) is piece:

@@ -21,9 +21,9 @@ from capsa.client.commit.recorder import Recorder
 from capsa.client.encode.compression import ParallelCompressor
 from capsa.client.encode.local_copy_dropper import LocalCopyDropper
 from capsa.client.encode.outbox import Outbox, PackClaim
-from capsa.client.encode.piece_index import TWIN_SIZE_MIN, PieceIndex, unless_hint_is_unreadable
+from capsa.client.encode.piece_index import DEDUPLICATED_SIZE_MIN, PieceIndex, unless_hint_is_unreadable
 from capsa.client.encode.sealer import SealedFile, SealOptions, SecondReading, read_small
-from capsa.client.encode.sender import Draft, FileFailedError, Opened, Sender, Task, in_batches
+from capsa.client.encode.sender import Draft, FileFailedError, OpenedSource, Sender, Task, in_batches
 from capsa.client.files.media import HEAD_SIZE
 from capsa.client.scan.jobs import Progress, PutOptions, Stored
 from capsa.client.scan.sources import ResumedSource, Source
@@ -58,7 +58,7 @@ P = ParamSpec("P")
 R = TypeVar("R")
 
 
-class _Small(Struct, frozen=True):
+class _SmallFile(Struct, frozen=True):
     """A small file, link or folder that was read into memory. `name` is its name in the deduplication index."""
 
     task: Task
@@ -69,11 +69,11 @@ class _Small(Struct, frozen=True):
     name: bytes
 
 
-class _Medium(Struct, frozen=True):
+class _MediumFile(Struct, frozen=True):
     """A file that is too large to be stored inline, but small enough to be read and chunked in one step."""
 
     task: Task
-    opened: Opened
+    opened: OpenedSource
     data: memoryview
     digest: bytes
     chunks: Sequence[_Chunk]
@@ -87,7 +87,7 @@ class _Portion(Struct, frozen=True):
     claim: PackClaim
 
 
-class _Packed(Struct, frozen=True):
+class _PackedFile(Struct, frozen=True):
     """A file whose pieces are all in packs, which may still be open."""
 
     task: Task
@@ -129,7 +129,7 @@ class PackWriter:
 
     async def send(self, tasks: Sequence[Task], options: PutOptions, progress: Progress) -> list[Draft | Stored]:
         """Pack files and send them to the local node; return a draft to commit or an error for each, in any order."""
-        if not self._has_learnt and any(one.size is None or one.size >= TWIN_SIZE_MIN for one in tasks):
+        if not self._has_learnt and any(one.size is None or one.size >= DEDUPLICATED_SIZE_MIN for one in tasks):
             await self.index.learn(await self.recorder.contents())
             self._has_learnt = True
         async with flat_task_group() as group:
@@ -156,7 +156,7 @@ class _Batch:
         self._options = options
         self._progress = progress
         self._packers: dict[tuple[int, int, bool], Packer] = {}
-        self._packed: list[_Packed] = []
+        self._packed: list[_PackedFile] = []
         self._others: list[Draft | Stored] = []
         self._chunks: dict[tuple[Packer, bytes], Piece] = {}
         """The chunks of this batch's small files, by packer and content hash, for deduplication within the batch."""
@@ -172,14 +172,14 @@ class _Batch:
         whole_max = max(self._shape.inline_max, self._always_cut_max)
         for batch in in_batches([task.size for task in tasks], whole_max, _READ_TOGETHER):
             found = await self._workers.run(Lane.SEAL, self._writer.plain.read_all, tasks[batch], self._read, whole_max)
-            self._sources = {one.source for one in found if isinstance(one, Opened)}
+            self._sources = {one.source for one in found if isinstance(one, OpenedSource)}
             try:
-                await self._pack_small([one for one in found if isinstance(one, _Small)])
-                await self._pack_medium([one for one in found if isinstance(one, _Medium)], group)
+                await self._pack_small([one for one in found if isinstance(one, _SmallFile)])
+                await self._pack_medium([one for one in found if isinstance(one, _MediumFile)], group)
                 for task, one in zip(tasks[batch], found, strict=True):
                     if isinstance(one, CapsaError):
                         self._others.append(Stored(task.key, error=one))
-                    elif isinstance(one, Opened):
+                    elif isinstance(one, OpenedSource):
                         await self._pack_opened(task, one, group)
             finally:
                 for source in self._sources:
@@ -200,7 +200,7 @@ class _Batch:
         )
         return [*drafts, *self._others]
 
-    def _draft(self, packed: _Packed) -> Draft:
+    def _draft(self, packed: _PackedFile) -> Draft:
         task, claim, root = packed.task, packed.claim, packed.root
         packing = Packing(root.offset, root.stored, root.pack.size, claim.size, self._options.movable)
         return task.draft(packed.describe(root.cap), claim.open, claim.finish(), claim.new_bytes, packing)
@@ -219,12 +219,12 @@ class _Batch:
         signer = self._writer.recorder.signer
         return PackClaim(signer, self._outbox, task.new_claim(), wait=self._options.wait)
 
-    def _read(self, task: Task, opened: Opened) -> _Small | _Medium:
+    def _read(self, task: Task, opened: OpenedSource) -> _SmallFile | _MediumFile:
         data = read_small(opened.source, opened.source.size or 0)
         if len(data) <= self._shape.inline_max:
             return self._small(task, opened.source, opened.seal_options, bytes(data))
         chunks = [_name_chunk(plain, self._index) for plain in self._cutter.cut(data, last=True)]
-        return _Medium(task, opened, data, blake3(data).digest(), chunks)
+        return _MediumFile(task, opened, data, blake3(data).digest(), chunks)
 
     @cached_property
     def _cutter(self) -> Cutter:
@@ -232,17 +232,17 @@ class _Batch:
 
     # --- small files
 
-    def _small(self, task: Task, source: Source, options: SealOptions, data: bytes) -> _Small:
+    def _small(self, task: Task, source: Source, options: SealOptions, data: bytes) -> _SmallFile:
         content = Content(source.kind, len(data), blake3(data).digest(), source.link_target, data)
-        name = self._index.file_name(content.digest) if len(data) >= TWIN_SIZE_MIN else b""
-        return _Small(task, source, options, options.metadata(source, data[:HEAD_SIZE]), content, name)
+        name = self._index.file_name(content.digest) if len(data) >= DEDUPLICATED_SIZE_MIN else b""
+        return _SmallFile(task, source, options, options.metadata(source, data[:HEAD_SIZE]), content, name)
 
-    async def _pack_small(self, files: Sequence[_Small]) -> None:
+    async def _pack_small(self, files: Sequence[_SmallFile]) -> None:
         if not files:
             return
         known = await self._index.find(one.name for one in files if one.name)
-        files = await self._without_plain_twins(files, known)
-        twins = await self._find_twins(files, known)
+        files = await self._reuse_unpacked_duplicates(files, known)
+        twins = await self._find_duplicates(files, known)
         work = [(one, self._packer(one.task, one.content.kind), self._claim(one.task)) for one in files]
         chunks = {
             one.content.digest: one.content.inline
@@ -255,12 +255,14 @@ class _Batch:
             for piece in new:
                 claim.add_new(piece, one.name if piece is root else b"")
             describe = one.options.describer(one.source, one.metadata, one.content.size, one.content.digest)
-            self._packed.append(_Packed(one.task, claim, root, describe))
+            self._packed.append(_PackedFile(one.task, claim, root, describe))
         self._progress(sum(one.content.size for one in files))
         for packer in self._packers.values():
             await self._outbox.send(packer)
 
-    async def _without_plain_twins(self, files: Sequence[_Small], known: dict[bytes, Piece]) -> Sequence[_Small]:
+    async def _reuse_unpacked_duplicates(
+        self, files: Sequence[_SmallFile], known: dict[bytes, Piece]
+    ) -> Sequence[_SmallFile]:
         """Deduplicate the small files that are already stored as unpacked blocks, and return the other files."""
         twins: dict[str, tuple[Task, SealedFile]] = {}
         for one in files:
@@ -273,7 +275,7 @@ class _Batch:
             self._progress(draft.entry.size)
         return [one for one in files if one.task.key not in twins]
 
-    async def _find_twins(self, files: Sequence[_Small], known: dict[bytes, Piece]) -> dict[bytes, _Twin]:
+    async def _find_duplicates(self, files: Sequence[_SmallFile], known: dict[bytes, Piece]) -> dict[bytes, _Twin]:
         """Find stored packed files with the same content as these small files; return their root pages by index name.
 
         Only files whose packs are available on the local node are returned.
@@ -292,13 +294,16 @@ class _Batch:
             name: twin for name, twin in twins.items() if all(self._outbox.is_usable(r.id) for r in twin[1].entries)
         }
 
-    def _needs_chunk(self, file: _Small, twins: dict[bytes, _Twin]) -> bool:
+    def _needs_chunk(self, file: _SmallFile, twins: dict[bytes, _Twin]) -> bool:
         """Whether a file's content is too long for its root page, and no stored file has it as a chunk."""
         is_stored = file.name in twins and bool(twins[file.name][1].entries)
         return not is_stored and file.content.size > min(_INLINE_SIZE_MAX, self._shape.inline_max // 2)
 
     def _add_small(
-        self, work: Sequence[tuple[_Small, Packer, PackClaim]], twins: dict[bytes, _Twin], contents: dict[bytes, bytes]
+        self,
+        work: Sequence[tuple[_SmallFile, Packer, PackClaim]],
+        twins: dict[bytes, _Twin],
+        contents: dict[bytes, bytes],
     ) -> list[tuple[Piece, list[Piece]]]:
         """Add files to their packers and claims; return the root of each, and its pieces that are new.
 
@@ -330,9 +335,11 @@ class _Batch:
 
     # --- files of a few chunks
 
-    async def _pack_medium(self, files: Sequence[_Medium], group: asyncio.TaskGroup) -> None:
-        by_packer = defaultdict[Packer, list[_Medium]](list)
-        for file, has_twin in zip(files, await self._learn_kin([(one.task, one.opened) for one in files]), strict=True):
+    async def _pack_medium(self, files: Sequence[_MediumFile], group: asyncio.TaskGroup) -> None:
+        by_packer = defaultdict[Packer, list[_MediumFile]](list)
+        for file, has_twin in zip(
+            files, await self._index_similar_files([(one.task, one.opened) for one in files]), strict=True
+        ):
             if has_twin and not file.opened.source.growing:  # a growing file would be read again, but is closed
                 resumed = replace(file.opened, source=ResumedSource(file.opened.source, file.data, ended=True))
                 await self._streams.acquire()
@@ -350,19 +357,19 @@ class _Batch:
 
     # --- large files, and streams
 
-    async def _pack_opened(self, task: Task, opened: Opened, group: asyncio.TaskGroup) -> None:
+    async def _pack_opened(self, task: Task, opened: OpenedSource, group: asyncio.TaskGroup) -> None:
         source, options = opened.source, opened.seal_options
         try:
             head = await self._reading(_read, source, self._shape.chunk_size)
-            resumed = Opened(ResumedSource(source, head, ended=len(head) < self._shape.chunk_size), options)
+            resumed = OpenedSource(ResumedSource(source, head, ended=len(head) < self._shape.chunk_size), options)
             metadata = options.metadata(source, bytes(head[:HEAD_SIZE]))
             is_small = len(head) <= self._shape.inline_max and len(head) < self._shape.chunk_size
             if is_small and not source.growing and (self._options.movable or len(head) > self._shape.pack_size_min):
                 await self._pack_small([self._small(task, source, options, bytes(head))])
             elif (
-                (has_twin := not is_small and any(await self._learn_kin([(task, opened)])))
+                (has_twin := not is_small and any(await self._index_similar_files([(task, opened)])))
                 or is_small
-                or not self._is_worth_cutting(source, metadata.media_type, head)
+                or not self._is_worth_chunking(source, metadata.media_type, head)
             ):
                 await self._streams.acquire()
                 self._sources.remove(source)
@@ -372,13 +379,13 @@ class _Batch:
         except FileFailedError as failed:
             self._others.append(Stored(task.key, error=failed.reason))
 
-    async def _stream(self, task: Task, opened: Opened, *, ask: bool) -> None:
+    async def _stream(self, task: Task, opened: OpenedSource, *, ask: bool) -> None:
         try:
             self._others.append(await self._writer.plain.stream(task, opened, self._options, self._progress, ask=ask))
         finally:
             self._streams.release()
 
-    def _is_worth_cutting(self, source: Source, media_type: str, head: memoryview) -> bool:
+    def _is_worth_chunking(self, source: Source, media_type: str, head: memoryview) -> bool:
         """Whether to chunk and pack a large file.
 
         Videos and photos gain nothing, and are faster in blocks of their own.
@@ -387,15 +394,15 @@ class _Batch:
             return True
         return not media_type.startswith(_MEDIA) and self._sampler.may_shrink(head)
 
-    def _kin_names(self, task: Task, source: Source) -> list[bytes]:
-        return [] if source.size is None else self._index.kin_names(task.key, source.size, source.mtime_ns or 0)
+    def _similarity_names(self, task: Task, source: Source) -> list[bytes]:
+        return [] if source.size is None else self._index.similarity_names(task.key, source.size, source.mtime_ns or 0)
 
-    async def _learn_kin(self, files: Sequence[tuple[Task, Opened]]) -> list[bool]:
+    async def _index_similar_files(self, files: Sequence[tuple[Task, OpenedSource]]) -> list[bool]:
         """Load the chunks of similar stored files into the deduplication index.
 
         Returns for each file whether it seems to be stored already, unpacked.
         """
-        named = [(task, self._kin_names(task, opened.source)) for task, opened in files]
+        named = [(task, self._similarity_names(task, opened.source)) for task, opened in files]
         known = await self._index.find(name for _, names in named for name in names)
         return [await self._learn_from(task, [known[one] for one in names if one in known]) for task, names in named]
 
@@ -409,11 +416,11 @@ class _Batch:
             await self._index.learn_chunks(cap)
         return False
 
-    async def _cut(self, task: Task, opened: Opened, metadata: Metadata, group: asyncio.TaskGroup) -> None:
+    async def _cut(self, task: Task, opened: OpenedSource, metadata: Metadata, group: asyncio.TaskGroup) -> None:
         """Chunk and pack a large file. Each portion is packed while the next portion is read and chunked."""
         source, packer, claim = opened.source, self._packer(task), self._claim(task)
         reading, tree = (
-            _Reading(source, Cutter(self._secret, self._shape), self._index, self._shape),
+            _ChunkReader(source, Cutter(self._secret, self._shape), self._index, self._shape),
             PackedTree(packer),
         )
         chunks = await self._reading(reading.next_chunks)
@@ -430,12 +437,14 @@ class _Batch:
             pass
         await self._add_root(task, opened, last, metadata, digest)
 
-    async def _add_root(self, task: Task, opened: Opened, last: _Portion, metadata: Metadata, digest: bytes) -> None:
+    async def _add_root(
+        self, task: Task, opened: OpenedSource, last: _Portion, metadata: Metadata, digest: bytes
+    ) -> None:
         """Finish a file by writing its root page, after its last chunks were added."""
         root = last.tree.finish(metadata, digest)
         await last.claim.add_tree(last.tree, self._packer(task))
         describe = opened.seal_options.describer(opened.source, metadata, last.tree.size, digest)
-        self._packed.append(_Packed(task, last.claim, root, describe))
+        self._packed.append(_PackedFile(task, last.claim, root, describe))
 
     async def _prepare(
         self, portions: Sequence[_Portion], packer: Packer, *, quickly: bool = False
@@ -470,7 +479,7 @@ class _Batch:
         return await self._writer.plain.reading(fn, *args, **kwargs)
 
 
-class _Reading:
+class _ChunkReader:
     """Reads one file, splits it into content-defined chunks, and hashes them. It runs in a worker thread."""
 
     def __init__(self, source: Source, cutter: Cutter, index: PieceIndex, shape: Shape) -> None:

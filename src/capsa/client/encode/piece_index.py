@@ -36,7 +36,7 @@ from capsa.core.messages import LIST_MAX
 from capsa.errors import DiskError
 from capsa.runtime import Entropy
 
-TWIN_SIZE_MIN: Final = 256
+DEDUPLICATED_SIZE_MIN: Final = 256
 """The size in bytes below which files are not deduplicated, because an index row would be as large as the file."""
 _SIMILAR_PACKS: Final = 8
 """The file size, in packs, above which files of similar size or the same name are candidates for deduplication.
@@ -76,7 +76,7 @@ class PieceIndex:
         """Return the keyed hash under which the index stores the root page of a small file with this digest."""
         return self._name(b"f" + digest)
 
-    def kin_names(self, key: str, size: int, mtime_ns: int) -> list[bytes]:
+    def similarity_names(self, key: str, size: int, mtime_ns: int) -> list[bytes]:
         """Return the index names under which to find stored files that may share chunks with a large, unread file.
 
         They are derived from its size, time and name. The first two find files that are probably identical.
@@ -123,7 +123,7 @@ class PieceIndex:
 
     def rows_of(self, version: VersionEntry) -> list[Row]:
         """Return the index rows by which later puts find this version as a duplicate or a similar file."""
-        if version.kind is not Kind.FILE or version.is_snapshot or version.size < TWIN_SIZE_MIN:
+        if version.kind is not Kind.FILE or version.is_snapshot or version.size < DEDUPLICATED_SIZE_MIN:
             return []
         cap = version.cap
         root = Piece(
@@ -131,7 +131,7 @@ class PieceIndex:
         )
         if version.size <= self._shape.inline_max:
             return [(self.file_name(version.digest), root)]
-        names = self.kin_names(version.key, version.size, version.mtime_ns)
+        names = self.similarity_names(version.key, version.size, version.mtime_ns)
         return [(name, root) for name in (names if cap.stored else names[:2])]
 
     def learnt_row(self, cap: Cap) -> Row:

@@ -12,8 +12,8 @@ from typing import Final, ParamSpec, TypeAlias, TypeVar
 from msgspec import Struct
 
 from capsa.client.claim.journal import Journal, OpenPut
-from capsa.client.claim.signer import Block, OpenClaim, Signer, keep_small
-from capsa.client.commit.changes import Arrival
+from capsa.client.claim.signer import Block, OpenClaim, Signer, store_small_blocks
+from capsa.client.commit.changes import NewVersion
 from capsa.client.encode.local_copy_dropper import LocalCopyDropper
 from capsa.client.encode.sealer import Chunk, FileSealer, SealedFile, SealOptions, seal_small
 from capsa.client.encode.upload import BUFFERS, Buffers, Upload
@@ -43,10 +43,10 @@ SENT_AT_ONCE: Final = 3
 
 P = ParamSpec("P")
 R = TypeVar("R")
-_Found: TypeAlias = "SealedFile | Opened | CapsaError"
+_Found: TypeAlias = "SealedFile | OpenedSource | CapsaError"
 
 
-class Draft(Arrival, kw_only=True):
+class Draft(NewVersion, kw_only=True):
     """A file of a put whose blocks are on the local node, and that has yet to be committed to the catalog."""
 
     policy: StoragePolicy
@@ -89,7 +89,7 @@ PackSend: TypeAlias = Callable[[Sequence[Task], PutOptions, Progress], Awaitable
 """Sends files in packs (`capsa.client.encode.pack_writer`)."""
 
 
-class Opened(Struct, frozen=True):
+class OpenedSource(Struct, frozen=True):
     """A source to be streamed, and how to encrypt it."""
 
     source: Source
@@ -179,7 +179,7 @@ class Sender:
         for task, one in zip(tasks, found, strict=True):
             if isinstance(one, CapsaError):
                 yield Stored(task.key, error=one)
-            elif isinstance(one, Opened):
+            elif isinstance(one, OpenedSource):
                 yield await self.stream(task, one, options, progress)
 
     def _seal_options(self, opening: OpenPut) -> SealOptions:
@@ -188,22 +188,22 @@ class Sender:
         return SealOptions(opening.secret, last_part(opening.job.key), now_ns, self._shape, opening.job.folder_metadata)
 
     def read_all(
-        self, tasks: Sequence[Task], read: Callable[[Task, Opened], R], size_max: int
-    ) -> list[R | Opened | CapsaError]:
+        self, tasks: Sequence[Task], read: Callable[[Task, OpenedSource], R], size_max: int
+    ) -> list[R | OpenedSource | CapsaError]:
         """Open files, and call `read` on those of up to `size_max` bytes.
 
         Returns for each file the result of `read`, the open file if it is larger, or its error.
         """
-        found: list[R | Opened | CapsaError] = []
+        found: list[R | OpenedSource | CapsaError] = []
         for task in tasks:
             try:
                 seal_options = self._seal_options(task.opening)  # before opening, since it records the time
                 source = task.opening.job.open()
                 if source.size is None or source.size > size_max:
-                    found.append(Opened(source, seal_options))
+                    found.append(OpenedSource(source, seal_options))
                     continue
                 with closing(source):
-                    found.append(read(task, Opened(source, seal_options)))
+                    found.append(read(task, OpenedSource(source, seal_options)))
             except CapsaError as error:
                 found.append(error)
         return found
@@ -214,7 +214,7 @@ class Sender:
             return []
         roots = [Block.of(page) for _, file in small for page in file.pages]
         copies = max(task.policy.copies for task, _ in small)
-        new = await keep_small(self._link, small[0][0].opening.claim, copies, roots, spread=spread)
+        new = await store_small_blocks(self._link, small[0][0].opening.claim, copies, roots, spread=spread)
         drafts = []
         for (task, file), root in zip(small, roots, strict=True):
             (claim := task.new_claim()).unsigned.append(root.sized)
@@ -222,7 +222,7 @@ class Sender:
         return drafts
 
     async def stream(
-        self, task: Task, opened: Opened, options: PutOptions, progress: Progress, *, ask: bool = False
+        self, task: Task, opened: OpenedSource, options: PutOptions, progress: Progress, *, ask: bool = False
     ) -> Draft | Stored:
         """Send a file in blocks of its own; with `ask`, other nodes get only those that they say they lack."""
         try:
@@ -233,7 +233,7 @@ class Sender:
             return Stored(task.key, error=failed.reason)
 
     async def _stream_once(
-        self, task: Task, opened: Opened, options: PutOptions, progress: Progress, *, spread: bool
+        self, task: Task, opened: OpenedSource, options: PutOptions, progress: Progress, *, spread: bool
     ) -> Draft:
         sealer = FileSealer(opened.source, opened.seal_options)
         try:
@@ -300,7 +300,7 @@ class Sender:
             raise FileFailedError(error) from None
 
 
-def _seal_small(task: Task, opened: Opened) -> SealedFile:
+def _seal_small(task: Task, opened: OpenedSource) -> SealedFile:
     return seal_small(opened.source, opened.source.size or 0, opened.seal_options)
 
 

@@ -15,8 +15,8 @@ from typing import Final
 from blake3 import blake3
 from msgspec import Struct, field
 
-from capsa.client.gets.blocks import LastingBlocks, ManyBlocks
-from capsa.client.gets.order import pack_by_pack
+from capsa.client.gets.blocks import BatchBlockSource, RequiredBlocks
+from capsa.client.gets.order import group_by_pack
 from capsa.client.gets.reader import FileReader, check_digest, check_root
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.files.filenames import unspell
@@ -62,9 +62,9 @@ class Archiver:
     point outside the folder.
     """
 
-    def __init__(self, blocks: ManyBlocks, workers: Workers, base: str, *, trusted: bool, lenient: bool) -> None:
+    def __init__(self, blocks: BatchBlockSource, workers: Workers, base: str, *, trusted: bool, lenient: bool) -> None:
         self._blocks = blocks
-        self._reader = FileReader(LastingBlocks(blocks), workers=workers)
+        self._reader = FileReader(RequiredBlocks(blocks), workers=workers)
         self._workers = workers
         self._base = base
         self._trusted = trusted
@@ -112,7 +112,7 @@ class Archiver:
         self, versions: AsyncIterator[VersionEntry]
     ) -> AsyncGenerator[Callable[[], Awaitable[Sequence[_Piece]]], None]:
         small, size = list[VersionEntry](), 0
-        async for version in (one async for together in pack_by_pack(versions) for one in together):
+        async for version in (one async for together in group_by_pack(versions) for one in together):
             if small and (size + version.size > _PIECE_SIZE or len(small) == _FILES_TOGETHER):
                 yield partial(self._read_all, small)
                 small, size = [], 0

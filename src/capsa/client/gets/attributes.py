@@ -57,7 +57,7 @@ class AttributeRules(Struct, frozen=True):
         return account.number if self.numeric_ids else self.accounts.number_of(tag, account)
 
 
-class Outfit(Struct):
+class FileMetadata(Struct):
     """The metadata to apply to one restored file."""
 
     mtime_ns: int
@@ -81,7 +81,7 @@ class Outfit(Struct):
             return stat.S_IRUSR | stat.S_IWUSR  # the mode of a file that was given away may be impossible to correct
         return stored.mode & MODE_MAX
 
-    def put_on(self, target: Target, *, permissions: bool = True) -> None:
+    def apply_to(self, target: Target, *, permissions: bool = True) -> None:
         """Apply the metadata to a file, without following links; only its time if `permissions` is false.
 
         Raises `OSError`.

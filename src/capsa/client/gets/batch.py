@@ -13,8 +13,8 @@ from blake3 import blake3
 from msgspec import Struct
 
 from capsa.client.files.disk_paths import target_of
-from capsa.client.gets.attributes import Outfit
-from capsa.client.gets.order import Order
+from capsa.client.gets.attributes import FileMetadata
+from capsa.client.gets.order import RestoreOptions
 from capsa.client.gets.reader import check_digest, check_root
 from capsa.client.gets.target_file import (
     OpenFolder,
@@ -25,7 +25,7 @@ from capsa.client.gets.target_file import (
     may_be_unnamed,
     part_name,
 )
-from capsa.client.gets.target_tree import Existence, ExistingFile, Look, TargetTree, look
+from capsa.client.gets.target_tree import Existence, ExistingFile, Look, TargetTree, compare_existing
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.files.chunks import open_packed_chunk, open_root
@@ -58,7 +58,7 @@ class PendingFile(Struct):
 
     version: VersionEntry
     place: RestorePath
-    outfit: Outfit
+    outfit: FileMetadata
     first: RestoredName | None = None
     """The already restored file to which this path becomes a hard link."""
     there: Look = Existence.NOTHING
@@ -80,7 +80,7 @@ class PendingFile(Struct):
 class BatchWriter:
     """Writes the files of one restore. Each method is one job on the disk lane, and skips files that have failed."""
 
-    def __init__(self, order: Order, shape: Shape) -> None:
+    def __init__(self, order: RestoreOptions, shape: Shape) -> None:
         self._order = order
         self._shape = shape
         self._threads = ThreadPoolExecutor(_SYNCS_AT_ONCE)
@@ -91,7 +91,7 @@ class BatchWriter:
         """Whether a file's root page must be read: it has the content and, without attributes, the permissions."""
         return file.there is not Existence.SAME or (self._order.renews and file.outfit.attributes is None)
 
-    def look_all(self, files: Sequence[PendingFile]) -> None:
+    def compare_with_existing(self, files: Sequence[PendingFile]) -> None:
         """Compare existing files at the destinations with the stored versions. The caller compares large files."""
         places = {file.place.folders: file.place for file in files}
         new = {folders for folders, place in places.items() if self.tree.is_new(place)}
@@ -147,7 +147,9 @@ class BatchWriter:
         if file.status is not None:
             same_before = compared.since_ns if compared and version.key in compared.same else 0
             overwrite = self._order.may_replace(version.key)
-            file.there = look(self.tree, file.place, version, file.status, overwrite=overwrite, same_before=same_before)
+            file.there = compare_existing(
+                self.tree, file.place, version, file.status, overwrite=overwrite, same_before=same_before
+            )
 
     def _check_still_same(self, file: PendingFile) -> None:
         """Raise `ChangedError` if a file that had the stored content has been edited since it was compared."""
@@ -230,7 +232,7 @@ class BatchWriter:
         """
         tree, order, place, outfit = self.tree, self._order, file.place, file.outfit
         if file.root is None or file.there is Existence.SAME:
-            tree.drop_twin(place, part_name(place.name, file.version.root))
+            tree.remove_leftover_link(place, part_name(place.name, file.version.root))
             if file.status and file.status.st_nlink == 1:  # else this restore may have set its time by another name
                 self._check_still_same(file)
             tree.apply_metadata(place, outfit, permissions=order.renews)

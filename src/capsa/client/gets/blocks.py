@@ -33,7 +33,7 @@ class BlockSource(Protocol):
         ...
 
 
-class ManyBlocks(BlockSource, Protocol):
+class BatchBlockSource(BlockSource, Protocol):
     """A source that returns many small blocks at once."""
 
     async def fetch_several(self, blocks: Sequence[BlockId], /) -> Mapping[BlockId, memoryview]:
@@ -41,7 +41,7 @@ class ManyBlocks(BlockSource, Protocol):
         ...
 
 
-class NothingComesError(UnreachableError):
+class StalledError(UnreachableError):
     """A block could not be reached, and no other arrived meanwhile: the connection is to blame, not the block."""
 
 
@@ -49,10 +49,10 @@ class PostponedError(UnreachableError):
     """A block's holder is offline, so the restore postpones the file instead of waiting now."""
 
 
-class PatientBlocks:
+class RetryingBlocks:
     """A block source that retries unreachable blocks for a limited time."""
 
-    def __init__(self, blocks: ManyBlocks, *, patience: float = PATIENCE_SECONDS) -> None:
+    def __init__(self, blocks: BatchBlockSource, *, patience: float = PATIENCE_SECONDS) -> None:
         self._blocks = blocks
         self._patience = patience
         self._came = 0
@@ -66,7 +66,7 @@ class PatientBlocks:
     async def fetch(self, block: BlockId, size: int = 0, /) -> memoryview:
         """Return a block's bytes, retrying for up to `patience` seconds while it is unreachable.
 
-        After that, this raises `UnreachableError`, or `NothingComesError` if no other block arrived meanwhile.
+        After that, this raises `UnreachableError`, or `StalledError` if no other block arrived meanwhile.
         `LostConnectionError` is raised at once, because `ControlClient` has already waited for the local node.
         """
         loop = asyncio.get_running_loop()
@@ -82,7 +82,7 @@ class PatientBlocks:
                     failed_at, came_before = loop.time(), self._came
                 if loop.time() >= failed_at + self._patience:
                     if self._came == came_before:
-                        raise NothingComesError(error.message, error.advice) from None
+                        raise StalledError(error.message, error.advice) from None
                     raise
                 await asyncio.sleep(_AGAIN_SECONDS)
             else:
@@ -90,10 +90,10 @@ class PatientBlocks:
                 return found
 
 
-class LastingBlocks:
+class RequiredBlocks:
     """A block source for data that must exist. It reports a missing block as data loss, with `IntegrityError`."""
 
-    def __init__(self, blocks: ManyBlocks) -> None:
+    def __init__(self, blocks: BatchBlockSource) -> None:
         self._blocks = blocks
 
     async def fetch(self, block: BlockId, size: int = 0, /) -> memoryview:

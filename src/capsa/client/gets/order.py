@@ -63,7 +63,7 @@ class Comparison(Struct, frozen=True):
 
 
 @dataclass(frozen=True, slots=True)
-class Order:
+class RestoreOptions:
     """The options of a restore: the files, the destination folder, and whether to replace existing files."""
 
     selection: Selection
@@ -180,7 +180,7 @@ def _may_be_filled(view: PathView) -> bool:
     return bool(view.metadata) and view.current is not None and view.current.kind is Kind.FOLDER
 
 
-async def pack_by_pack(versions: AsyncIterator[VersionEntry]) -> AsyncIterator[list[VersionEntry]]:
+async def group_by_pack(versions: AsyncIterator[VersionEntry]) -> AsyncIterator[list[VersionEntry]]:
     """Group versions by the pack that holds their root pages, so that each pack is rarely fetched twice.
 
     Files with adjacent paths may be in many different packs. Unpacked versions form separate groups.

@@ -15,7 +15,7 @@ from capsa.client.catalog.contents import CatalogView
 from capsa.client.catalog.versions import version_id
 from capsa.client.claim.journal import Journal, Origin
 from capsa.client.files.disk_paths import part_of
-from capsa.client.gets.order import Order, Restored, selected
+from capsa.client.gets.order import Restored, RestoreOptions, selected
 from capsa.client.scan.mounts import Mounts
 from capsa.core.batches import batched
 from capsa.core.catalog.entries import VersionEntry
@@ -32,7 +32,9 @@ class RestoredOrigins:
     Errors are ignored: without its record, a deleted file merely stays stored.
     """
 
-    def __init__(self, journal: Journal, current: CatalogView, order: Order, home: NodeId, workers: Workers) -> None:
+    def __init__(
+        self, journal: Journal, current: CatalogView, order: RestoreOptions, home: NodeId, workers: Workers
+    ) -> None:
         """Record only files that are in the catalog `current`, and that another computer stored last."""
         self._journal = journal
         self._current = current

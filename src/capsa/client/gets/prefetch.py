@@ -13,7 +13,7 @@ from contextlib import suppress
 from functools import partial
 from typing import Final
 
-from capsa.client.gets.blocks import PatientBlocks, PostponedError
+from capsa.client.gets.blocks import PostponedError, RetryingBlocks
 from capsa.client.gets.spool import Spool, Spooled
 from capsa.client.link import ControlClient
 from capsa.client.pack_cache import PackCache
@@ -53,7 +53,7 @@ class Prefetcher:
         self._link = link
         self._facts = facts
         self._workers = workers
-        self._patient: PatientBlocks | None = PatientBlocks(link)
+        self._patient: RetryingBlocks | None = RetryingBlocks(link)
         """A block source that retries during short outages; None once a holder has turned out to be offline."""
         self._packs = PackCache()
         self._unreachable = set[BlockId]()

@@ -13,17 +13,17 @@ from collections import Counter
 from collections.abc import AsyncIterator, Callable, Iterable, Sequence
 from typing import Final, TypeAlias
 
-from capsa.client.gets.attributes import Outfit
+from capsa.client.gets.attributes import FileMetadata
 from capsa.client.gets.batch import HARD_LINK, BatchWriter, PendingFile, RestoredName
 from capsa.client.gets.blocks import (
     PATIENCE_SECONDS,
-    LastingBlocks,
-    ManyBlocks,
-    NothingComesError,
-    PatientBlocks,
+    BatchBlockSource,
     PostponedError,
+    RequiredBlocks,
+    RetryingBlocks,
+    StalledError,
 )
-from capsa.client.gets.order import Order, Restored, hard_link_identity, pack_by_pack
+from capsa.client.gets.order import Restored, RestoreOptions, group_by_pack, hard_link_identity
 from capsa.client.gets.reader import FileReader
 from capsa.client.gets.target_tree import ExistingFile
 from capsa.core.batches import batched
@@ -67,8 +67,8 @@ class Restorer:
 
     def __init__(
         self,
-        blocks: ManyBlocks,
-        order: Order,
+        blocks: BatchBlockSource,
+        order: RestoreOptions,
         *,
         workers: Workers,
         shape: Shape = DEFAULT_SHAPE,
@@ -79,7 +79,7 @@ class Restorer:
         self._workers = workers
         self._shape = shape
         self._fetching = asyncio.Semaphore(FETCHES_AT_ONCE)
-        self._blocks = PatientBlocks(LastingBlocks(blocks), patience=patience)
+        self._blocks = RetryingBlocks(RequiredBlocks(blocks), patience=patience)
         self._reader = FileReader(self._blocks, workers=workers, shape=shape)
         self._writer = BatchWriter(order, shape)
         self._limiter = RequestLimiter(FETCHES_AT_ONCE, BUDGET)
@@ -123,7 +123,7 @@ class Restorer:
         await self._make_folders()
 
     async def _in_batches(self, versions: AsyncIterator[VersionEntry]) -> AsyncIterator[list[VersionEntry]]:
-        async for together in pack_by_pack(versions):
+        async for together in group_by_pack(versions):
             for batch in batched(together, BATCH_FILES, size_max=BUDGET // 4, size=self._weight):
                 yield batch
 
@@ -164,7 +164,9 @@ class Restorer:
                 continue
             if (encoded := attributes_of(version)) not in parsed:  # most neighbours have the same
                 parsed[encoded] = read_attributes(version) if order.attributes else None
-            files.append(PendingFile(version, place, Outfit(version.mtime_ns, 0, parsed[encoded], order.attributes)))
+            files.append(
+                PendingFile(version, place, FileMetadata(version.mtime_ns, 0, parsed[encoded], order.attributes))
+            )
         return files
 
     def _reserve(self, files: Sequence[PendingFile]) -> tuple[list[PendingFile], list[PendingFile], set[object]]:
@@ -190,7 +192,7 @@ class Restorer:
     async def _restore_together(self, files: Sequence[PendingFile], on_written: _OnWritten) -> None:
         run, writer, began = self._workers.run, self._writer, loop_time()
         try:
-            await run(Lane.DISK, writer.look_all, files)
+            await run(Lane.DISK, writer.compare_with_existing, files)
             for file in files:
                 await self._compare(file)
             blocks = await self._fetch_roots([one for one in files if not one.error and writer.needs_root(one)])
@@ -291,7 +293,7 @@ class Restorer:
 
     def _note_error(self, error: CapsaError) -> None:
         self._has_postponed |= isinstance(error, PostponedError)
-        if isinstance(error, NoSpaceError | NothingComesError | LostConnectionError):
+        if isinstance(error, NoSpaceError | StalledError | LostConnectionError):
             self._fatal = self._fatal or error
 
     # --- folders with files

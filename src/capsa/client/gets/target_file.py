@@ -21,7 +21,7 @@ from msgspec import Struct
 
 from capsa.advice import at_terminal
 from capsa.client.files.disk_paths import hint_on_name
-from capsa.client.gets.attributes import Outfit
+from capsa.client.gets.attributes import FileMetadata
 from capsa.core.files.restore_paths import PART_SUFFIX
 from capsa.core.ids import BlockId, Buffer, to_base32
 from capsa.errors import CapsaError, NoSpaceError, NotFoundError, RefusedError, from_os_error
@@ -95,12 +95,12 @@ class OpenTarget(ABC):
             raise self._failed(error) from error
         self._size += len(data)
 
-    def apply_metadata(self, outfit: Outfit) -> None:
+    def apply_metadata(self, metadata: FileMetadata) -> None:
         """Set the file's time, permissions and other attributes. Nothing may be written afterwards."""
         try:
             if self.sparse:  # it may end with a hole
                 os.ftruncate(self._descriptor, self._size)
-            outfit.put_on(self._descriptor)
+            metadata.apply_to(self._descriptor)
         except OSError as error:
             raise self._failed(error) from error
 
@@ -290,7 +290,7 @@ class PartFile(OpenTarget):
 
         Raises `RefusedError`, and keeps the part file, if the target exists now and may not be overwritten.
         """
-        self.apply_metadata(Outfit(mtime_ns, mode))
+        self.apply_metadata(FileMetadata(mtime_ns, mode))
         self.sync()
         if failure := flush_all([self]):
             raise failure

@@ -19,7 +19,7 @@ from blake3 import blake3
 
 from capsa.advice import at_terminal
 from capsa.client.files.disk_paths import hint_on_name
-from capsa.client.gets.attributes import PRIVILEGED, Outfit
+from capsa.client.gets.attributes import PRIVILEGED, FileMetadata
 from capsa.core.catalog.entries import VersionEntry
 from capsa.core.files.pages import MODE_MAX
 from capsa.core.files.restore_paths import UNFINISHED, UNFINISHED_MARK, RestorePath
@@ -133,7 +133,7 @@ class TargetTree:
         except OSError as error:
             raise from_os_error(error, f"{self.path_of(place)} cannot be read") from error
 
-    def make_link(self, place: RestorePath, target: str, outfit: Outfit, *, overwrite: bool = False) -> bool:
+    def make_link(self, place: RestorePath, target: str, metadata: FileMetadata, *, overwrite: bool = False) -> bool:
         """Make a symbolic link at a place; return False if the very same exists already.
 
         The caller has checked its target. Raises `RefusedError` if something else is there; with `overwrite`, only if
@@ -148,34 +148,34 @@ class TargetTree:
                 self._check_way(place, found, overwrite=overwrite)
                 make_link(place.name, target, folder=folder, replace=found is not None)
             with contextlib.suppress(OSError):  # not every file system keeps a link's time
-                outfit.put_on(self._path_in(folder, place), permissions=outfit.attributes is not None)
+                metadata.apply_to(self._path_in(folder, place), permissions=metadata.attributes is not None)
         except OSError as error:
-            raise _cannot(error, self.path_of(place)) from error
+            raise _write_error(error, self.path_of(place)) from error
         self.touch(place)
         return is_new
 
-    def make_special(self, place: RestorePath, outfit: Outfit, *, overwrite: bool = False) -> bool:
+    def make_special(self, place: RestorePath, metadata: FileMetadata, *, overwrite: bool = False) -> bool:
         """Create the FIFO, socket or device that the stored attributes describe; return whether it was created.
 
         Missing permission is recorded in the metadata's `lacking`. Existing files are treated as in `make_link`.
         """
-        assert outfit.attributes is not None
-        kind, device = stat.S_IFMT(outfit.attributes.mode), join_device(*outfit.attributes.extras.device or (0, 0))
+        assert metadata.attributes is not None
+        kind, device = stat.S_IFMT(metadata.attributes.mode), join_device(*metadata.attributes.extras.device or (0, 0))
         folder = self.open(place.folders, make=True)
         found = self.find(place)
         try:
             if is_new := found is None or (stat.S_IFMT(found.st_mode), found.st_rdev) != (kind, device):
-                if outfit.attributes.special == "device" and not (outfit.rules and outfit.rules.privileged):
-                    outfit.lacking.append(f"the device itself{PRIVILEGED}")
+                if metadata.attributes.special == "device" and not (metadata.rules and metadata.rules.privileged):
+                    metadata.lacking.append(f"the device itself{PRIVILEGED}")
                     return False
                 self._check_way(place, found, overwrite=overwrite)
                 make_special(place.name, kind, device, folder=folder, replace=found is not None)
-            outfit.put_on(self._path_in(folder, place))
+            metadata.apply_to(self._path_in(folder, place))
         except (PermissionError, NotImplementedError):
-            outfit.lacking.append(f"the {outfit.attributes.special} itself")
+            metadata.lacking.append(f"the {metadata.attributes.special} itself")
             return False
         except OSError as error:
-            raise _cannot(error, self.path_of(place)) from error
+            raise _write_error(error, self.path_of(place)) from error
         self.touch(place)
         return is_new
 
@@ -211,7 +211,7 @@ class TargetTree:
 
     def _check_way(self, place: RestorePath, found: Status | None, *, overwrite: bool) -> None:
         if found is not None and not (overwrite and _is_replaceable(found)):
-            raise (OnlineOnlyError if is_placeholder(found) else _taken)(self.path_of(place))
+            raise (OnlineOnlyError if is_placeholder(found) else _occupied_error)(self.path_of(place))
 
     def _check_stub(self, parent: int, folders: tuple[str, ...], name: str) -> None:
         """Refuse a name that is missing only because its file is in iCloud: a new file there would replace that one."""
@@ -222,29 +222,29 @@ class TargetTree:
     def _path_in(self, folder: int, place: RestorePath) -> str:
         return path_in(place.name, folder=folder, folder_path=self._folder_path(place.folders))
 
-    def apply_metadata(self, place: RestorePath, outfit: Outfit, *, permissions: bool) -> None:
+    def apply_metadata(self, place: RestorePath, metadata: FileMetadata, *, permissions: bool) -> None:
         """Set an existing file's modification time and, with `permissions`, its other attributes."""
         if HAS_PLACEHOLDERS and (found := self.find(place)) and is_placeholder(found):
             return  # opening it may download it
         descriptor = self.open_file(place)
         try:
-            if permissions or read_status(descriptor).st_mtime_ns != outfit.mtime_ns:
-                outfit.put_on(descriptor, permissions=permissions)
+            if permissions or read_status(descriptor).st_mtime_ns != metadata.mtime_ns:
+                metadata.apply_to(descriptor, permissions=permissions)
         except OSError as error:
-            raise _cannot(error, self.path_of(place)) from error
+            raise _write_error(error, self.path_of(place)) from error
         finally:
             os.close(descriptor)
 
-    def make_folder(self, place: RestorePath, outfit: Outfit, *, overwrite: bool = False) -> bool:
+    def make_folder(self, place: RestorePath, metadata: FileMetadata, *, overwrite: bool = False) -> bool:
         """Create a folder, and return whether it is new. Its metadata is set if it is empty, or with `overwrite`."""
         before = self.find(place)
         folder = self.open((*place.folders, place.name), make=True)
         try:
             if is_empty(folder) or overwrite:
-                outfit.put_on(folder)
+                metadata.apply_to(folder)
                 sync_whole(folder)
         except OSError as error:
-            raise _cannot(error, self.path_of(place)) from error
+            raise _write_error(error, self.path_of(place)) from error
         self.touch(place)
         return before is None
 
@@ -281,7 +281,7 @@ class TargetTree:
             if mode == before:
                 return
         except OSError as error:
-            raise _cannot(error, self.path_of(place)) from error
+            raise _write_error(error, self.path_of(place)) from error
         self._note(place.folders, parent)
         if HAS_MODES:
             set_mode(self.open((*place.folders, place.name)), mode)
@@ -290,14 +290,14 @@ class TargetTree:
                 folder = self.open((*place.folders, place.name))
                 os.close(files.open_file(UNFINISHED_MARK, os.O_WRONLY | os.O_CREAT | os.O_EXCL, folder=folder))
 
-    def finish_folder(self, place: RestorePath, outfit: Outfit, *, overwrite: bool = False) -> None:
+    def finish_folder(self, place: RestorePath, metadata: FileMetadata, *, overwrite: bool = False) -> None:
         """Set a folder's time. Its other attributes are set if a restore created it, or with `overwrite`."""
         folder = self.open((*place.folders, place.name))
         try:
             is_due = _remove_mark(folder) or overwrite
-            outfit.put_on(folder, permissions=is_due or stat.S_IMODE(read_status(folder).st_mode) == UNFINISHED)
+            metadata.apply_to(folder, permissions=is_due or stat.S_IMODE(read_status(folder).st_mode) == UNFINISHED)
         except OSError as error:
-            raise _cannot(error, self.path_of(place)) from error
+            raise _write_error(error, self.path_of(place)) from error
 
     def leave_private(self, place: RestorePath) -> None:
         """Remove the unfinished mark from a folder whose stored metadata is lost, and leave it private to its owner."""
@@ -306,7 +306,7 @@ class TargetTree:
             if not _remove_mark(folder) and stat.S_IMODE(read_status(folder).st_mode) == UNFINISHED:
                 set_mode(folder, UNFINISHED & MODE_MAX)
 
-    def drop_twin(self, place: RestorePath, name: str) -> None:
+    def remove_leftover_link(self, place: RestorePath, name: str) -> None:
         """Remove a second name of a file, left by a crash between linking the new name and removing the old one."""
         folder = self.open(place.folders)
         with contextlib.suppress(OSError):  # a second name does no harm
@@ -329,7 +329,7 @@ class TargetTree:
                 sync_names(descriptor)
             flush_drives(synced)
         except OSError as error:
-            raise _cannot(error, self.root.joinpath(*folders)) from error
+            raise _write_error(error, self.root.joinpath(*folders)) from error
         finally:
             for descriptor in synced:
                 os.close(descriptor)
@@ -351,7 +351,7 @@ class TargetTree:
                 raise NotFoundError(f"There is no folder {self.root}.") from None
             raise RefusedError(f"{self.root} is not a folder.", at_terminal("Choose another place with -o.")) from None
         except OSError as error:
-            raise _cannot(error, self.root) from error
+            raise _write_error(error, self.root) from error
 
     def _make_root(self) -> None:
         missing = [path for path in (self.root, *self.root.parents) if not path.exists()]
@@ -379,7 +379,7 @@ class TargetTree:
                 raise NotFoundError(f"There is no folder {path}.") from None
             if error.errno in {errno.ENOTDIR, errno.ELOOP}:
                 raise RefusedError(f"{path} is not a folder, or is a link to one.", "Choose another place.") from None
-            raise _cannot(error, path) from error
+            raise _write_error(error, path) from error
         try:
             if made:
                 _let_owner_in(descriptor)
@@ -456,7 +456,7 @@ class ExistingFile:
 Look: TypeAlias = Existence | ExistingFile
 
 
-def look(
+def compare_existing(
     tree: TargetTree, place: RestorePath, version: VersionEntry, found: Status, *, overwrite: bool, same_before: int = 0
 ) -> Look:
     """Compare the existing file at a destination, whose status is `found`, with a stored version.
@@ -516,11 +516,11 @@ def _is_replaceable(found: Status) -> bool:
 
 def _other(path: Path, *, overwrite: bool) -> Existence:
     if not overwrite:
-        raise _taken(path)
+        raise _occupied_error(path)
     return Existence.OTHER
 
 
-def _taken(path: Path) -> RefusedError:
+def _occupied_error(path: Path) -> RefusedError:
     """Return the error for a destination that is occupied by a different file."""
     return RefusedError(f"{path} exists already, and differs from the stored file.", _OTHER_PLACE)
 
@@ -532,7 +532,7 @@ def _check_spelling(folder: int, name: str, path: Path) -> None:
         raise RefusedError(f"{path} conflicts with {alias}.", "Choose another place.")
 
 
-def _cannot(error: OSError, path: Path) -> CapsaError:
+def _write_error(error: OSError, path: Path) -> CapsaError:
     if error.errno == errno.EEXIST:
-        return _taken(path)
+        return _occupied_error(path)
     return from_os_error(error, f"{path} cannot be written", hint_on_name(error))

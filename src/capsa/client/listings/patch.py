@@ -26,7 +26,7 @@ from capsa.core.snapshots.listing import ListingWriter, pages_of, spans_of, vers
 
 PUBLICATIONS: Final = b"publications"
 THUMBNAILS: Final = b"thumbnails"
-"""The label from which `lasting_batch` derives the prefix of the claim ids for thumbnails."""
+"""The label from which `claim_prefix_for` derives the prefix of the claim ids for thumbnails."""
 _VERSIONS_TOGETHER: Final = 1024
 """The number of versions that are processed as one batch. It must exceed the capacity of a leaf page."""
 _PAGES_TOGETHER: Final = 64
@@ -67,7 +67,7 @@ async def find_changed(contents: CatalogView, seen: bytes) -> tuple[PathRanges, 
             name = leaf.child.page.id[:_NAME_SIZE]
             names.append(name)
             if name not in before:
-                high = None if leaf.below is None else leaf.below[0] + "\0"  # the key there may lie in both
+                high = None if leaf.below is None else leaf.below[0] + "\0"  # that path may be in both leaves
                 ranges.append(PathRange(leaf.child.key if place else "", high))
     return PathRanges(ranges), b"".join(names)
 
@@ -184,7 +184,7 @@ class ListingPatch:
             await self._recorder.store_pages(pages)
 
 
-def lasting_batch(recorder: Recorder, purpose: bytes, device: NodeId) -> bytes:
+def claim_prefix_for(recorder: Recorder, purpose: bytes, device: NodeId) -> bytes:
     """Return the fixed prefix of the claim ids that a device uses for a purpose, such as thumbnails.
 
     The prefix lets that feature find and release its own unused claims.

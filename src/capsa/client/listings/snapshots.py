@@ -11,7 +11,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from capsa.client.batches import abatched
-from capsa.client.catalog.contents import CatalogView, LastingPages
+from capsa.client.catalog.contents import CatalogPageCache, CatalogView
 from capsa.client.copies.counts import BATCH_MAX, ask_copies
 from capsa.client.files.blocks import unless_unreadable
 from capsa.client.link import ControlClient
@@ -128,7 +128,7 @@ class UnreadableSnapshot(StoredSnapshot, frozen=True):
     def of(cls, view: PathView, *, lost: bool) -> UnreadableSnapshot:
         entry, *others = view.snapshots
         batch = entry.claim[:BATCH_SIZE]
-        with suppress(ValueError):  # the key ends with the beginning of the id
+        with suppress(ValueError):  # the path ends with the beginning of the id
             batch = bytes.fromhex(entry.key[-BATCH_SIZE:]).ljust(BATCH_SIZE, b"\0")
         created = max(0, entry.mtime_ns // 10**9)
         record = SnapshotRecord(VERSION, SnapshotState.WHOLE, entry.dot.device, 0, created, "", "", batch)
@@ -166,7 +166,7 @@ async def open_remains(link: ControlClient, snapshot: StoredSnapshot) -> Catalog
 
 
 async def open_snapshots(
-    link: ControlClient, snapshots: Sequence[StoredSnapshot], lasting: LastingPages | None = None
+    link: ControlClient, snapshots: Sequence[StoredSnapshot], lasting: CatalogPageCache | None = None
 ) -> CatalogView:
     """Return a combined view of snapshots, in which each path comes from the newest snapshot that covers it.
 
@@ -292,7 +292,7 @@ async def fetch_small(
             except LostConnectionError:
                 raise
             except UnreachableError:
-                is_gap = await contents.do_without(entry.dot.device, lost=False)
+                is_gap = await contents.tolerate_gap(entry.dot.device, lost=False)
                 if out_of_reach is not None:
                     out_of_reach.add(entry.root)
                 elif not is_gap:

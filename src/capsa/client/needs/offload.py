@@ -76,7 +76,7 @@ class _File(Struct, frozen=True):
         return self.claims | self.in_snapshots
 
 
-class _Short(Struct):
+class _UnderReplicated(Struct):
     """The claims with too few remote copies to be offloaded, and the node's last reply that reported any."""
 
     claims: set[ClaimId] = field(default_factory=set)
@@ -150,7 +150,7 @@ class FileOffloader:
             self._own[device] = await is_own(self._link, device, home=self._home)
         large = [version for version in view.versions if self._is_large(version)]
         own = tuple(version for version in large if self._own[version.dot.device])
-        if self._undo:  # small files are not here either, if they are inherited or shed
+        if self._undo:  # small files are not here either, if they are inherited or dropped
             small = [one for one in view.versions if not self._is_large(one) and self._own[one.dot.device]]
             mine = tuple(one.claim for one in small if one.dot.device == self._home and one.size > TINY_SIZE_MAX)
             without_local_copy = (
@@ -264,9 +264,9 @@ class FileOffloader:
             if (room := await ask_room(self._link, [one.claim])) and room.without_local_copy
         }
 
-    async def _take(self, step: OffloadStep, claims: Sequence[ClaimId]) -> _Short:
+    async def _take(self, step: OffloadStep, claims: Sequence[ClaimId]) -> _UnderReplicated:
         """Have the node run one offload step on the claims, and return those that have too few remote copies."""
-        short = _Short()
+        short = _UnderReplicated()
         for some in batched(claims, BATCH_MAX):
             part = 0
             while True:

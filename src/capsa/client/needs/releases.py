@@ -17,7 +17,7 @@ from capsa.client.copies.replication import (
     ask_replication,
     cached_summary,
     find_irreplaceable,
-    tell_blocks,
+    list_claimed_blocks,
     wait_for_census,
 )
 from capsa.client.link import ControlClient
@@ -154,6 +154,6 @@ def _subjects_of(need: Need) -> Sequence[object]:
 
 async def _claimed_blocks(link: ControlClient, claims: Sequence[ClaimId]) -> AsyncIterator[tuple[ClaimId, bytes]]:
     for some in batched(claims, LIST_MAX):
-        async for told in tell_blocks(link, some):
+        async for told in list_claimed_blocks(link, some):
             for block, _ in told.blocks:
                 yield some[told.place], block

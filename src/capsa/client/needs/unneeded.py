@@ -15,11 +15,11 @@ from typing import Final
 from msgspec import Struct
 
 from capsa.client.catalog.current import Branch, CurrentContents
-from capsa.client.catalog.recovery import hear_elsewhere
+from capsa.client.catalog.recovery import ask_remote_heads
 from capsa.client.commit.recorder import CatalogTransaction, Recorder
 from capsa.client.files.blocks import unless_unreadable
 from capsa.client.link import ControlClient
-from capsa.client.listings.patch import PUBLICATIONS, THUMBNAILS, Notes, lasting_batch
+from capsa.client.listings.patch import PUBLICATIONS, THUMBNAILS, Notes, claim_prefix_for
 from capsa.client.listings.snapshots import read_snapshots
 from capsa.client.needs.releases import find_relied_on
 from capsa.client.needs.walk import NeededData
@@ -43,7 +43,7 @@ _NOTE_SIZE_MAX: Final = 1 << 30
 _NOT_NOW: Final = "Unneeded data cannot be released now"
 
 
-class Swept(Struct, frozen=True):
+class SweepResult(Struct, frozen=True):
     """The result of one garbage collection of claims."""
 
     released: int = 0
@@ -72,11 +72,11 @@ class ClaimSweeper:
         self._recorder = recorder
         self._link = recorder.link
         self._notes = notes
-        self._spared = {lasting_batch(recorder, THUMBNAILS, device) for device in devices}
+        self._spared = {claim_prefix_for(recorder, THUMBNAILS, device) for device in devices}
         """The claim id prefixes of thumbnails and publications, which release their unused claims themselves."""
-        self._spared.add(lasting_batch(recorder, PUBLICATIONS, recorder.owner.device))
+        self._spared.add(claim_prefix_for(recorder, PUBLICATIONS, recorder.owner.device))
 
-    async def run(self, *, at_once: bool = False) -> Swept:
+    async def run(self, *, at_once: bool = False) -> SweepResult:
         """Release the unneeded claims whose grace period has ended.
 
         With `at_once`, there is no grace period, and the claims of revoked computers are included.
@@ -86,14 +86,14 @@ class ClaimSweeper:
         heard = await self._link.ask(HearAll(), HeardAll)
         contents, chain, claims, in_progress = await self._recorder.transact(partial(self._list, inherited=at_once))
         if not claims:
-            return Swept()
+            return SweepResult()
         states = SnapshotState.WHOLE, SnapshotState.ENDING, SnapshotState.BEGUN
         snapshots = await read_snapshots(self._link, contents, *states, with_unreadable=True)
         needed = await NeededData.open(self._link, contents, snapshots)
         found = await self._find_unneeded(needed, claims, in_progress)
         if not found.replaced and not found.unexplained:
             self._notes.write(_NOTE, b"")
-            return Swept()
+            return SweepResult()
         silent = await self._confirm(contents, chain)
         if at_once and (silent or heard.behind or needed.pages.out_of_reach):
             raise _not_now("a computer that does not answer may know of files that need it")
@@ -103,7 +103,7 @@ class ClaimSweeper:
         going = {*found.replaced, *due}
         going -= await find_relied_on(needed, going, found.replaced)
         await self._recorder.release(sorted(going))
-        return Swept(len(going), len(found.unexplained - going))
+        return SweepResult(len(going), len(found.unexplained - going))
 
     async def _list(
         self, transaction: CatalogTransaction, *, inherited: bool
@@ -142,7 +142,7 @@ class ClaimSweeper:
         has_branch = not {Branch.BEYOND, Branch.AWAY}.isdisjoint(contents.branches.values())
         if contents.awaited or has_branch or (await self._link.ask(Status(), StatusReply)).joining:
             raise _not_now("parts of the catalog are unreachable, or not merged yet")
-        heard, heads = await hear_elsewhere(self._link, contents.owner.network)
+        heard, heads = await ask_remote_heads(self._link, contents.owner.network)
         theirs = newest(heads).get((contents.owner.keys.owner, chain))
         if (heard.answered or heard.silent) and (not heard.answered or theirs != contents.newest.get(chain)):
             raise _not_now("the other computers do not confirm that this one has its newest catalog")

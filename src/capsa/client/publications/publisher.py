@@ -24,10 +24,10 @@ from capsa.client.listings.patch import (
     ListingPatch,
     Notes,
     Versions,
+    claim_prefix_for,
     claims_in,
     current_in,
     find_changed,
-    lasting_batch,
     new_claim_in,
     note_name,
 )
@@ -83,7 +83,7 @@ class Publisher:
         self._link = recorder.link
         self._owner = recorder.owner
         self._notes = notes
-        self._batch = lasting_batch(recorder, PUBLICATIONS, self._owner.device)
+        self._batch = claim_prefix_for(recorder, PUBLICATIONS, self._owner.device)
         """The prefix of the claim ids of all published listings that this computer writes."""
 
     async def published(self) -> Published:
@@ -156,7 +156,7 @@ class Publisher:
             publication = now.next(self._owner.device, int(self._recorder.clock.now()), folders)
             value = sign_publication(self._owner.keys.signing, self._owner.network, publication)
             if (await self._link.ask(Publish(value.signed), PublishReply)).kept:
-                await self._tidy(folders)
+                await self._release_unused_pages(folders)
                 return
         raise ChangedError("Another device keeps changing the published folders.", "Run the command again.")
 
@@ -209,7 +209,7 @@ class Publisher:
         except (IntegrityError, NotFoundError, UnreachableError):
             return [], {}
 
-    async def _tidy(self, folders: Sequence[Folder]) -> None:
+    async def _release_unused_pages(self, folders: Sequence[Folder]) -> None:
         """Release this computer's listing pages that no published folder uses, including those of crashed commands.
 
         If a listing cannot be read now, nothing is released until a later change.

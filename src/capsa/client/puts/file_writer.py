@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Iterable
 
 from capsa.client.bin.restorer import BinRestorer
-from capsa.client.catalog.contents import LastingPages
+from capsa.client.catalog.contents import CatalogPageCache
 from capsa.client.catalog.current import Owner
 from capsa.client.changes.detector import ChangeDetector
 from capsa.client.claim.journal import Journal
@@ -13,7 +13,7 @@ from capsa.client.claim.signer import Signer
 from capsa.client.commit.recorder import Recorder
 from capsa.client.commit.removal import Remover
 from capsa.client.commit.writer import Catalog
-from capsa.client.encode.intake import Destination, Intake, IntakeRoom
+from capsa.client.encode.intake import Destination, Intake, IntakeBuffers
 from capsa.client.encode.local_copy_dropper import LocalCopyDropper
 from capsa.client.encode.pack_writer import PackWriter
 from capsa.client.encode.roots import RootReader
@@ -52,7 +52,7 @@ class FileWriter:
         entropy: Entropy,
         shape: Shape = DEFAULT_SHAPE,
         packs: bool = False,
-        pages: LastingPages | None = None,
+        pages: CatalogPageCache | None = None,
     ) -> None:
         """Connect the stages of a put. `pages` is an optional cache of catalog pages.
 
@@ -116,12 +116,12 @@ class FileWriter:
         secret = self.entropy.take(SECRET_SIZE) if private else owner.keys.convergence
         return Destination(key, self.recorder.new_claim(), copies, secret, options.retain_until)
 
-    def intake(self, destination: Destination, room: IntakeRoom | None = None) -> Intake:
+    def intake(self, destination: Destination, room: IntakeBuffers | None = None) -> Intake:
         """Return a receiver that encrypts and stores an async stream.
 
         Concurrent uploads share the buffers of `room`.
         """
-        return Intake(self.catalog, destination, room or IntakeRoom(self.shape), self.workers)
+        return Intake(self.catalog, destination, room or IntakeBuffers(self.shape), self.workers)
 
     def put_unlisted(
         self, jobs: Iterable[Job], options: PutOptions, progress: Progress

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from capsa.client.bin.restorer import BinRestorer, PendingRestore
 from capsa.client.catalog.versions import version_id
 from capsa.client.claim.journal import Journal, Origin, SeenFile
-from capsa.client.claim.signer import Block, OpenClaim, keep_small
+from capsa.client.claim.signer import Block, OpenClaim, store_small_blocks
 from capsa.client.encode.roots import ROOTS_SIZE, RootReader, seal_like
 from capsa.client.link import ControlClient
 from capsa.client.scan.jobs import StoragePolicy, Stored
@@ -74,10 +74,10 @@ class MetadataUpdater:
         claims = await self._journal.open_again([(one.version.key, one.version.claim) for one in known])
         pages = await self._workers.run(Lane.SEAL, self._seal, known, roots)
         copies = max(one.policy.copies for one in known)
-        await keep_small(self._link, claims[0], copies, map(Block.of, pages))
+        await store_small_blocks(self._link, claims[0], copies, map(Block.of, pages))
         restoring = [
             PendingRestore(
-                _dressed(one, page),
+                _with_new_metadata(one, page),
                 one.version.key,
                 OpenClaim(claim, one.policy.copies, one.policy.retain_until),
                 new_metadata=True,
@@ -113,7 +113,7 @@ class MetadataUpdater:
         return pages
 
 
-def _dressed(change: MetadataChange, page: SealedPage) -> VersionEntry:
+def _with_new_metadata(change: MetadataChange, page: SealedPage) -> VersionEntry:
     return replace(
         change.version,
         root=page.id,

@@ -23,7 +23,7 @@ from capsa.client.claim.journal import Origin
 from capsa.client.commit.removal import Removed
 from capsa.client.puts.file_writer import FileWriter
 from capsa.client.scan.exclusions import NO_RULES, Rules
-from capsa.client.scan.mounts import NO_BORDERS, FolderPlace, Mounts, ScanLimits
+from capsa.client.scan.mounts import NO_SCAN_LIMITS, FolderPlace, Mounts, ScanLimits
 from capsa.client.scan.walk import by_part, open_folder
 from capsa.core.batches import batched
 from capsa.core.catalog.branches import writer_of
@@ -72,7 +72,7 @@ class StoredFolder:
         prefix: str,
         rules: Rules = NO_RULES,
         *,
-        borders: ScanLimits = NO_BORDERS,
+        borders: ScanLimits = NO_SCAN_LIMITS,
         former: Sequence[str] = (),
     ) -> None:
         """Use the same exclusion rules and limits as the backup's walk. `former` has the folder's earlier locations."""
@@ -173,7 +173,7 @@ class Staying(StrEnum):
     """The file was in this folder, but another computer, not a replaced one, has stored a version of it."""
 
 
-class PathShare(Struct, frozen=True):
+class MirrorBatch(Struct, frozen=True):
     """The result of comparing one batch of stored paths with the local folder."""
 
     there: int
@@ -213,7 +213,7 @@ class FolderMirror:
         self._predecessors = predecessors
         self._own = {files.device, *predecessors}
 
-    async def shares(self) -> AsyncIterator[PathShare]:
+    async def shares(self) -> AsyncIterator[MirrorBatch]:
         """Compare the stored paths with the local folder, and yield the results in batches, in path order.
 
         Raises `IncompleteError` if files seem deleted while a part of the catalog is unreadable.
@@ -223,7 +223,7 @@ class FolderMirror:
         batches = abatched(contents.scan(prefix := self.folder.prefix), LIST_MAX)
         if (scan := self._findings.scan) and scan.is_incremental:
             batches = contents.views_of(key for key in scan.changed_paths if key.startswith(prefix))
-            yield PathShare(scan.unchanged_files, (), (), {})
+            yield MirrorBatch(scan.unchanged_files, (), (), {})
         async for views in batches:
             share = await self._compare([view for view in views if view.current])
             if share.gone:
@@ -237,7 +237,7 @@ class FolderMirror:
             [view.key for view in views], expected=lambda held: held in expected, spared_folders=self._occupied
         )
 
-    async def _compare(self, views: Sequence[PathView]) -> PathShare:
+    async def _compare(self, views: Sequence[PathView]) -> MirrorBatch:
         paths = {view.key: full_path(view.versions[0]) for view in views}
         by_path = await self._files.workers.run(Lane.SEAL, self.folder.look_up_all, sorted(paths.values()))
         states = {key: by_path[path] for key, path in paths.items()}
@@ -272,7 +272,7 @@ class FolderMirror:
                 retained.append(Removed(view.key, error=RefusedError(text)))
             else:
                 gone.append(view)
-        return PathShare(sum(states[key] is LocalState.THERE for key in own), gone, retained, staying)
+        return MirrorBatch(sum(states[key] is LocalState.THERE for key in own), gone, retained, staying)
 
     def _placed(self, view: PathView) -> Sequence[VersionEntry]:
         """Return the versions of a path whose recorded locations can show that the file was in this folder.

@@ -18,11 +18,11 @@ from capsa.client.batches import abatched
 from capsa.client.catalog.contents import CatalogView
 from capsa.client.catalog.versions import Expected, version_id
 from capsa.client.claim.journal import Journal
-from capsa.client.claim.signer import Block, OpenClaim, keep_small
-from capsa.client.commit.changes import CONDITION_UNKNOWN, Arrival
+from capsa.client.claim.signer import Block, OpenClaim, store_small_blocks
+from capsa.client.commit.changes import CONDITION_UNKNOWN, NewVersion
 from capsa.client.commit.folders import folders_around, forget_folders
-from capsa.client.commit.holders import is_alone, require_target
-from capsa.client.commit.recorder import CatalogTransaction, HeadSpread, Recorder
+from capsa.client.commit.holders import lacks_remote_copy, require_target
+from capsa.client.commit.recorder import CatalogTransaction, HeadReplication, Recorder
 from capsa.client.copies.counts import ask_copies
 from capsa.client.copies.replication import ask_replication
 from capsa.client.copies.targets import ask_borrowing_claims, end_borrowing
@@ -89,7 +89,7 @@ class Moved(Struct, frozen=True):
     """The number of versions that were copied or moved."""
 
 
-class _Carried(Struct):
+class _MovedVersion(Struct):
     """A version that is being copied or moved, with its old and new catalog entries and its new claim."""
 
     old: VersionEntry
@@ -188,7 +188,7 @@ class Mover:
 
     async def duplicate(
         self, version: VersionEntry, key: str, mtime_ns: int, retain_until: int, formers: Iterable[BlockId] = ()
-    ) -> Arrival:
+    ) -> NewVersion:
         """Prepare a copy of a version with another path, time or retention, and claim its blocks.
 
         The claim also keeps `formers`, the root pages that the file had before it was moved. The caller commits the
@@ -204,11 +204,11 @@ class Mover:
         except CapsaError:
             await self._recorder.signer.give_up([claim])
             raise
-        return Arrival(one.new, one.claim)
+        return NewVersion(one.new, one.claim)
 
-    def _begin(self, old: VersionEntry, new: VersionEntry) -> _Carried:
+    def _begin(self, old: VersionEntry, new: VersionEntry) -> _MovedVersion:
         copies = self._owner.copies_of(new.copies)
-        return _Carried(old, replace(new, copies=copies), OpenClaim(new.claim, copies, new.retain_until))
+        return _MovedVersion(old, replace(new, copies=copies), OpenClaim(new.claim, copies, new.retain_until))
 
     async def _carry_next(
         self,
@@ -218,7 +218,7 @@ class Mover:
         make_way: MakeWay | None,
         *,
         begun: bool,
-    ) -> tuple[list[Step], list[_Carried], int | None, bool] | None:
+    ) -> tuple[list[Step], list[_MovedVersion], int | None, bool] | None:
         """Copy or move as many files from the path ranges as fit into one commit; return None if none are left.
 
         Returns the steps, the versions, the number of nodes that have the commit, and whether the paths are finished.
@@ -231,7 +231,7 @@ class Mover:
             views = await _first_views(contents, keys, 1 if begun else VERSIONS_MAX, route)
             if not views:
                 return None
-            steps, whole = _fitting(await self._plan(contents, route, views, expected))
+            steps, whole = _steps_for_one_commit(await self._plan(contents, route, views, expected))
             versions = [(step.target, version) for step in steps for version in step.carried]
             claims = await self._journal.open_again([(key, one.claim) for key, one in versions]) if versions else []
             carried = [
@@ -263,7 +263,11 @@ class Mover:
         present = [view for view in views if _has_something(route, view)]
         targets = [route.target_of(view.key) for view in present]
         statuses, now = await contents.survey(targets), self._recorder.clock.now()
-        if expected is not None and route.target in statuses and not expected(_held(statuses[route.target])):
+        if (
+            expected is not None
+            and route.target in statuses
+            and not expected(_current_version_id(statuses[route.target]))
+        ):
             raise SurpriseError(route.target)
         if route.replaces:
             statuses = {key: PathStatus(PathView.of(key, ())) for key in targets}
@@ -288,20 +292,20 @@ class Mover:
 
     # --- root pages
 
-    async def _write_roots(self, route: Route, carried: Sequence[_Carried]) -> None:
+    async def _write_roots(self, route: Route, carried: Sequence[_MovedVersion]) -> None:
         """Store the versions' new root pages on the local node. For a move, also fetch their former root pages."""
         for some in batched(carried, size_max=ROOTS_SIZE, size=_root_size):
-            await self._bring_home(route, [(one, BlockId(one.old.root)) for one in some])
+            await self._fetch_pages(route, [(one, BlockId(one.old.root)) for one in some])
             found = await self._roots.read([one.old for one in some])
             roots = [found.get(one.old.claim) or await self._roots.fetch(one.old) for one in some]
             blocks = {one.id: one for one in await self._workers.run(Lane.SEAL, self._seal, some, roots)}
-            await keep_small(self._link, some[0].new.claim, 0, blocks.values(), spread=False)
+            await store_small_blocks(self._link, some[0].new.claim, 0, blocks.values(), spread=False)
             kept = [(one, block) for one in some for block in {one.new.root, *one.formers} - one.roots.keys()]
             await self._find_kept(route, sorted(kept, key=lambda pair: pair[1]))
 
-    def _seal(self, carried: Sequence[_Carried], roots: Sequence[Root]) -> list[Block]:
+    def _seal(self, carried: Sequence[_MovedVersion], roots: Sequence[Root]) -> list[Block]:
         """Return the blocks with new root pages for the versions whose name or time changes."""
-        pages, packed = list[Block](), list[tuple[_Carried, PackedRoot]]()
+        pages, packed = list[Block](), list[tuple[_MovedVersion, PackedRoot]]()
         for one, before in zip(carried, roots, strict=True):
             name, media_type = last_part(one.new.key), before.media_type
             if before.kind is Kind.FILE:
@@ -316,7 +320,7 @@ class Mover:
                 one.roots[page.id] = len(page.block)
         return pages + (self._pack(packed) if packed else [])
 
-    def _pack(self, renamed: Sequence[tuple[_Carried, PackedRoot]]) -> list[Block]:
+    def _pack(self, renamed: Sequence[tuple[_MovedVersion, PackedRoot]]) -> list[Block]:
         packer = Packer(self._owner.keys.convergence, self._entropy.take(ENTROPY_SIZE), self._shape)
         pieces = [packer.add_root(Metadata.of(root), Content.of(root)) for _, root in renamed]
         packer.finish()
@@ -329,13 +333,13 @@ class Mover:
             one.new, one.roots[new.root] = with_packing(new, packing), piece.pack.size
         return [Block(pack.id, memoryview(data)) for pack, data in packer.take_sealed()]
 
-    async def _find_kept(self, route: Route, kept: Sequence[tuple[_Carried, BlockId]]) -> None:
+    async def _find_kept(self, route: Route, kept: Sequence[tuple[_MovedVersion, BlockId]]) -> None:
         """Fetch the existing root blocks that the new claims keep, and record their sizes.
 
         Former root pages that no longer exist, as after the file was in the bin, are skipped.
         """
         for some in batched(kept, LIST_MAX):
-            gone = await self._bring_home(route, some, optional=True)
+            gone = await self._fetch_pages(route, some, optional=True)
             sizes = {one.old.root: one.old.packing.pack_size for one, _ in some if one.old.packing}
             sizes = {block: size for block, size in sizes.items() if block not in gone}
             left = [block for _, block in some if block not in gone and block not in sizes]
@@ -347,8 +351,8 @@ class Mover:
                 if block in sizes:
                     one.roots[block] = sizes[block]
 
-    async def _bring_home(
-        self, route: Route, pages: Sequence[tuple[_Carried, BlockId]], *, optional: bool = False
+    async def _fetch_pages(
+        self, route: Route, pages: Sequence[tuple[_MovedVersion, BlockId]], *, optional: bool = False
     ) -> set[BlockId]:
         """Fetch pages to the local node, and raise an error if any is missing.
 
@@ -370,7 +374,7 @@ class Mover:
 
     # --- claims
 
-    async def _claim(self, route: Route, carried: Sequence[_Carried]) -> None:
+    async def _claim(self, route: Route, carried: Sequence[_MovedVersion]) -> None:
         """Claim all blocks of the new versions.
 
         Holders confirm the blocks that they have, so only root pages are sent.
@@ -403,7 +407,7 @@ class Mover:
                 f"{done}, but the target no longer has all its data.", at_terminal("`capsa verify` names the files.")
             )
 
-    async def _lacks_chunks(self, route: Route, one: _Carried) -> bool:
+    async def _lacks_chunks(self, route: Route, one: _MovedVersion) -> bool:
         """Whether the local node lacks blocks of a version that another device stored."""
         if one.old.blocks > 1:
             chunks = (info.block async for info in self._blocks(route, one) if info.block not in one.roots)
@@ -412,12 +416,12 @@ class Mover:
                     return True
         return False
 
-    async def _blocks(self, route: Route, one: _Carried) -> AsyncIterator[BlockInfo]:
+    async def _blocks(self, route: Route, one: _MovedVersion) -> AsyncIterator[BlockInfo]:
         """Yield the blocks of a new version."""
 
         async def fetch(block: BlockId) -> memoryview:
             if block != one.new.root:
-                await self._bring_home(route, [(one, block)])
+                await self._fetch_pages(route, [(one, block)])
             return await self._link.fetch(block)
 
         for root in one.roots.items():
@@ -428,7 +432,7 @@ class Mover:
                 blocks += 1
                 if info.block not in one.roots:
                     yield info
-            one.new = replace(one.new, blocks=blocks)  # a new root page lies in another pack
+            one.new = replace(one.new, blocks=blocks)  # a new root page is in another pack
 
     # --- the catalog
 
@@ -436,7 +440,7 @@ class Mover:
         self,
         route: Route,
         steps: Sequence[Step],
-        carried: Sequence[_Carried],
+        carried: Sequence[_MovedVersion],
         expected: Expected | None,
         make_way: MakeWay | None,
     ) -> int | None:
@@ -447,7 +451,7 @@ class Mover:
         if not any(step.carried or step.ended for step in steps):
             return None
 
-        async def record(transaction: CatalogTransaction) -> HeadSpread | None:
+        async def record(transaction: CatalogTransaction) -> HeadReplication | None:
             before = transaction.before
             if route.move:  # before any claim is retired
                 before.check_whole(_NOT_NOW)
@@ -456,9 +460,9 @@ class Mover:
             if carried:
                 view = await before.look_up(carried[0].new.key)
                 if any(one.claim == carried[0].new.claim for one in (*view.versions, *view.removed, *view.metadata)):
-                    return None  # the node went away before it could answer
+                    return None  # committed before the connection was lost
             views = await before.look_up_all(step.source for step in steps)
-            if _fitting(await self._plan(before, route, views.values(), expected))[0] != list(steps):
+            if _steps_for_one_commit(await self._plan(before, route, views.values(), expected))[0] != list(steps):
                 raise ChangedError(f"{route.source} changed while it was {route.done}.", "Run the command again.")
             if make_way is not None:
                 await make_way(transaction)
@@ -475,7 +479,7 @@ class Mover:
         return None if published is None else published.known_by
 
     async def _end_sources(
-        self, transaction: CatalogTransaction, route: Route, steps: Sequence[Step], carried: Sequence[_Carried]
+        self, transaction: CatalogTransaction, route: Route, steps: Sequence[Step], carried: Sequence[_MovedVersion]
     ) -> None:
         for one in carried:
             formers = one.roots.keys() - (set() if one.shared else {one.new.root})
@@ -496,7 +500,9 @@ class Mover:
             transaction, left.intersection(folders_around(emptied)), emptied, self._recorder.clock.now()
         )
 
-    async def _outcomes(self, steps: Sequence[Step], carried: Sequence[_Carried], known_by: int | None) -> list[Moved]:
+    async def _outcomes(
+        self, steps: Sequence[Step], carried: Sequence[_MovedVersion], known_by: int | None
+    ) -> list[Moved]:
         by_claim = {one.old.claim: one for one in carried}
         there = await ask_copies(self._link, [step.there for step in steps if step.there], home=self._owner.device)
         copies = {one.version.key: one for one in there}
@@ -535,12 +541,12 @@ def _has_something(route: Route, view: PathView) -> bool:
     return bool(view.current or view.metadata or (route.version and view.versions))
 
 
-def _needs_target(route: Route, carried: Sequence[_Carried]) -> bool:
+def _needs_target(route: Route, carried: Sequence[_MovedVersion]) -> bool:
     """Whether a copy or move needs a backup target: it requires a remote copy, and no other node took some version."""
-    return route.needs_holder and any(is_alone(one.new.copies, one.claim.durable) for one in carried)
+    return route.needs_holder and any(lacks_remote_copy(one.new.copies, one.claim.durable) for one in carried)
 
 
-def _fitting(steps: Sequence[Step]) -> tuple[list[Step], bool]:
+def _steps_for_one_commit(steps: Sequence[Step]) -> tuple[list[Step], bool]:
     """Return the leading steps of a move that fit into one commit, and whether they are complete.
 
     If the first step alone has too many versions, only its oldest versions are returned, with False.
@@ -552,12 +558,12 @@ def _fitting(steps: Sequence[Step]) -> tuple[list[Step], bool]:
     return first, True
 
 
-def _root_size(one: _Carried) -> int:
+def _root_size(one: _MovedVersion) -> int:
     """Estimate the size of a version's root page, which holds either a small file or about 80 bytes per block."""
     return one.old.size if one.old.blocks == 1 else min(80 * one.old.blocks, INLINE_SIZE_MAX)
 
 
-def _held(status: PathStatus) -> str | None:
+def _current_version_id(status: PathStatus) -> str | None:
     return None if status.current is None else version_id(status.current)
 
 

@@ -15,7 +15,7 @@ from msgspec.structs import replace
 
 from capsa.client.catalog.versions import version_id
 from capsa.client.changes.backlog import Backlog
-from capsa.client.changes.detector import ChangeDetector, FileStatus, What
+from capsa.client.changes.detector import ChangeDetector, ChangeKind, FileStatus
 from capsa.client.changes.plan import BatchPlan, PutRules
 from capsa.client.claim.journal import Origin, SeenFile
 from capsa.client.commit.changes import Change
@@ -177,9 +177,13 @@ class PutPipeline:
     async def _compare(self, jobs: Sequence[Job]) -> _Batch:
         """Compare files with the catalog, and remember the fingerprints of unchanged ones that were read."""
         statuses = await self._stages.detector.detect(jobs, self._options) if jobs else []
-        await self._catalog.journal.remember([one.seen for one in statuses if one.seen and one.what is What.UNCHANGED])
+        await self._catalog.journal.remember(
+            [one.seen for one in statuses if one.seen and one.what is ChangeKind.UNCHANGED]
+        )
         if self._options.private:  # a stream is not compared before it is sent: it counts as new
-            held = [one.version for one in statuses if one.version and one.what in (What.UNCHANGED, What.NEW)]
+            held = [
+                one.version for one in statuses if one.version and one.what in (ChangeKind.UNCHANGED, ChangeKind.NEW)
+            ]
             files = [version for version in held if version.kind is Kind.FILE]
             plain = {version.key for version in files} - await self._stages.roots.find_private(files)
             statuses = [replace(one, not_private=True) if one.job.key in plain else one for one in statuses]
@@ -232,7 +236,7 @@ class PutPipeline:
 
     async def _encode(self, jobs: Sequence[Planned], *, is_repeat: bool = False) -> _Sent:
         """Encrypt and send files. Retry once if the local node loses their blocks before they are claimed."""
-        pack = self._stages.packs.send if await self._packs_them([job for job, _ in jobs]) else None
+        pack = self._stages.packs.send if await self._should_pack([job for job, _ in jobs]) else None
         send, options = partial(self._stages.sender.send, jobs, pack=pack), self._options
         # Blocks that go directly to a target are lost if its disk is unplugged, and the file must then be read again.
         safe = replace(options, route=Route.HOME) if options.route is Route.TARGETS else options
@@ -245,7 +249,7 @@ class PutPipeline:
                 raise
             return await send(safe, ignore_progress)
 
-    async def _packs_them(self, jobs: Sequence[Job]) -> bool:
+    async def _should_pack(self, jobs: Sequence[Job]) -> bool:
         """Whether to store these files in packs.
 
         A backup uses packs if the owner's computers can read them. The caps of a put may go to any member, so all

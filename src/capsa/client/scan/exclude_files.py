@@ -57,8 +57,8 @@ class ExcludeFiles:
             return ()
         _check_patterns(patterns, source)
         folder = source if os.path.isdir(source) else os.path.dirname(source)  # noqa: PTH112, PTH120 - neither raises
-        lasting = _with_aliases(patterns, folder, [os.path.realpath(folder), _by_way_of("HOME", folder)])
-        extended = _with_aliases(lasting, folder, [_by_way_of("PWD", folder)])
+        lasting = _with_aliases(patterns, folder, [os.path.realpath(folder), _path_via_variable("HOME", folder)])
+        extended = _with_aliases(lasting, folder, [_path_via_variable("PWD", folder)])
         if for_node and {*extended} != {*lasting}:
             hint = f"A schedule knows the folder as {folder}, so write that path into the file."
             raise UsageError(f"An exclude file names files through a link in {os.environ['PWD']}.", hint)
@@ -100,7 +100,7 @@ def _check_patterns(patterns: Sequence[str], source: str) -> None:
         raise kind(f"{guilty!r} in an exclude file excludes all of {source}.", hint)
 
 
-def _by_way_of(variable: str, folder: str) -> str:
+def _path_via_variable(variable: str, folder: str) -> str:
     """Rewrite a folder's path to pass through the symbolic links in an environment variable's path.
 
     For example, `/var/home/ann/docs` becomes `/home/ann/docs` if `HOME` is `/home/ann`.

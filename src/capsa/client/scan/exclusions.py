@@ -174,7 +174,7 @@ class Exclusions:
         self.reads_ignore_files = True
         self.warnings: list[str] = []
         """The first few warnings about patterns that are probably mistakes."""
-        self._tops = {folder: _tops(folder) for folder in folders} if patterns else {}
+        self._tops = {folder: _folder_spellings(folder) for folder in folders} if patterns else {}
         for folder in self._tops:  # an invalid one is refused before anything is stored
             self.of(folder)
 
@@ -219,17 +219,17 @@ class Exclusions:
         sign, path = (_NOT, given[1:]) if given.startswith(_NOT) else ("", given)
         if (path := with_slashes(path)).startswith("~/"):
             path = with_slashes(os.path.expanduser(path))  # noqa: PTH111 - the rest is a pattern
-        if not rooted(path).startswith((_HERE, "../", "/")) and not _goes_on(folder, path):
-            yield from (sign + one for one in _readings(folder, path))
+        if not rooted(path).startswith((_HERE, "../", "/")) and not _starts_with_folder(folder, path):
+            yield from (sign + one for one in _interpretations(folder, path))
             return
-        places = _places(path)
+        places = _path_spellings(path)
         below = {top: _below(tops, places) for top, tops in self._tops.items()}
         if rest := below[folder]:
             yield f"{sign}/{_escape_existing(folder, rest)}{'/' * path.endswith('/')}"
         elif path.startswith(_HERE) and not any(rest is not None for rest in below.values()):
             yield f"{sign}/{_escape_existing(folder, path.removeprefix(_HERE))}"  # so `./` means the stored folder
         if path.startswith("/"):  # in gitignore(5) it begins at that folder
-            yield from (sign + one for one in _readings(folder, path))
+            yield from (sign + one for one in _interpretations(folder, path))
 
 
 def matches_source(patterns: Sequence[str], source: Path) -> bool:
@@ -256,10 +256,10 @@ def folded(text: str) -> str:
 
 def _is_relative(given: str, folder: str) -> bool:
     path = with_slashes(given.removeprefix(_NOT))
-    return path.startswith((_HERE, "../")) or _goes_on(folder, path)
+    return path.startswith((_HERE, "../")) or _starts_with_folder(folder, path)
 
 
-def _readings(folder: str, pattern: str) -> list[str]:
+def _interpretations(folder: str, pattern: str) -> list[str]:
     """Return the interpretations of a pattern whose brackets or question marks may be part of a literal file name.
 
     If the folder has a file of that name, the pattern means only that name. Otherwise it means both the wildcard and
@@ -287,7 +287,7 @@ def _escape(name: str) -> str:
     return _SPECIAL.sub(r"\\\g<0>", name)
 
 
-def _goes_on(folder: str, path: str) -> bool:
+def _starts_with_folder(folder: str, path: str) -> bool:
     """Whether a path starts with the folder as the user typed it, and cannot be read as relative to that folder."""
     first, typed = path.partition("/")[0], with_slashes(os.path.normpath(folder))
     return folded(path).startswith(f"{folded(typed)}/") and not (Path(folder) / first).exists()
@@ -302,13 +302,13 @@ def _below(tops: Collection[str], places: Collection[str]) -> str | None:
     return next(inside, None)
 
 
-def _tops(folder: str) -> frozenset[str]:
+def _folder_spellings(folder: str) -> frozenset[str]:
     """Return a folder's absolute path with a final slash, as typed and with all links followed."""
     paths = (Path(os.path.abspath(folder)), Path(folder).resolve())  # noqa: PTH100 - '..' is to go
     return frozenset(f"{path.as_posix().rstrip('/')}/" for path in paths)
 
 
-def _places(path: str) -> frozenset[str]:
+def _path_spellings(path: str) -> frozenset[str]:
     """Return a path's absolute spellings: as typed, and with the symbolic links among its parents resolved."""
     typed = Path(os.path.abspath(path))  # noqa: PTH100 - '..' is to go
     return frozenset((typed.as_posix(), (typed.parent.resolve() / typed.name).as_posix()))

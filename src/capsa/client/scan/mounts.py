@@ -21,7 +21,7 @@ from capsa.platform.status import Status, is_placeholder
 FolderId: TypeAlias = tuple[int, int]
 """Device and inode number of a folder."""
 
-_MADE_UP: Final = frozenset(
+_VIRTUAL_FILE_SYSTEMS: Final = frozenset(
     (
         *("binder", "binfmt_misc", "bpf", "cgroup", "cgroup2", "configfs", "cpuset", "debugfs", "devpts", "devtmpfs"),
         *("efivarfs", "fusectl", "mqueue", "nfsd", "nsfs", "proc", "pstore", "resctrl", "rpc_pipefs", "securityfs"),
@@ -74,14 +74,14 @@ class ScanLimits(Struct, frozen=True):
         return self.specials and stat.S_ISDIR(status.st_mode) and self.reason(status) in ("mount", "kernel")
 
 
-NO_BORDERS: Final = ScanLimits()
+NO_SCAN_LIMITS: Final = ScanLimits()
 CACHE_TAG: Final = "CACHEDIR.TAG:Signature: 8a477f597d28d172789f06886806bc55"
 """The name and first bytes of the file that marks a cache folder, by the Cache Directory Tagging Specification."""
 
 
-def made_up_devices(folders: Sequence[str] = ()) -> frozenset[int]:
+def virtual_devices(folders: Sequence[str] = ()) -> frozenset[int]:
     """Return the device numbers of virtual file systems such as /proc, at least of those within the folders."""
-    return devices_of(_MADE_UP, folders)
+    return devices_of(_VIRTUAL_FILE_SYSTEMS, folders)
 
 
 def own_devices(folders: Sequence[str]) -> frozenset[int]:

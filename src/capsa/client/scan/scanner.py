@@ -84,7 +84,7 @@ class Scan:
         self.is_incremental, self.changes, self.changed_paths = False, None, set()
         self.unchanged_files = self.unchanged_size = 0
 
-    def doubt(self, key: str) -> None:
+    def mark_for_recheck(self, key: str) -> None:
         """Make the next backup compare a file or folder with the catalog, even if its metadata is unchanged."""
         if len(self.doubtful) <= CHANGES_MAX:
             self.doubtful.add(key)
@@ -121,9 +121,9 @@ class Scan:
             if stamps.keys() != before.keys():  # it may have become empty, or ceased to be
                 selected.add(ITSELF)
                 self._note_changed(_path_of(folder, part) for part in before.keys() - stamps.keys())
-        if len(folder) + max(map(len, statuses)) >= _LONG_PATH:  # rows do not have shortened keys
+        if len(folder) + max(map(len, statuses)) >= _LONG_PATH:  # rows do not have shortened paths
             selected.update(part for part in statuses if is_deep(f"{folder}{SEPARATOR}{part}"))
-        if is_shortened(folder):  # its name only looks like a shortened key, but it is stored as a deep folder is
+        if is_shortened(folder):  # its name only looks like a shortened path, but it is stored as a deep folder is
             selected.add(ITSELF)
         for part in selected:
             self._note_time(folder, part, Fingerprint.of(statuses[part]))
@@ -139,7 +139,7 @@ class Scan:
     def _note_time(self, folder: str, part: str, fingerprint: Fingerprint) -> None:
         self.newest_ns = max(self.newest_ns, fingerprint.mtime_ns, fingerprint.ctime_ns)
         if fingerprint.is_racy(self._began_ns):
-            self.doubt(_path_of(folder, part))
+            self.mark_for_recheck(_path_of(folder, part))
 
     def _count(self, files: Mapping[str, Status], selected: set[str]) -> None:
         """Add up the files of a folder; an empty folder counts as a file."""

@@ -252,7 +252,7 @@ class FileSource(Source):
         self.growing = whole and after.st_size > before.st_size
         if self.growing:
             self.fingerprint = None
-        elif not whole or more or _looks(after) != _looks(before):
+        elif not whole or more or _size_and_times(after) != _size_and_times(before):
             self.note_change(self._path)
 
     def close(self) -> None:
@@ -334,7 +334,7 @@ class StreamSource(Source):
         self._close()
 
 
-def _looks(found: Status) -> tuple[int, int, int]:
+def _size_and_times(found: Status) -> tuple[int, int, int]:
     return found.st_size, found.st_mtime_ns, found.st_ctime_ns
 
 

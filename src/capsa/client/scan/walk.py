@@ -23,7 +23,7 @@ from capsa.client.files.disk_paths import encode_name, encode_path, is_unfinishe
 from capsa.client.scan.attributes import AttributeReader
 from capsa.client.scan.exclusions import IGNORE_FILE, IGNORE_SIZE_MAX, NO_RULES, Rules
 from capsa.client.scan.jobs import Job, Stored, check_put_path
-from capsa.client.scan.mounts import CACHE_TAG, NO_BORDERS, FolderId, FolderPlace, Mounts, ScanLimits
+from capsa.client.scan.mounts import CACHE_TAG, NO_SCAN_LIMITS, FolderId, FolderPlace, Mounts, ScanLimits
 from capsa.client.scan.sources import FileSource, FolderSource, LinkSource, Source, SpecialSource
 from capsa.core.files.attributes import SPECIAL_KINDS, with_name
 from capsa.core.files.filenames import plain, spell_exactly
@@ -160,7 +160,7 @@ def walk(
     prefix: str,
     rules: Rules = NO_RULES,
     *,
-    borders: ScanLimits = NO_BORDERS,
+    borders: ScanLimits = NO_SCAN_LIMITS,
     listed: ListedFolders | None = None,
     on_enter: Callable[[str], None] = lambda path: None,
     select: Select = select_all,
@@ -217,7 +217,7 @@ class _Walk:
                 continue
             part = entry.order.removesuffix(SEPARATOR)
             key = here.stored_path_of(part)
-            if (error := _fault(key, entry.name, self._start)) is not None:
+            if (error := _path_error(key, entry.name, self._start)) is not None:
                 yield Stored(key, error=error)
             elif stat.S_ISDIR(entry.status.st_mode):
                 path = here.path_of(entry.name)
@@ -453,7 +453,7 @@ def _open_local(job: Job, borders: ScanLimits) -> Source:
     return job.open()
 
 
-def _fault(key: str, name: str, start: int) -> UsageError | None:
+def _path_error(key: str, name: str, start: int) -> UsageError | None:
     """Return the error if a file cannot be stored under this path, or None. Short ASCII paths pass quickly."""
     if key.isascii() and key.isprintable() and len(key) <= PATH_SIZE_MAX and len(name) <= NAME_SIZE_MAX:
         return None

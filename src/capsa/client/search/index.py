@@ -104,7 +104,7 @@ class NameIndex:
         if first is None and unread.leaves == table.leaves:
             return table
         try:
-            with self._alone():
+            with self._write_lock():
                 refs = list[PartRef]()
                 async for part in self._merged(table, unread, types, first):
                     refs.append(
@@ -151,7 +151,7 @@ class NameIndex:
     # --- the disk; all of this runs in a thread
 
     @contextmanager
-    def _alone(self) -> Iterator[None]:
+    def _write_lock(self) -> Iterator[None]:
         """Lock the index for writing. Raises `OSError` if another command holds the lock."""
         make_folder(self._folder)
         with folder_locked(self._folder, wait=False):

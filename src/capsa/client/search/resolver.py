@@ -24,7 +24,7 @@ from capsa.core.snapshots.selector import ID_SHOWN
 from capsa.core.text.times import rfc3339
 
 
-class Fate(StrEnum):
+class VersionState(StrEnum):
     """The present state of a file version that a search has found."""
 
     CURRENT = "current"
@@ -39,11 +39,11 @@ class Fate(StrEnum):
     """The version was removed, and may be in the bin of a computer that did not answer."""
 
 
-class FoundLine(Struct, frozen=True):
+class ResolvedHit(Struct, frozen=True):
     """A search hit, together with the present state of its file version."""
 
     hit: Hit
-    fate: Fate
+    fate: VersionState
     version: VersionEntry | None = None
     """The catalog entry; None if it was not looked up, or for a folder without an entry of its own."""
     copies: VersionCopies | None = None
@@ -71,7 +71,7 @@ class Resolver:
         self._now = now
         self._snapshots: list[StoredSnapshot] | None = None
 
-    async def resolve(self, hits: Sequence[Hit], *, every: bool = False) -> list[FoundLine]:
+    async def resolve(self, hits: Sequence[Hit], *, every: bool = False) -> list[ResolvedHit]:
         """Return the present state of up to 1,024 search hits.
 
         Only removed versions are looked up, unless `every` is set.
@@ -89,21 +89,21 @@ class Resolver:
         )
         counted = {one.version.dot: one for one in copies}
         left = {version.root: one for version, one in zip(removed, blocks, strict=True)}
-        found: list[FoundLine] = []
+        found: list[ResolvedHit] = []
         for hit, version in zip(hits, versions, strict=True):
             if version is not None and version.dot in shown:
-                found.append(FoundLine(hit, Fate.SNAPSHOT, version, snapshot=shown[version.dot]))
+                found.append(ResolvedHit(hit, VersionState.SNAPSHOT, version, snapshot=shown[version.dot]))
             elif hit.removed and version is not None and views[hit.key].has_moved(version):
-                continue  # it is found under its new key
+                continue  # it is found under its new path
             elif hit.removed:
                 found.append(self._removed(hit, version, None if version is None else left[version.root]))
             else:
-                fate = Fate.OLDER if hit.rank or hit.hidden else Fate.CURRENT
-                found.append(FoundLine(hit, fate, version, None if version is None else counted[version.dot]))
+                fate = VersionState.OLDER if hit.rank or hit.hidden else VersionState.CURRENT
+                found.append(ResolvedHit(hit, fate, version, None if version is None else counted[version.dot]))
         return found
 
-    async def resolve_in(self, snapshot: CatalogView, hits: Sequence[Hit]) -> list[FoundLine]:
-        """Return the present `Fate` of up to 1,024 search hits in a snapshot.
+    async def resolve_in(self, snapshot: CatalogView, hits: Sequence[Hit]) -> list[ResolvedHit]:
+        """Return the present `VersionState` of up to 1,024 search hits in a snapshot.
 
         The catalog need not list the files, as after an import. Folders that have no entry of their own are left out.
         """
@@ -118,7 +118,7 @@ class Resolver:
         found = dict(zip(listed, await self.resolve([*listed.values()], every=True), strict=True))
         names = await self._snapshots_of(version for _, version in lines if version.dot not in found)
         return [
-            found.get(version.dot) or FoundLine(hit, Fate.SNAPSHOT, version, snapshot=names.get(version.dot))
+            found.get(version.dot) or ResolvedHit(hit, VersionState.SNAPSHOT, version, snapshot=names.get(version.dot))
             for hit, version in lines
         ]
 
@@ -146,15 +146,15 @@ class Resolver:
                         shown[version.dot] = _name_of(snapshot, self._snapshots or ())
         return shown
 
-    def _removed(self, hit: Hit, version: VersionEntry | None, root: BlockCounts | None) -> FoundLine:
+    def _removed(self, hit: Hit, version: VersionEntry | None, root: BlockCounts | None) -> ResolvedHit:
         """Classify a removed version as in the bin, gone or unknown.
 
         Only its root block is examined, because all its blocks leave the bin together.
         """
         if root is None or not root.found:
-            return FoundLine(hit, Fate.UNKNOWN if root and root.silent else Fate.GONE, version)
+            return ResolvedHit(hit, VersionState.UNKNOWN if root and root.silent else VersionState.GONE, version)
         since = self._now if root.since is None else root.since
-        return FoundLine(hit, Fate.BIN, version, until=int(since + root.bin_seconds) if root.here else None)
+        return ResolvedHit(hit, VersionState.BIN, version, until=int(since + root.bin_seconds) if root.here else None)
 
 
 def _version_of(hit: Hit, view: PathView | None) -> VersionEntry | None:

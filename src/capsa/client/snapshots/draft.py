@@ -137,7 +137,7 @@ class SnapshotDraft(ListingPatch):
         return [span] if leaf is None or any(entry.claim == UNCLAIMED for entry in before) else changed.inside(span)
 
     async def _take_over(self, leaf: Child) -> None:
-        await self._wait(leaf)
+        await self._enqueue(leaf)
 
     async def _rewrite(self, leaf: Place | None, before: Sequence[VersionEntry], versions: Versions) -> None:
         # With the root: after a rewrite of packs, one dot may stand for two places.
@@ -149,7 +149,7 @@ class SnapshotDraft(ListingPatch):
             is_same = len(claims) == len(before) and [(one.dot, one.root) for one in entries] == list(claims)
             is_same = is_same and [*map(attributes_of, entries)] == [*map(attributes_of, before)]
             if leaf is not None and self._ends.reached and is_same:
-                await self._wait(leaf.child)  # a leaf has few, so these are all
+                await self._enqueue(leaf.child)  # a leaf has few, so these are all
                 return
             for entry in entries:
                 if (claim := claims.get((entry.dot, entry.root))) is None:
@@ -157,7 +157,7 @@ class SnapshotDraft(ListingPatch):
                 else:
                     kept += 1
                 self._ends.add(entry.key)
-                await self._wait(entry if entry.claim == claim else replace(entry, claim=claim))
+                await self._enqueue(entry if entry.claim == claim else replace(entry, claim=claim))
         self._dropped += len(before) - kept
 
     def _count(self, entries: Sequence[VersionEntry], sign: int) -> None:
@@ -165,7 +165,7 @@ class SnapshotDraft(ListingPatch):
         self._files += sign * len(sizes)
         self._size += sign * sum(sizes)
 
-    async def _wait(self, item: VersionEntry | Child) -> None:
+    async def _enqueue(self, item: VersionEntry | Child) -> None:
         """Queue an entry or a reused leaf, to be written once the claims queued before it are signed."""
         self._waiting.append(item)
         if len(self._requests) >= _CLAIMED_TOGETHER or len(self._waiting) >= _WAITING_MAX:
@@ -182,8 +182,8 @@ class SnapshotDraft(ListingPatch):
             self.is_claimed &= not claimed.failed
             await self._recorder.release(sorted(failed := claimed.failed))
             is_revised = self._revision.without or self._revision.moved
-            if is_revised and claimed.lacking and await self._keep_less(requests, failed):
-                raise kept_as_it_is()  # the old snapshot would take the claims with it that keep these files now
+            if is_revised and claimed.lacking and await self._would_lose_copies(requests, failed):
+                raise rewrite_refused_error()  # only the claims of the old snapshot keep these files
         for one in waiting:
             if isinstance(one, Child):
                 self._writer.take_over(one)
@@ -191,7 +191,7 @@ class SnapshotDraft(ListingPatch):
                 self._writer.add(replace(one, claim=UNCLAIMED) if one.claim in failed else one)
         await self._store_pages()
 
-    async def _keep_less(self, requests: Sequence[ClaimRequest], failed: Collection[ClaimId]) -> bool:
+    async def _would_lose_copies(self, requests: Sequence[ClaimRequest], failed: Collection[ClaimId]) -> bool:
         """Whether a rewritten snapshot's new claims would keep fewer copies than the old claims.
 
         Failed claims are always checked. The others are checked only if the snapshot is repacked or inherited.
@@ -206,7 +206,7 @@ class SnapshotDraft(ListingPatch):
         return next(self._counted) if self._counted else new_claim_in(self._recorder, self._record.batch)
 
 
-def kept_as_it_is() -> UnreachableError:
+def rewrite_refused_error() -> UnreachableError:
     return UnreachableError(
         "The snapshot was not changed, because some of its other files are unreachable and would be lost.",
         "Run the command again when more nodes answer, or forget the snapshot.",

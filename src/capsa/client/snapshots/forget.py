@@ -56,7 +56,7 @@ class Forgetter:
             await self._files.remove(unreadable)  # their claims are unknown: reconciliation finds them
         for some in batched([one for one in snapshots if not isinstance(one, UnreadableSnapshot)], TOGETHER):
             await self._hide(some)
-        await self.tidy()
+        await self.release_pending()
 
     async def _hide(self, snapshots: Sequence[StoredSnapshot]) -> None:
         """Mark snapshots as forgotten in their records, and retry if their device has rewritten a record meanwhile."""
@@ -74,15 +74,15 @@ class Forgetter:
         """Raise `IncompleteError` while a part of another computer's catalog is out of reach."""
         await self._read()
 
-    async def tidy(self) -> None:
+    async def release_pending(self) -> None:
         """Release the claims of forgotten snapshots, and of unfinished snapshots whose process has died.
 
         While the catalog has gaps, that is left to a later call.
         """
         with suppress(IncompleteError):
-            await self._tidy()
+            await self._release_pending()
 
-    async def _tidy(self) -> None:
+    async def _release_pending(self) -> None:
         found = await self._read()
         devices = await self._find_devices(found)
         for some in batched([one for one in found if one.device in devices and _is_pending(one)], TOGETHER):

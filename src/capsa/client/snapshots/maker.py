@@ -27,7 +27,7 @@ from capsa.client.listings.patch import (
 from capsa.client.listings.snapshots import StoredSnapshot, by_number, open_snapshot, read_snapshots, recount
 from capsa.client.needs.count import grade_snapshots
 from capsa.client.puts.file_writer import FileWriter
-from capsa.client.snapshots.draft import UNREVISED, Revision, SnapshotDraft, kept_as_it_is
+from capsa.client.snapshots.draft import UNREVISED, Revision, SnapshotDraft, rewrite_refused_error
 from capsa.client.snapshots.forget import TOGETHER, Forgetter
 from capsa.client.snapshots.recorder import SnapshotFiles
 from capsa.core.batches import batched
@@ -97,9 +97,9 @@ class SnapshotService:
         """Forget snapshots, and release the data that no other snapshot uses."""
         await self._forgetter.forget(snapshots)
 
-    async def tidy(self) -> None:
+    async def release_pending(self) -> None:
         """Release the data of forgotten and unfinished snapshots that earlier commands could not release."""
-        await self._forgetter.tidy()
+        await self._forgetter.release_pending()
 
     async def rename(self, snapshots: Sequence[StoredSnapshot], name: str) -> list[StoredSnapshot]:
         """Give snapshots of this device another name, or none; return those that were not forgotten meanwhile."""
@@ -127,14 +127,14 @@ class SnapshotService:
 
         If `since` says which paths differ from the folder's last snapshot, only their leaves are read and written.
         """
-        await self._forgetter.tidy()
+        await self._forgetter.release_pending()
         contents: CatalogView = await self._recorder.contents()
         found = await self._find_own(contents)
         # Another device has considered this device lost, and has released the claims of its snapshots.
         if marks := [one for one in found if one.record.state is SnapshotState.RELEASED]:
-            await self._claim_anew(found, found)
+            await self._rewrite_snapshots(found, found)
             await self._files.remove(marks)
-            await self._forgetter.tidy()
+            await self._forgetter.release_pending()
             contents = await self._recorder.contents()
             found = await self._find_own(contents)
         found = await self._recount(found)
@@ -161,7 +161,7 @@ class SnapshotService:
                 raise
             # Some pages of the previous snapshot cannot be read. The claims made so far are released, and the snapshot
             # is written from scratch.
-            await self._forgetter.tidy()
+            await self._forgetter.release_pending()
             begun = await self._files.write(record := replace(record, batch=self._begin(prefix, name, found).batch))
             whole = await self._write(record, contents, None, None, shown=shown)
         if before and before.record.lacking:  # this one may show the same
@@ -172,7 +172,7 @@ class SnapshotService:
             self._notes.write(note_name(self._recorder, prefix), record.batch + now_seen)
         return made
 
-    async def take_out(self, keys: Sequence[PathRange], snapshots: Sequence[StoredSnapshot]) -> None:
+    async def remove_paths(self, keys: Sequence[PathRange], snapshots: Sequence[StoredSnapshot]) -> None:
         """Remove ranges of paths from snapshots, by rewriting them and their devices' other snapshots of those folders.
 
         Snapshots of another device, which must be gone for good, become this device's, but still name their original
@@ -181,14 +181,14 @@ class SnapshotService:
         keeps the paths because a part of its listing is lost.
         """
         await self._forgetter.check_whole()
-        await self._forgetter.tidy()
+        await self._forgetter.release_pending()
         found = await read_snapshots(self._recorder.link, await self._recorder.contents(), *SnapshotState)
         series = {(one.device, one.prefix) for one in snapshots}
         showing = {one.id for one in snapshots}
         some = [one for one in found if (one.device, one.prefix) in series]
         some = [one for one in some if one.name != SHARED or one.id in showing]  # rewriting ends a shared cap
-        spared = await self._claim_anew(some, found, Revision(without=PathRanges(keys)), showing)
-        await self._forgetter.tidy()
+        spared = await self._rewrite_snapshots(some, found, Revision(without=PathRanges(keys)), showing)
+        await self._forgetter.release_pending()
         left = await read_snapshots(self._recorder.link, await self._recorder.contents())
         if unchanged := [one for one in left if one.id in showing]:
             raise _still_shown(unchanged) if spared & showing else _still_shown_by_damaged(unchanged)
@@ -202,8 +202,8 @@ class SnapshotService:
         await self._forgetter.check_whole()
         found = await read_snapshots(self._recorder.link, await self._recorder.contents(), *SnapshotState)
         some = [one for one in found if (one.device, one.prefix) in series and one.name != SHARED]
-        await self._claim_anew(some, found, Revision(moved=moved))
-        await self._forgetter.tidy()
+        await self._rewrite_snapshots(some, found, Revision(moved=moved))
+        await self._forgetter.release_pending()
 
     async def revive(self, old: StoredSnapshot, before: StoredSnapshot | None) -> StoredSnapshot:
         """Recreate a forgotten snapshot as this device's.
@@ -256,7 +256,7 @@ class SnapshotService:
             self._notes.write(note, whole.listing.id)
         return whole
 
-    async def _claim_anew(
+    async def _rewrite_snapshots(
         self,
         some: Sequence[StoredSnapshot],
         found: Sequence[StoredSnapshot],
@@ -294,7 +294,7 @@ class SnapshotService:
         if (new := await self._write_again(begun, old, rewrite.last.get(old.prefix), revision)) is None:
             return None
         if revision.moved is not None and await self._loses_copies(new.record, old):
-            raise kept_as_it_is()
+            raise rewrite_refused_error()
         if revision.without and await self._loses_last_copy(new, old):
             # The other snapshots with remote copies would probably lose them too, so they are spared as well. Those
             # that contain the removed paths are still tried, until one of them fails.

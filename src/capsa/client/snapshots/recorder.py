@@ -123,10 +123,10 @@ class SnapshotFiles:
         ]
 
         async def add(transaction: CatalogTransaction) -> tuple[dict[str, VersionEntry], bool]:
-            there = await _there(transaction, keys)
+            there = await _current_records(transaction, keys)
             claims = {entry.claim: entry for some in there.values() for entry in some}
             done = {entry.key: claims[entry.claim] for entry in entries if entry.claim in claims}
-            if done:  # the node went away before it could answer
+            if done:  # committed before the connection was lost
                 return done, True
             old = {key: [entry for entry in there[key] if entry.dot in dots] for key, dots in seen.items()}
             for unit in (unit for unit in together if not all(old[key] for key in unit)):
@@ -150,14 +150,14 @@ class SnapshotFiles:
         seen = {snapshot.entry.key: snapshot.dots for snapshot in snapshots}
 
         async def take_out(transaction: CatalogTransaction) -> None:
-            there = await _there(transaction, seen)
+            there = await _current_records(transaction, seen)
             old = {key: [entry for entry in some if entry.dot in seen[key]] for key, some in there.items()}
             await _publish(transaction, old)
 
         await self._recorder.transact(take_out)
 
 
-async def _there(transaction: CatalogTransaction, keys: Iterable[str]) -> dict[str, Sequence[VersionEntry]]:
+async def _current_records(transaction: CatalogTransaction, keys: Iterable[str]) -> dict[str, Sequence[VersionEntry]]:
     """Return the current catalog entries of the snapshot records at these paths."""
     return {key: view.snapshots for key, view in (await transaction.before.look_up_all(keys)).items()}
 

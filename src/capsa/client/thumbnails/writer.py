@@ -20,9 +20,9 @@ from capsa.client.listings.patch import (
     ListingPatch,
     Notes,
     Versions,
+    claim_prefix_for,
     claims_in,
     find_changed,
-    lasting_batch,
     new_claim_in,
     note_name,
 )
@@ -189,4 +189,4 @@ class IndexWriter:
         return {claim async for some in claims_in(self._recorder, self._batch_of(device)) for claim in some}
 
     def _batch_of(self, device: NodeId) -> bytes:
-        return lasting_batch(self._recorder, THUMBNAILS, device)
+        return claim_prefix_for(self._recorder, THUMBNAILS, device)

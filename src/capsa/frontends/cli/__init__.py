@@ -16,14 +16,14 @@ from capsa.frontends.cli.options import VersionAsked
 from capsa.frontends.cli.output import OutputClosedError, Screen, conceal, escape_unknown_characters
 from capsa.frontends.cli.parser import NoCommandError, parse
 from capsa.platform.terminal import forget, prepare_streams
-from capsa.shell import quoting_hint, with_home
+from capsa.shell import expand_tildes, quoting_hint
 
 
 def main(argv: Sequence[str] | None = None) -> int:
     """Run one command; return its exit code."""
     prepare_streams()
     escape_unknown_characters()
-    words = with_home(sys.argv[1:] if argv is None else argv, os.path.expanduser)
+    words = expand_tildes(sys.argv[1:] if argv is None else argv, os.path.expanduser)
     screen = Screen(json="--json" in words)
     try:
         code = _run(words, screen)

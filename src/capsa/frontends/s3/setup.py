@@ -7,7 +7,7 @@ from typing import Final
 
 from capsa.core.access import AccessKey
 from capsa.frontends.http.server import Endpoint
-from capsa.shell import quote, set_variables, worded
+from capsa.shell import platform_wording, quote, set_variables
 
 REGION: Final = "us-east-1"
 """What clients assume; any other is taken, too."""
@@ -26,11 +26,11 @@ def lines_to_paste(key: AccessKey, endpoint: Endpoint) -> list[str]:
     remote = "capsa-" + (re.sub(r"[^A-Za-z0-9_]+", "-", key.name).strip("-") or "key")
     # Debian 12's restic does not read RESTIC_CACERT, and its rclone fails if AWS_CA_BUNDLE is set.
     restic = f"restic --cacert {quote(trusted)}" if trusted else "restic"
-    without_bundle = worded("then: AWS_CA_BUNDLE=", on_windows="then, in a new window:")
+    without_bundle = platform_wording("then: AWS_CA_BUNDLE=", on_windows="then, in a new window:")
     rclone = f"{without_bundle} rclone --ca-cert {quote(trusted)}" if trusted else "then: rclone"
     return [
         "",
-        f"# The AWS command, boto3 and restic, in {worded('a shell', on_windows='PowerShell')}:",
+        f"# The AWS command, boto3 and restic, in {platform_wording('a shell', on_windows='PowerShell')}:",
         set_variables({"AWS_ACCESS_KEY_ID": key.id}),
         set_variables({"AWS_SECRET_ACCESS_KEY": key.secret}),
         set_variables({"AWS_ENDPOINT_URL": endpoint.url, "AWS_DEFAULT_REGION": REGION}),

@@ -343,7 +343,7 @@ async def test_resume_restores_the_snapshot_that_came_back_after_a_theft(house, 
         [whole] = await find_snapshots(connection)
         for _ in range(2):  # so that what is left has a higher number than what comes back
             async with snapshot_service(connection) as service:
-                await service.take_out([PathRange.only("documents/plan")], await find_snapshots(connection))
+                await service.remove_paths([PathRange.only("documents/plan")], await find_snapshots(connection))
     new = await house.next("new", "laptop")
     async with new.connected() as connection, snapshot_service(connection) as service:
         cut = await find_snapshots(connection)

@@ -353,7 +353,7 @@ def test_an_exclusion_that_matched_nothing_is_told(capsa: Capsa, photos: Path) -
 def test_what_the_kernel_makes_up_is_skipped_and_named(
     capsa: Capsa, photos: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("capsa.api.files.sources.made_up_devices", lambda paths: {photos.stat().st_dev})
+    monkeypatch.setattr("capsa.api.files.sources.virtual_devices", lambda paths: {photos.stat().st_dev})
     code, [line] = capsa("put", "-r", str(photos))
     assert (code, line["error"]["kind"]) == (7, "refused")
 

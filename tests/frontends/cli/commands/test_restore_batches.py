@@ -10,7 +10,7 @@ from capsa.api.files import get
 from capsa.client.claim.journal import Journal
 from capsa.client.gets import restore
 from capsa.client.gets.batch import BatchWriter
-from capsa.client.gets.blocks import LastingBlocks
+from capsa.client.gets.blocks import RequiredBlocks
 from capsa.client.gets.origins import RestoredOrigins
 from capsa.errors import UnreachableError
 from tests.frontends.cli.commands.backing import ann, read, write
@@ -36,7 +36,7 @@ def test_packs_that_cannot_be_reached_keep_no_other_file_back(ann, monkeypatch):
     for night in range(12):
         write(ann.docs, {f"night{night:02}": str(night)})
         ann.backup()
-    asked, fetch = [], LastingBlocks.fetch
+    asked, fetch = [], RequiredBlocks.fetch
 
     async def without_the_first(self, block, size=0):
         if block not in asked:
@@ -45,7 +45,7 @@ def test_packs_that_cannot_be_reached_keep_no_other_file_back(ann, monkeypatch):
             raise UnreachableError("Its holder is offline.")
         return await fetch(self, block, size)
 
-    monkeypatch.setattr(LastingBlocks, "fetch", without_the_first)
+    monkeypatch.setattr(RequiredBlocks, "fetch", without_the_first)
     monkeypatch.setitem(restore.Restorer.__init__.__kwdefaults__, "patience", 0.5)
     ann("get", "-r", "docs", "-o", "out", code=1)
     assert sorted(read("out/docs")) == ["night09", "night10", "night11"]

@@ -153,7 +153,9 @@ def test_files_that_are_edited_after_they_were_saved_are_neither_replaced_nor_de
 
 
 @pytest.mark.parametrize("size", few([1, 3_000_000]))
-@pytest.mark.parametrize(("owner", "step"), [(BatchWriter, "look_all"), (target_file.PartFile, "take_name")])
+@pytest.mark.parametrize(
+    ("owner", "step"), [(BatchWriter, "compare_with_existing"), (target_file.PartFile, "take_name")]
+)
 def test_a_file_that_is_edited_just_before_it_is_replaced_stays_until_the_next_restore(
     ann, monkeypatch, owner, step, size
 ):
@@ -190,7 +192,7 @@ def test_an_edit_of_a_hard_linked_file_is_noticed_although_it_keeps_the_size_and
             write(ann.docs, {"a": "edits"})
             os.utime(ann.docs / "a", ns=(saved.st_atime_ns, saved.st_mtime_ns))
 
-    before_each(monkeypatch, BatchWriter, "look_all", edit)
+    before_each(monkeypatch, BatchWriter, "compare_with_existing", edit)
     ann(*OVERWRITE, code=1)
     assert read(ann.docs) == AS_IT_WAS | {"a": "edits"}
 

@@ -71,7 +71,7 @@ from capsa.client.batches import abatched
 from capsa.client.catalog.contents import CatalogView
 from capsa.client.files.blocks import unless_unreadable
 from capsa.client.files.disk_paths import is_unfinished, status_of
-from capsa.client.gets.order import Order, selected
+from capsa.client.gets.order import RestoreOptions, selected
 from capsa.client.gets.target_tree import is_missing_itself
 from capsa.client.listings.snapshots import StoredSnapshot, open_snapshot
 from capsa.client.scan.exclude_files import MISSING_HINT
@@ -506,7 +506,7 @@ async def _check_restored(
     """Raise `RefusedError` if the folder lacks files of the `contents` that are not `lost`."""
     key, real, count, first = backup.shown.key, without_links(place), 0, ""
 
-    order = Order(Selection(key), real.parent, False, lambda _: None, name=real.name)
+    order = RestoreOptions(Selection(key), real.parent, False, lambda _: None, name=real.name)
 
     def lacking(versions: Sequence[VersionEntry]) -> list[str]:
         return [one.key for one in versions if one.key not in lost and _lacks(order, one)]
@@ -529,7 +529,7 @@ async def _check_restored(
         raise RefusedError(f"{place} is missing {count_of(count, 'file')} of its backup, such as {first}.", hint)
 
 
-def _lacks(order: Order, version: VersionEntry) -> bool:
+def _lacks(order: RestoreOptions, version: VersionEntry) -> bool:
     """Whether a file is missing, emptied or older than the stored one; one that was changed since is not."""
     with suppress(OSError, CapsaError):
         found = read_status(path := order.target / str(order.place(version)), follow=False)

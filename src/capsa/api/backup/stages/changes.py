@@ -195,14 +195,14 @@ class FolderChanges:
             added = await find_added(contents, key, findings.catalog, 2 * CHANGES_MAX) if scan.is_incremental else set()
             if added is not None and contents.is_plain:
                 for overtaken in filter(scan.is_unchanged, added):
-                    scan.doubt(overtaken)
+                    scan.mark_for_recheck(overtaken)
                 self._stored_state = await read_state(contents, key)
 
     async def remember(self, snapshot: str, *, has_remote: bool) -> None:
         """Write the cache for the next backup; `snapshot` is the id of the one that shows the folder, if any."""
         if (scan := self.findings.scan) is None or self._stored_state is None:
             return
-        await self._connection.workers.run(Lane.SEAL, self.findings.doubt_missing)
+        await self._connection.workers.run(Lane.SEAL, self.findings.recheck_unstored)
         if len(scan.doubtful) <= CHANGES_MAX:
             before, drops = self._cached if scan.is_incremental else None, not self._local_copy
             compared = before.compared if before else self._began

@@ -31,9 +31,9 @@ from capsa.frontends.cli.schedule.service import install_service
 from capsa.frontends.cli.start import tell_of_silence
 from capsa.frontends.service.homes import installed_service, restart_service, service_of, stop_service
 from capsa.platform.services.managers import Manager, check_may_change, manager_of
-from capsa.shell import worded
+from capsa.shell import platform_wording
 
-_NEXT_START: Final = worded("start of the computer", on_windows="time that you log in")
+_NEXT_START: Final = platform_wording("start of the computer", on_windows="time that you log in")
 EXPLANATION: Final = (
     "'service install' runs the node as a daemon: the node starts now, starts with the computer, and restarts after a "
     "failure. It uses systemd on Linux and launchd on macOS; on Windows, the node starts when you log in. By default "
@@ -50,7 +50,7 @@ EXAMPLES: Final = (
     ("capsa service install -- --capacity 200GB", "install the service with options of 'capsa up'"),
     (
         "capsa service install --print",
-        worded("only print the systemd unit or launchd file", on_windows="only print the service file"),
+        platform_wording("only print the systemd unit or launchd file", on_windows="only print the service file"),
     ),
     (
         "capsa --home /srv/capsa service install --system",

@@ -23,9 +23,9 @@ from capsa.frontends.cli.keys.passphrases import NO_PASSPHRASE, CommandUnlocker
 from capsa.frontends.cli.options import PASSPHRASE, add_keys
 from capsa.frontends.cli.output import Screen
 from capsa.frontends.cli.start import at_home
-from capsa.shell import worded
+from capsa.shell import platform_wording
 
-_OR_CREDENTIAL: Final = worded(
+_OR_CREDENTIAL: Final = platform_wording(
     f", or give the node's service the systemd credential {CREDENTIAL} instead", on_windows=""
 )
 EXPLANATION: Final = (

@@ -12,9 +12,9 @@ from capsa.frontends.cli.output import Screen
 from capsa.frontends.cli.start import tell_of_silence
 from capsa.frontends.service.homes import installed_service, start_service
 from capsa.platform.services.managers import Manager
-from capsa.shell import worded
+from capsa.shell import platform_wording
 
-STARTS: Final = worded("starts with the computer", on_windows="starts when you log in")
+STARTS: Final = platform_wording("starts with the computer", on_windows="starts when you log in")
 NO_NODE: Final = "Scheduled backups will not run until the node is started."
 
 

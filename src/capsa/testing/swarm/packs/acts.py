@@ -10,10 +10,10 @@ from contextlib import AsyncExitStack, contextmanager
 from functools import partial
 from typing import Final
 
-from capsa.client.bin.listing import removed_of
+from capsa.client.bin.listing import removed_versions_of
 from capsa.client.bin.restorer import RestoreRequest
 from capsa.client.compaction.compactor import Compactor
-from capsa.client.compaction.survey import Rules, Survey
+from capsa.client.compaction.survey import CompactionRules, Survey
 from capsa.client.listings.snapshots import read_snapshots
 from capsa.client.scan.jobs import PutOptions, Stored, ignore_progress
 from capsa.core.catalog.moves import Route
@@ -119,7 +119,7 @@ class Acts:
 
     async def _bring_back(self, home: str, chance: random.Random, client: SimulatedClient) -> bool:
         contents, begun = await client.files.catalog.contents(), _now()
-        binned = [removed_of(view, contents) async for view in contents.scan_removed() if not view.versions]
+        binned = [removed_versions_of(view, contents) async for view in contents.scan_removed() if not view.versions]
         wanted = [RestoreRequest(some[0].version, some[0].version.key) for some in binned if some][:5]
         stored = await client.files.restorer.restore(wanted)
         seconds = min(_BINNED_SECONDS, _now() - self._book.emptied)
@@ -153,7 +153,9 @@ class Acts:
 
     async def _compact(self, home: str, chance: random.Random, client: SimulatedClient) -> bool:
         contents = await client.files.catalog.contents()
-        survey = Survey(client.link, contents, Rules(client.host.clock.now(), puts=chance.random() < 0.5), SHAPE)
+        survey = Survey(
+            client.link, contents, CompactionRules(client.host.clock.now(), puts=chance.random() < 0.5), SHAPE
+        )
         await survey.measure()
         rewrite = survey.usage.choose(10**9, SHAPE)
         if chance.random() < 0.7:  # few packs are mostly dead here, and a rewrite of any others must be as safe

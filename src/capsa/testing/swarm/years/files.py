@@ -20,7 +20,7 @@ from capsa.api.view.access_keys import AccessKeys
 from capsa.api.view.guard import BackedUpFolders, Guard, Sight
 from capsa.api.view.objects import ObjectView
 from capsa.client.catalog.current import CatalogLostError
-from capsa.client.encode.intake import IntakeRoom
+from capsa.client.encode.intake import IntakeBuffers
 from capsa.core.access import AccessKey, Right
 from capsa.core.catalog.labels import Labels
 from capsa.core.files.pages import DEFAULT_SHAPE
@@ -177,7 +177,7 @@ async def _object_view(connection: CommandContext) -> ObjectView:
     if not (keys := AccessKeys(root)).all():
         keys.add(_ACCESS_KEY)
     guard = Guard(_ACCESS_KEY, keys, BackedUpFolders(root), connection.clock)
-    return ObjectView(guard, await look(), look, IntakeRoom(DEFAULT_SHAPE))
+    return ObjectView(guard, await look(), look, IntakeBuffers(DEFAULT_SHAPE))
 
 
 async def _stream(data: bytes) -> AsyncIterator[bytes]:
