@@ -29,5 +29,5 @@ async def dial_control(path: Path, protocol: asyncio.BaseProtocol) -> None:
 
 
 def widen(transport: asyncio.BaseTransport) -> None:
-    """Enlarge a connection's buffer towards a whole block, so that each turn of the loop moves more."""
+    """Enlarge a control connection's send buffer, so that each iteration of the event loop transfers more data."""
     system.widen(transport)

@@ -12,13 +12,16 @@ from pathlib import Path
 from typing import Any, Final
 
 _MARKUP_ESCAPES: Final = str.maketrans({"&": "&amp;", "<": "&lt;", ">": "&gt;", "\\": "\\\\"})
-"""Desktops read markup in the text, and `notify-send` reads backslashes."""
+"""Escapes for a notification's text, in which desktops interpret markup and `notify-send` interprets backslashes."""
 _NOTIFY_SCRIPT: Final = "on run argv\ndisplay notification (item 2 of argv) with title (item 1 of argv)\nend run"
 _ALERT_SCRIPT: Final = """on run argv
 set answer to display alert (item 1 of argv) message (item 2 of argv) giving up after 45
 if gave up of answer then error "Nobody has dismissed the alert."
 end run"""
-"""A notification of `osascript` is dropped silently unless Script Editor may notify. An alert needs no permission."""
+"""The AppleScript that shows a critical notification as an alert, which needs no permission.
+
+An ordinary notification from `osascript` is dropped silently unless Script Editor may notify.
+"""
 
 
 class Urgency(StrEnum):

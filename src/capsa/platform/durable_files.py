@@ -26,24 +26,24 @@ Buffer: TypeAlias = bytes | bytearray | memoryview
 
 TAKES_CACHE_HINTS: Final[bool] = sys.platform == "linux"
 LARGE: Final = 256 * 1024
-"""Bytes of a buffer that does not stay in the machine's memory once it is on the disk."""
+"""The size in bytes from which a buffer is read and written without staying in the page cache."""
 _BUFFERS_MAX: Final = 1024  # IOV_MAX on Linux and macOS
 _PAGE_SIZE: Final = 4096
 _RWF_DONTCACHE: Final = 0x80
-"""Linux 6.14, pwritev2(2): memory pages that the write needs are given back, and taken again by the next write."""
+"""The flag of pwritev2(2), since Linux 6.14, that drops written pages from the page cache so that they are reused."""
 _UNSUPPORTED: Final = (errno.EOPNOTSUPP, errno.ENOTSUP, errno.EINVAL, errno.ENOSYS)
 _NO_FOLDER_SYNC: Final = (*_UNSUPPORTED, errno.ENOENT)
 """The errors with which network drives refuse to sync a folder. Some SMB mounts of macOS answer ENOENT."""
 _FULL_SYNC: Final = 51
-"""F_FULLFSYNC of fcntl(2): fsync there stops at the drive's cache."""
+"""F_FULLFSYNC of macOS, which flushes the drive's cache. A plain fsync does not do that there."""
 _PREALLOCATE: Final = 42
 _ALLOCATE_ALL: Final = 4
 _FROM_PHYSICAL_END: Final = 3
 _FSTORE: Final = struct.Struct("@Iiqqq")
-"""`fstore_t`: flags, where from, offset, length, and how much there came to be."""
+"""The layout of `fstore_t` on macOS: flags, position mode, offset, length, and the number of bytes allocated."""
 _NO_FULL_SYNC: Final = (errno.ENOTSUP, errno.EOPNOTSUPP, errno.EINVAL, errno.ENOTTY, errno.ENOSYS)
 _CACHED_SIZE: Final = 2 * 1024 * 1024
-"""Linux caches files in pieces of up to so many bytes, and lets none go of which a part is to stay."""
+"""The largest unit in which Linux caches a file. A unit is only evicted if the given range covers all of it."""
 _DIRECT: Final[int] = getattr(os, "O_DIRECT", 0)
 _DIRECT_BUFFER_SIZE: Final = 2 * 1024 * 1024
 
@@ -68,11 +68,11 @@ def read_into(descriptor: int, offset: int, buffer: bytearray | memoryview) -> i
 
 
 def write_at(descriptor: int, offset: int, buffers: Sequence[Buffer]) -> None:
-    """Write buffers, one after the other, from `offset` on; an `OSError` leaves any part of them written.
+    """Write buffers consecutively at `offset`. After an `OSError`, any part of the data may have been written.
 
-    What is large is seldom read again soon, and ever new pages to cache it cost more than the copy into
-    them: where the system can, it leaves its memory, and so does what is written with it. Small
-    buffers among themselves stay, for to read many of them back from the disk takes long.
+    A write that includes a large buffer bypasses the page cache where possible: such data is seldom read again soon,
+    and allocating cache pages costs more than copying into them. Writes of only small buffers stay cached, because
+    reading many of them back from the disk is slow.
     """
     if sys.platform == "win32":
         windows.retry_while_held(lambda: windows.write_at(descriptor, offset, b"".join(buffers)))
@@ -115,7 +115,7 @@ def _folder_may_refuse(descriptor: int) -> Iterator[None]:
 
 
 def sync_to_drive(descriptor: int) -> None:
-    """As `sync_whole`, but on macOS the data may stay in the drive's cache until `flush_drives`."""
+    """Sync a file or folder with its metadata. On macOS, the data is only durable after `flush_drives`."""
     if sys.platform == "darwin":
         with _folder_may_refuse(descriptor):
             os.fsync(descriptor)
@@ -132,7 +132,7 @@ def flush_drives(descriptors: Iterable[int]) -> None:
 
 
 def sync_names(folder: int) -> None:
-    """As `sync_to_drive` for the names in a folder, also in one that Linux could only open without reading."""
+    """Sync an open folder's entries like `sync_to_drive`, even if Linux opened it without read permission."""
     try:
         sync_to_drive(folder)
     except OSError as error:
@@ -162,7 +162,7 @@ def sync_folder(path: Path) -> None:
 
 
 def sync_open_folder(descriptor: int) -> None:
-    """As `sync_folder`, for a folder that is open."""
+    """Make the changes to an open folder's entries survive power loss, as far as its file system can."""
     try:
         sync_whole(descriptor)
     except OSError as error:
@@ -185,7 +185,7 @@ def allocate(descriptor: int, size: int) -> None:
 
 
 def truncate(descriptor: int, size: int) -> None:
-    """Cut a file to `size` bytes. Raises EBUSY as `retry_while_held`."""
+    """Cut a file to `size` bytes. On Windows, raises EBUSY if another program keeps holding the file."""
     if sys.platform == "win32":
         windows.retry_while_held(lambda: windows.set_size(descriptor, size))
     else:
@@ -229,7 +229,7 @@ def retry_while_held(operation: Callable[[], R]) -> R:
 
 
 def wait_until_free(path: Path) -> None:
-    """Wait as `retry_while_held` until a library can open a file for writing. Only EBUSY is raised.
+    """On Windows, wait briefly until no other program holds a file. Raises only EBUSY, if the file stays held.
 
     SQLite would open a held file read-only, or report it like a failing disk.
     """
@@ -253,7 +253,7 @@ def replace_file(old: Path, new: Path) -> None:
 
 
 def replace_file_in(old: str, new: str, *, folder: int, folder_path: Path) -> None:
-    """As `replace_file`, for two names in an open folder.
+    """Rename a file atomically within an open folder, replacing any file that has the new name.
 
     Windows uses the folder's path instead, because SMB allows no rename that is relative to an open folder.
     """
@@ -279,11 +279,10 @@ def remove_file(path: Path, *, missing_ok: bool = False) -> None:
 
 
 class UncachedReader:
-    """Reads large blocks straight from the disk (Linux: open(2), O_DIRECT), for any number of threads.
+    """A thread-safe reader for large blocks that bypasses the page cache (O_DIRECT on Linux).
 
-    They are seldom read twice. Through the cache, each takes ever new memory pages, pushes out what other programs
-    need, and has its neighbours read ahead, which other holders are asked for: that costs three times the processor
-    time.
+    Such blocks are seldom read twice. A cached read would allocate new pages, evict other programs' data, and read
+    ahead into blocks that are requested from other holders. That costs three times the CPU time.
     """
 
     def __init__(self) -> None:
@@ -291,7 +290,7 @@ class UncachedReader:
         self._works = bool(_DIRECT)
 
     def read(self, descriptor: int, offset: int, size: int) -> bytes:
-        """Return the first of `size` bytes from `offset`: usually all, but none where this does not pay or work.
+        """Read up to `size` bytes at `offset`; return no bytes if a direct read fails or is not worthwhile.
 
         Raises nothing: reading as usual shows whether the disk fails. No other thread may use the descriptor.
         """
@@ -341,7 +340,7 @@ if sys.platform != "win32":
             os.fsync(descriptor)
 
     def _split(buffers: Sequence[Buffer], size: int) -> tuple[Sequence[Buffer], Sequence[Buffer]]:
-        """The first `size` bytes, and the others."""
+        """Split a sequence of buffers into its first `size` bytes and the remainder."""
         for index, buffer in enumerate(buffers):
             if size < len(buffer):
                 view = memoryview(buffer)
@@ -350,7 +349,7 @@ if sys.platform != "win32":
         return buffers, []
 
     def _write_all(descriptor: int, offset: int, buffers: Sequence[Buffer], flags: int) -> int:
-        """Write them; where they end."""
+        """Write all buffers at `offset`, and return the offset after the last byte."""
         for start in range(0, len(buffers), _BUFFERS_MAX):
             rest = list(buffers[start : start + _BUFFERS_MAX])
             while rest:

@@ -15,12 +15,12 @@ Target: TypeAlias = int | str
 
 HAS_EXTENDED: Final = sys.platform in ("linux", "darwin")
 MACOS_ACL: Final = b"system.macos_acl"
-"""Is listed for a file that has an ACL of macOS. It can be neither read nor set."""
+"""The name of a pseudo-attribute that marks a file with a macOS ACL. It can be neither read nor set."""
 _NONE_THERE: Final = (errno.ENOTSUP, errno.ENOSYS)
 
 
 def list_extended(target: Target) -> list[bytes]:
-    """Return their names, in order; raises `OSError`, but not for a file system without any."""
+    """Return the sorted names of a file's extended attributes; none if unsupported. Raises `OSError`."""
     try:
         if sys.platform == "linux":
             return sorted(map(os.fsencode, os.listxattr(target, follow_symlinks=isinstance(target, int))))
@@ -37,7 +37,7 @@ def list_extended(target: Target) -> list[bytes]:
 
 
 def get_extended(target: Target, name: bytes) -> bytes | None:
-    """Return the value of one; None if there is none, or it cannot be read."""
+    """Return the value of an extended attribute; None if it is missing or cannot be read."""
     try:
         if sys.platform == "linux":
             return os.getxattr(target, name, follow_symlinks=isinstance(target, int))
@@ -52,7 +52,7 @@ def get_extended(target: Target, name: bytes) -> bytes | None:
 
 
 def set_extended(target: Target, name: bytes, value: bytes | None) -> bool:
-    """Set one, or remove it if there is no value; return whether that could be done."""
+    """Set an extended attribute, or remove it if `value` is None. Return whether that succeeded."""
     try:
         if sys.platform == "linux":
             if value is None:

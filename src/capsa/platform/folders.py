@@ -34,7 +34,7 @@ _WITHOUT_HARD_LINKS: Final = {errno.EPERM, errno.ENOTSUP, errno.EOPNOTSUPP, errn
 
 
 def last_name(path: PurePath) -> str:
-    """Return the last name of a path. The root of a drive or of a share on Windows is named after that."""
+    """Return the last component of a path; for a root on Windows, the drive letter or the name of the share."""
     return path.name or path.drive.rstrip("\\").rpartition("\\")[2].removesuffix(":")
 
 
@@ -73,7 +73,7 @@ def list_folder(folder: int) -> dict[str, Entry]:
 
 
 def has_name(name: str, *, folder: int) -> bool:
-    """Whether anything has this name, be it a dangling link."""
+    """Whether an open folder has an entry with this name. A dangling link counts."""
     if sys.platform == "win32":
         return windows.has_name(name, folder)
     else:
@@ -90,7 +90,7 @@ def is_empty(folder: int) -> bool:
 
 
 def is_alias(name: str, *, folder: int) -> bool:
-    """Whether an existing name leads to an entry that is listed differently: in other case, or by its long name.
+    """Whether a name is another spelling of an existing entry: in a different case, or its short name.
 
     Windows gives most entries a second, short name such as `DOCUME~1`. Unicode's normal forms count as one name.
     """
@@ -118,7 +118,10 @@ def read_link(name: str, *, folder: int) -> str:
 
 
 def path_in(name: str, *, folder: int, folder_path: Path) -> str:
-    """Return a path for calls that take no open folder. On Linux, no link can be put in its way."""
+    """Return a path to an entry of an open folder, for system calls that take no folder descriptor.
+
+    On Linux, the path goes through the descriptor, so a symbolic link cannot redirect it.
+    """
     is_direct = sys.platform == "linux" and _DESCRIPTORS.is_dir()
     return f"{_DESCRIPTORS}/{folder}/{name}" if is_direct else str(folder_path / name)
 
@@ -148,7 +151,7 @@ def make_link(name: str, target: str, *, folder: int, replace: bool = False) -> 
 
 
 def make_hard_link(name: str, first_name: str, *, folder: int, first_folder: int) -> None:
-    """Give the file `first_name` in `first_folder` a further name; EEXIST."""
+    """Create `name` as a hard link to the file `first_name` in `first_folder`. Raises EEXIST if it exists."""
     if sys.platform == "win32":
         windows.make_hard_link(name, first_name, folder, first_folder)
     else:
@@ -213,7 +216,10 @@ def rename(old: str, new: str, *, folder: int, replace: bool) -> None:
 
 
 def remove(name: str, *, folder: int, is_folder: bool = False) -> None:
-    """Remove a file, also a read-only one, a link itself, or an empty folder; ENOTEMPTY, and EBUSY as `rename`."""
+    """Remove a file (even a read-only one), a link or an empty folder.
+
+    Raises ENOTEMPTY for a folder with entries, and on Windows EBUSY for a file that another program holds.
+    """
     if sys.platform == "win32":
         windows.remove(name, folder, is_folder=is_folder)
     else:

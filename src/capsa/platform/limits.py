@@ -12,7 +12,7 @@ from typing import Final
 
 _LOOK_SECONDS: Final = 0.05
 _M_ARENA_MAX: Final = -8
-"""From mallopt(3)."""
+"""The parameter of mallopt(3) that limits the number of glibc's heaps."""
 
 if sys.platform == "win32":
     _ABORTED: Final = 3
@@ -72,7 +72,7 @@ def peak_memory() -> int:
 
 
 def confine(memory_max: int) -> None:
-    """Limit this process to so many bytes of memory, and let it crash without a dump or a dialog.
+    """Limit this process to `memory_max` bytes of memory, and disable core dumps and crash dialogs.
 
     Beyond the limit, allocations fail. macOS enforces no such limit, so there the process crashes shortly after it
     has passed it. Except on Windows, the process also cannot write to files any more.
@@ -91,7 +91,7 @@ def confine(memory_max: int) -> None:
 
 @contextmanager
 def limit_cpu(seconds: float) -> Iterator[None]:
-    """Let this process crash if it uses more than so many seconds of CPU time within the context."""
+    """Make this process crash if it uses more than the given CPU time within the context."""
     if sys.platform == "win32":
         end = time.process_time() + seconds
         cancel = _crash_when(lambda: time.process_time() > end)

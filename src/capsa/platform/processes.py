@@ -162,7 +162,7 @@ def shell_command(words: Sequence[str]) -> str:
 
 
 def cmd_command(words: Sequence[str]) -> str:
-    """Return `shell_command` for cmd.exe, which reads the line before the program splits it into arguments."""
+    """Quote a program and its arguments as a command line for cmd.exe, which parses it before the program does."""
     program, arguments = words[0], subprocess.list2cmdline(words[1:])
     if " " in program or _CMD_SPECIAL.search(program):
         program = f'"{program}"'

@@ -47,7 +47,7 @@ def on_stop(stop: Callable[[str], None], *, is_service: bool = False) -> Callabl
 
 
 def ask_to_stop(process: subprocess.Popen[bytes]) -> None:
-    """Ask a child to stop in order. One that does not listen, as `on_stop` describes, ends at once."""
+    """Ask a child process to shut down gracefully. A child without an `on_stop` handler is terminated at once."""
     if sys.platform == "win32":
         if process.poll() is None and not stop_events.close_window(process.pid):
             process.terminate()

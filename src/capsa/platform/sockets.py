@@ -14,7 +14,7 @@ from contextlib import ExitStack, suppress
 from typing import Any, Final, TypeAlias
 
 _ACCEPTS_AT_ONCE: Final = 1
-"""What asyncio is told as the backlog of a server: as often does it try to accept before it looks at anything else.
+"""The backlog that is passed to asyncio, which uses it as the number of accepts per iteration of the event loop.
 
 When descriptors have run out, it logs each of these tries and schedules another for it, up to Python 3.14
 (https://github.com/python/cpython/issues/151615). `_set_backlog` tells the kernel how many may wait.
@@ -167,7 +167,7 @@ async def serve_socket(
 
 
 async def serve_tcp(factory: ProtocolFactory, host: str, port: int, *, backlog: int) -> Server:
-    """Do as `listen_tcp` and `serve_socket` at all addresses of a host. The host `::` includes IPv4."""
+    """Start a TCP server on all addresses of a host. The host `::` includes IPv4."""
     loop = asyncio.get_running_loop()
     if host == "::":
         return await serve_socket(factory, listen_tcp((host, port), socket.AF_INET6, dual_stack=True), backlog=backlog)

@@ -46,7 +46,7 @@ def disk_space(target: int | str | os.PathLike[str]) -> DiskSpace:
 
 
 def available_space(path: Path) -> DiskSpace:
-    """As `disk_space`, but purgeable space counts as free. Use this to decide whether something fits."""
+    """Return a file system's space, counting purgeable space as free. Use this to decide whether data fits."""
     space = disk_space(path)
     return replace(space, free=space.free + purgeable_size(path, space.free))
 

@@ -121,10 +121,10 @@ def may_be_started_by_hand() -> bool:
 
 
 def prepare_streams() -> None:
-    """Put the null device in the place of every closed standard stream. On Windows, write UTF-8 and plain line feeds.
+    """Open the null device for every closed standard stream. On Windows, also select UTF-8 and plain line feeds.
 
-    The next file that is opened, such as the home's database, would else have its number, and take what is meant for
-    stdout. Python, too, prints on stdout what is meant for a stderr that is not there.
+    Otherwise the next file that is opened, such as a database, would get the stream's descriptor and receive its
+    output. Python would also print errors on stdout if stderr is missing.
     """
     for number in _STANDARD:
         try:
@@ -143,7 +143,7 @@ def prepare_streams() -> None:
 
 
 def forget(stream: TextIO) -> None:
-    """Let what a stream still holds, and all that follows, go nowhere: Python flushes it once more at its exit."""
+    """Redirect a stream to the null device, so that Python's flush at exit discards any buffered output."""
     _lead_nowhere(stream.fileno())
 
 

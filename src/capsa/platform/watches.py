@@ -33,10 +33,13 @@ class FolderWatches(Protocol):
     def remove(self, watch: int) -> None: ...
 
     def wait(self, seconds: float, decisive: Container[bytes]) -> tuple[bool, bool]:
-        """Wait for events. Return whether anything changed, and whether folders or files with these names did."""
+        """Wait for events, and return two flags: whether anything changed, and whether the watches need an update.
+
+        They need an update if a folder, a mount or a file whose name is in `decisive` has changed, or events were lost.
+        """
 
     def find_remote(self, devices: Container[int]) -> str:
-        """Return the type of a file system among these that other computers can change unnoticed; else nothing."""
+        """Return the type of a network file system on any of the devices, whose changes may be missed; else empty."""
 
     def close(self) -> None: ...
 

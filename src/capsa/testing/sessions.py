@@ -1,7 +1,7 @@
-"""The contract of sessions, whatever carries them: one check a function.
+"""The conformance suite for sessions over any transport.
 
-Each check gets a `Joiner`, which joins two sessions by the means under test, the first one's peer being the second,
-each with the handler given. Run all of `SESSION_CHECKS` on each such means.
+Each check takes a `Joiner`: a context manager that connects two sessions, with the given handlers, over the transport
+under test. Run all of `SESSION_CHECKS` for each transport.
 """
 
 from __future__ import annotations
@@ -136,7 +136,7 @@ async def check_a_small_call_overtakes_bulk(join: Joiner) -> None:
 
 
 async def check_large_answers_leave_room_for_small_ones(join: Joiner) -> None:
-    """Ask for many large answers, waited for or not: the other side can still begin another one."""
+    """Check that a small call is answered while many large answers are outstanding, including cancelled ones."""
     asked: asyncio.Queue[None] = asyncio.Queue()
     release = asyncio.Event()
 
@@ -242,7 +242,7 @@ async def check_a_call_may_be_cancelled_at_any_moment(join: Joiner) -> None:
             reply = await near.call(_PUT, (pattern(1000),), timeout=_TIMEOUT)
             assert reply.payload == pattern(1000)
         async with asyncio.TaskGroup() as tasks:
-            # Behind one that takes a while none of these begins to leave; each place must be given back.
+            # These calls queue behind a slow one. Cancelling them must release their request slots.
             tasks.create_task(near.call(_PUT, (pattern(3 * _MIB),), timeout=_TIMEOUT))
             calls = [tasks.create_task(near.call(_PUT, (buffer,), timeout=_TIMEOUT)) for _ in range(13)]
             await asyncio.sleep(0)

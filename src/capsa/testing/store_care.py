@@ -29,7 +29,7 @@ _LATER: Final = START + PENDING_SECONDS
 
 
 async def _live(store: BlockStore) -> tuple[list[Block], list[Block]]:
-    """Put blocks that are kept among many that are forgotten; both."""
+    """Fill a store with blocks and discard most of them. Return the kept blocks and the discarded blocks."""
     kept: list[Block] = []
     forgotten: list[Block] = []
     for turn in range(20):
@@ -178,7 +178,7 @@ async def check_what_was_abandoned_goes_unless_something_else_keeps_it(rig: Stor
         assert await store.abandon([claim_id(1), claim_id(9)]) == 600
         assert await store.missing(every) == ids_of([alone, again])
         assert await store.abandon([claim_id(1)]) == 0
-        # What holds the rest is what held it beside: the other put for its days, claims as ever.
+        # The remaining blocks are kept by their claims, or by the other put until its grace period ends.
         assert await store.collectable(START) == []
         assert await store.abandon([claim_id(3)]) == 0
         assert await store.collectable(START) == ids_of([released])

@@ -33,7 +33,7 @@ class TestClock:
 
 
 class StoreRig(Protocol):
-    """Makes the store under test, with `clock`."""
+    """A test fixture that creates the block store under test, and provides the clock that the store must use."""
 
     clock: TestClock
     persistent: bool

@@ -45,7 +45,7 @@ async def _raises(error: type[Exception], awaitable: Awaitable[object]) -> None:
 
 
 async def _cancel_after(turns: int, call: Coroutine[Any, Any, None]) -> None:
-    """Start a call, let the loop turn so often, and cancel it."""
+    """Start a call, and cancel it after the given number of event loop iterations."""
     task = asyncio.ensure_future(call)
     for _ in range(turns):
         await asyncio.sleep(0)
@@ -134,7 +134,7 @@ async def check_pending_blocks_are_kept_for_seven_days(rig: StoreRig) -> None:
 
 
 async def check_whoever_puts_blocks_again_has_them_kept_anew(rig: StoreRig) -> None:
-    """Keep repeated blocks for six more days: their claim may come as late after this put as after the first."""
+    """Check that storing a block again restarts the grace period within which its claim may arrive."""
     early, late = make_blocks(10, 20)
     day = PENDING_SECONDS // 7
     async with running(rig.make()) as store:
@@ -143,7 +143,7 @@ async def check_whoever_puts_blocks_again_has_them_kept_anew(rig: StoreRig) -> N
         await store.put(claim_id(1), [early])
         assert await store.collectable(START + 7 * day) == ids_of([late])
         assert await store.collectable(START + 13 * day - 1) == ids_of([late])
-        # The days of the other are over, although nobody has collected it.
+        # The other block's grace period has ended, although it has not been collected.
         rig.clock.time = START + 20 * day
         await store.put(claim_id(1), [late])
         assert await store.collectable(START + 26 * day) == ids_of([early])

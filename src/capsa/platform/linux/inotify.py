@@ -38,7 +38,7 @@ _REMOTE: Final = frozenset(
 
 
 class Inotify:
-    """See `capsa.platform.watches.FolderWatches`."""
+    """The Linux implementation of `capsa.platform.watches.FolderWatches`, which reports changes in folders."""
 
     def __init__(self, mounts: Path | None) -> None:
         self._libc, mounts = ctypes.CDLL(None, use_errno=True), mounts or _MOUNTS

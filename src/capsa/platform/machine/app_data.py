@@ -20,7 +20,7 @@ def usual_data_folder(name: str) -> Path:
 
 
 def lasting_data_folder(name: str, mark: str) -> Path:
-    """As `usual_data_folder`, but return `~/.NAME` if Windows would redirect the usual folder.
+    """Return a data folder that survives uninstalling Python: the usual one, or `~/.NAME` if Windows redirects it.
 
     An existing folder takes precedence, so that every installation of Python finds the same data. A folder counts as
     existing if it has an entry called `mark`. If both do, the usual folder is returned.

@@ -18,9 +18,9 @@ from capsa.platform.status import Status, read_status
 
 MOUNTS: Final = Path("/proc/self/mountinfo")
 OWN_KIND: Final = "fuse.capsa"
-"""The kind of what `capsa mount` mounts."""
+"""The file system type of a mount made by `capsa mount`."""
 _OWN_SOURCES: Final = ("capsa", "fuse-t:/capsa")
-"""How macFUSE and FUSE-T name it. The kind is the same for all their mounts."""
+"""The source names that identify capsa's mounts under macFUSE and FUSE-T, whose mounts all have the same type."""
 _DATA_VOLUME: Final = "/System/Volumes/Data"
 """The folders of users have a second path below this one on macOS."""
 _PATH_SIZE_MAX: Final = 1024
@@ -33,14 +33,16 @@ _OCTAL: Final = re.compile(r"\\([0-7]{3})")
 
 
 class Mount(Struct, frozen=True):
-    """The folder `root` of a file system, mounted at `point`; `root` and `source` are escaped as in the table."""
+    """One entry of the system's mount table."""
 
     device: int | None
-    """None on macOS, where only the file system itself tells its number."""
+    """The device number; None on macOS, where only the file system itself reports it."""
     root: str
+    """The folder of the file system that is mounted, escaped as in the mount table."""
     point: str
     kind: str
     source: str
+    """The mounted device or share, escaped as in the mount table."""
 
 
 def read_mounts() -> list[Mount]:
@@ -115,7 +117,7 @@ def name_file_systems() -> dict[str, str]:
 
 
 def _device(source: str) -> int:
-    """Return the number of a disk that is mounted; 0 if it is none."""
+    """Return the device number of a mount's source; 0 if the source is not a device."""
     try:
         return read_status(unescape(source)).st_rdev if source.startswith("/dev/") else 0
     except (OSError, ValueError):
@@ -123,7 +125,7 @@ def _device(source: str) -> int:
 
 
 def _volumes() -> dict[int, str]:
-    """Return the ids of the volumes on disks, by device number: another stick has another one."""
+    """Return the UUID of each volume by its device number. The UUID tells apart disks that use the same device."""
     try:
         return {read_status(link).st_rdev: link.name for link in _VOLUMES.iterdir()}
     except OSError:  # as in a container, and on other systems than Linux
@@ -142,5 +144,5 @@ def parse_mounts(table: bytes) -> list[Mount]:
 
 
 def unescape(text: str) -> str:
-    """Return a path of the table as it is: spaces and the like are written in octal."""
+    """Decode the octal escapes with which the mount table writes spaces and similar characters in a path."""
     return _OCTAL.sub(lambda found: chr(int(found[1], 8)), text)

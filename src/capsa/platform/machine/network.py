@@ -19,7 +19,7 @@ _BUNDLES: Final = (
     "/etc/ssl/ca-bundle.pem",  # openSUSE
     "/etc/ssl/cert.pem",  # Alpine, macOS
 )
-"""Where systems keep their authorities. OpenSSL knows only the place of the system on which it was built."""
+"""The usual paths of CA certificate bundles. OpenSSL knows only the path of the system on which it was built."""
 _INVALID_NEIGHBOUR: Final = 2  # MIB_IPNET_TYPE_INVALID
 _INDIRECT_ROUTE: Final = 4  # MIB_IPROUTE_TYPE_INDIRECT
 _COMMAND_SECONDS: Final = 2.0
@@ -71,7 +71,7 @@ def _output_of(*words: str) -> str:
 
 
 class MacTables:
-    """The same as `LinuxTables`, from the programs of macOS."""
+    """Reads routes, neighbours and addresses on macOS, by running `route`, `arp` and `ifconfig`."""
 
     def __init__(self, run: Callable[..., str] = _output_of) -> None:
         self._run = run
@@ -96,7 +96,7 @@ class MacTables:
 
 
 class WindowsTables:
-    """The same as `LinuxTables`, from the tables that the named functions of the IP Helper API return. IPv4 only."""
+    """Reads IPv4 routes and neighbours on Windows. `read` returns the table from a named IP Helper API function."""
 
     def __init__(self, read: Callable[[str], bytes]) -> None:
         self._read = read
@@ -126,7 +126,7 @@ class WindowsTables:
 
 
 def system_tables() -> LinuxTables | MacTables | WindowsTables:
-    """Return the tables of this operating system. Reading them sends nothing."""
+    """Return a reader for this system's routing and neighbour tables. Reading them sends no packets."""
     if sys.platform == "win32":
         from capsa.platform.windows.machine.network import read_table
 
@@ -145,7 +145,7 @@ def local_network_hint() -> str:
 
 
 def authority_bundles() -> tuple[str, ...]:
-    """Return the files that may hold the system's authorities. On Windows, any user could create such a file."""
+    """Return the possible paths of the system's CA bundle; none on Windows, where any user could create them."""
     return () if sys.platform == "win32" else _BUNDLES
 
 

@@ -22,18 +22,18 @@ _ON_DRIVE: Final = re.compile(r"/[A-Za-z]:(/|\Z)")
 
 
 def exchanged_path(path: PurePath) -> str:
-    """Return an absolute path in the exchanged form."""
+    """Return an absolute path in the portable form that computers exchange, such as `/D:/Photos`."""
     text = path.as_posix()
     return f"/{text}" if path.drive.endswith(":") else text
 
 
 def typed_path(text: str) -> str:
-    """Return an exchanged path as it is typed on the system that it is from. Any other text is returned as it is."""
+    """Convert a portable path with a drive letter back to Windows notation. Any other text is returned as it is."""
     return str(PureWindowsPath(text[1:3], "/", text[4:])) if _ON_DRIVE.match(text) else text
 
 
 def native_path(text: str) -> Path:
-    """Return what an exchanged or a typed path means on this computer; see `is_foreign`."""
+    """Convert a portable or user-typed path to a `Path` on this computer; see also `is_foreign`."""
     return Path(typed_path(text) if sys.platform == "win32" else text)
 
 

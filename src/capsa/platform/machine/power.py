@@ -33,7 +33,7 @@ _METERED: Final = (b"v u 1", b"v u 3")
 
 
 class Sensors(Protocol):
-    """Each method returns within seconds, and never raises."""
+    """Reports the battery level and whether the connection is metered. Methods return in seconds, and never raise."""
 
     async def battery_percent(self) -> float | None:
         """Return the remaining charge; None unless the computer is known to run on battery."""
@@ -85,7 +85,7 @@ class LinuxSensors:
         return None
 
     def _read_level(self) -> float | None:
-        """Leave out peripherals, such as a mouse, without asking for their level: that may wait for the device."""
+        """Return the battery percentage. Peripherals such as a mouse are skipped, since reading them may block."""
         own = [supply for supply in self._supplies.iterdir() if _read(supply / "scope") != "Device"]
         return _battery_level([{name: _read(supply / name) for name in _ATTRIBUTES.split()} for supply in own])
 
@@ -99,7 +99,7 @@ class LinuxSensors:
 
 
 class MacSensors:
-    """Asks `pmset`. No command of macOS says whether a connection is metered."""
+    """Reads the battery level with `pmset`. No command of macOS says whether a connection is metered."""
 
     async def battery_percent(self) -> float | None:
         return parse_pmset(await _output_of(("/usr/bin/pmset", "-g", "batt"), _ANSWER_SECONDS))
@@ -129,7 +129,7 @@ async def _output_of(command: Sequence[str], seconds: float) -> bytes:
 
 
 def _read(path: Path) -> str:
-    """Return an attribute; nothing if the driver lacks it, or cannot read it just now."""
+    """Return the value of a sysfs attribute; empty if the driver lacks it or cannot read it now."""
     with suppress(OSError), path.open(encoding="ascii", errors="replace") as file:
         return file.read(_ATTRIBUTE_SIZE_MAX).strip()
     return ""

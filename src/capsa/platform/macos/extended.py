@@ -18,16 +18,19 @@ import xattr
 _PREFIX: Final = b"user."
 _FORK: Final = b"com.apple.ResourceFork"
 _FORK_SIZE_MAX: Final = 64 * 1024
-"""The most that Linux allows a value. A resource fork can have gigabytes, which are not to be read into memory."""
+"""The largest resource fork that is read, which is Linux's limit for an attribute. A fork can have gigabytes."""
 _QUARANTINE: Final = b"com.apple.quarantine"
 _MANAGED: Final = (
     *(b"com.apple.provenance", b"com.apple.macl", b"com.apple.rootless", b"com.apple.decmpfs", b"com.apple.system."),
     *(b"com.apple.lastuseddate#", b"com.apple.fileprovider.dir#", b"com.apple.fileprovider.fpfs#"),
 )
-"""How the names begin that macOS sets itself. They describe this copy of a file, and most cannot be set or removed."""
+"""The prefixes of attributes that macOS manages itself.
+
+They describe this copy of a file, and most cannot be set or removed.
+"""
 _ACL_TYPE_EXTENDED: Final = 0x100
 _STANDARD_ENTRY: Final = b"group:ABCDEFAB-CDEF-ABCD-EFAB-CDEF0000000C:everyone:12:deny:delete"
-"""macOS gives this entry to every home directory, and to Documents, Pictures and the like."""
+"""The ACL entry that macOS gives to every home directory, and to folders such as Documents and Pictures."""
 
 
 def list_names(target: int | str) -> list[bytes]:
@@ -42,7 +45,7 @@ def native_name(name: bytes) -> bytes | None:
 
 
 def read(target: int | str, name: bytes) -> bytes | None:
-    """Return a value; None if macOS has no such names, or for a large resource fork. Raises `OSError`."""
+    """Return an extended attribute's value; None for a Linux-only name or a large resource fork. Raises `OSError`."""
     if (native := native_name(name)) is None:
         return None
     if native == _FORK and isinstance(target, str):

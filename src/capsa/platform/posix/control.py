@@ -29,7 +29,10 @@ _BACKLOG: Final = 128
 _SOCKET_BUFFER_SIZE: Final = 2 * 1024 * 1024
 _PRIVATE: Final = 0o600
 _FAULTS: Final = (errno.EADDRINUSE, errno.ENOENT, errno.ENOTDIR, errno.EACCES, errno.EROFS, errno.ENOSPC, errno.EDQUOT)
-"""Errors on file systems that have sockets. Those without report various others: EPERM, EIO, ENOTSUP."""
+"""The errors of `bind` that are real failures, and do not mean that the file system lacks sockets.
+
+File systems without sockets report various others, such as EPERM, EIO and ENOTSUP.
+"""
 _NO_MODES: Final = (errno.EINVAL, errno.ENOTSUP, errno.EOPNOTSUPP)
 """Errors of file systems shared by virtual machines, on which sockets have no permissions of their own."""
 _STAND_IN_MARK: Final = b"capsa socket: "
@@ -54,7 +57,7 @@ def _short(path: Path) -> Iterator[str]:
 
 
 def make_stand_in(path: Path) -> Path:
-    """Make `path` refer to a place where a socket can be bound, and return that place."""
+    """Write a redirect file at `path` that points to a new temporary socket path, and return that socket path."""
     real = Path(tempfile.mkdtemp(prefix="capsa-"), "socket")
     try:
         descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_NOFOLLOW | os.O_CLOEXEC, 0o600)
@@ -67,7 +70,7 @@ def make_stand_in(path: Path) -> Path:
 
 
 def socket_of(path: Path) -> Path:
-    """Return where the socket of this name is: `path` itself, unless it is a stand-in that this user made."""
+    """Return the real path of a control socket: `path` itself, unless that is this user's redirect file."""
     try:
         descriptor = os.open(path, os.O_RDONLY | os.O_NONBLOCK | os.O_NOFOLLOW | os.O_CLOEXEC)
     except OSError:  # a socket cannot be opened
@@ -84,7 +87,7 @@ def socket_of(path: Path) -> Path:
 
 
 def remove_stand_in(path: Path, real: Path) -> None:
-    """Remove a stand-in, if it is still that of `real`, and the folder that was made for it."""
+    """Remove the temporary socket `real` with its folder, and the redirect file if it still points there."""
     if real == path:
         return
     with suppress(OSError):
@@ -96,7 +99,7 @@ def remove_stand_in(path: Path, real: Path) -> None:
 
 
 def _open(path: Path) -> tuple[socket.socket, Path]:
-    """Bind a socket to `path`, or to its stand-in where the file system has no sockets."""
+    """Bind a Unix socket, and return it with its real path, which is temporary if the file system has no sockets."""
     _remove_stale(path)
     try:
         return _bind(path), path
@@ -162,7 +165,7 @@ def _remove_stale(path: Path) -> None:
 
 
 def widen(transport: asyncio.BaseTransport) -> None:
-    """See `capsa.platform.control.widen`."""
+    """Enlarge the send buffer of a control connection's socket."""
     transport.get_extra_info("socket").setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, _SOCKET_BUFFER_SIZE)
 
 

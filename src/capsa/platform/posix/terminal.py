@@ -17,9 +17,9 @@ from typing import Final
 from capsa.platform.pipes import Wakeable
 
 _LOCAL_FLAGS: Final = 3
-"""Where `tcgetattr` has the flags that say whether what is typed is shown, and may be edited."""
+"""The index of the flags for echo and line editing in the result of `tcgetattr`."""
 _KEYS: Final = 6
-"""Where it has the keys that edit a line; without that, how many bytes a read waits for, and how long."""
+"""The index of the control characters, including VMIN and VTIME, in the result of `tcgetattr`."""
 _KEYS_MAX: Final = 64
 
 

@@ -38,7 +38,7 @@ else:
 _PRINT: Final = at_terminal("`capsa service install --print` shows the file for those who install it themselves.")
 _LOG_LINES: Final = 5000
 _COMMAND_SECONDS: Final = 120.0
-"""systemd waits up to 90 seconds for a service to end."""
+"""The timeout for a service manager's commands. systemd waits up to 90 seconds for a service to stop."""
 _POLL_SECONDS: Final = 0.1
 _AGENT_REMARK: Final = (
     "It runs only while you are logged in. Since macOS 15, it reaches the router and the computers of your local "
@@ -55,11 +55,11 @@ class ServiceState(Struct, frozen=True):
 
 
 class Manager(Protocol):
-    """One service of a service manager."""
+    """Installs and controls one service through the operating system's service manager."""
 
     file: Path
     log: str
-    """How its log is read."""
+    """The command or path with which a user reads the service's log."""
     controls_node: bool = True
     """Whether the manager can ask the node to shut down. If not, the caller stops the node, and awaits its start."""
 
@@ -76,13 +76,13 @@ class Manager(Protocol):
         """
 
     def start(self) -> None:
-        """Start the service, anew if it runs. Raises `CapsaError` if its node is known to have failed."""
+        """Start or restart the service. Raises `CapsaError` if its node is known to have failed."""
 
     def stop(self) -> None:
         """End the service, if it runs, and wait for that. It stays installed."""
 
     def state(self) -> ServiceState:
-        """Ask the manager how the service is."""
+        """Return whether the service is running, and since when."""
 
     def read_log(self) -> str:
         """Return the last lines of the log; `RefusedError` if it cannot be read."""
@@ -92,7 +92,7 @@ class Manager(Protocol):
 
 
 def manager_of(service: Service) -> Manager:
-    """Return what runs services on this computer."""
+    """Return this operating system's `Manager` for a service."""
     if sys.platform == "win32":
         return RunKey(service)
     else:
@@ -373,7 +373,7 @@ def _user_folder() -> Path:
 
 
 def _check_ours(file: Path) -> None:
-    """Leave alone what people wrote themselves."""
+    """Raise `RefusedError` if a service file exists that capsa did not write."""
     if file.exists() and MARK not in file.read_text("utf-8", "replace"):
         raise RefusedError(f"{file} was not written by capsa.", "Move it away, then try again.")
 

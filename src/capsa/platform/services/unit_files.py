@@ -14,7 +14,7 @@ from capsa.errors import UsageError
 from capsa.installation import DEBIAN_PROGRAM
 
 MARK: Final = "Written by 'capsa service install'"
-"""Stands in each file of ours: others are not replaced or removed."""
+"""The text that marks a service file as written by capsa. Files without it are never replaced or removed."""
 LINGERING: Final = "# It also had systemd run this user's services while logged out."
 _RETRY_SECONDS: Final = 10
 _MAC_PATH: Final = "/usr/bin:/bin:/usr/sbin:/sbin:/opt/homebrew/bin:/usr/local/bin:/opt/local/bin"
@@ -23,16 +23,20 @@ _RESTRICTIONS: Final = (
     "NoNewPrivileges=yes\nLockPersonality=yes\nRestrictNamespaces=yes\nRestrictRealtime=yes\nRestrictSUIDSGID=yes\n"
     "SystemCallArchitectures=native\n"
 )
-"""As capsa 0.2.0 writes them. Each implies the first, for a user other than root (systemd.exec(5))."""
+"""The sandboxing lines that capsa 0.2.0 wrote into systemd units, and that are now removed from them.
+
+For a user other than root, each implies NoNewPrivileges (systemd.exec(5)).
+"""
 
 
 class Service(Struct, frozen=True):
-    """How a home's node is run. With a `user`, it is a service of the system, which runs it as that one."""
+    """The definition of a service that runs the node of one data directory."""
 
     name: str
     home: Path
     command: tuple[str, ...]
     user: str = ""
+    """The account under which a system-wide service runs; empty for a service of the current user."""
 
 
 def systemd_unit(service: Service, *, lingering: bool = False) -> str:

@@ -12,7 +12,7 @@ from collections.abc import Iterator
 from typing import Final, NamedTuple
 
 RECALL_ON_OPEN: Final = 0x40000
-"""Only a listing reports this. Elsewhere, the same bit marks a file with extended attributes."""
+"""The attribute of a cloud placeholder in a listing. Elsewhere, this bit marks a file with extended attributes."""
 RECALL_ON_DATA_ACCESS: Final = 0x400000
 _NAME_SURROGATE: Final = 0x20000000
 _SYMLINK: Final = 0xA000000C
@@ -74,7 +74,7 @@ def is_placeholder(attributes: int) -> bool:
 
 
 def system_kind(name: str, attributes: int, tag: int) -> str | None:
-    """See `capsa.platform.status.system_kind`."""
+    """Return "junction" or "system" for an entry that only has meaning on this installation of Windows; else None."""
     if is_link_tag(tag) and tag != _SYMLINK:
         return "junction"
     is_of_volume = attributes & _PROTECTED == _PROTECTED and name.lower() in _OF_THE_VOLUME

@@ -14,7 +14,7 @@ from typing import Final
 from capsa.platform.windows.bindings import check, declare
 
 _SHOWN_SECONDS: Final = 20.0
-"""Windows withdraws a notification together with its icon."""
+"""How long the tray icon is kept. Windows withdraws a notification together with its icon."""
 _NIM_ADD, _NIM_DELETE = 0, 2
 _NIF_ICON, _NIF_TIP, _NIF_INFO = 0x2, 0x4, 0x10
 _NIIF_INFO, _NIIF_WARNING = 1, 2

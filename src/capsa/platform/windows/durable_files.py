@@ -38,14 +38,14 @@ R = TypeVar("R")
 PAUSES_SECONDS: Final = tuple(0.01 * 2**number for number in range(8))
 """The pauses between attempts to use a file that another program holds: 2.5 seconds in all, as in kopia."""
 _TRANSFER_SIZE_MAX: Final = 16 * 1024 * 1024
-"""Network drives refuse much larger transfers with ERROR_NO_SYSTEM_RESOURCES."""
+"""The largest single read or write. Network drives refuse much larger ones with ERROR_NO_SYSTEM_RESOURCES."""
 _ERROR_ACCESS_DENIED: Final = 5
 _ERROR_HANDLE_EOF: Final = 38
 _ERROR_INVALID_PARAMETER: Final = 87
 _NO_POSIX_SEMANTICS: Final = (1, 50, 87, 124, 665)
-"""How FAT, exFAT, network drives and older systems refuse the extended information classes."""
+"""The error codes with which FAT, exFAT, network drives and older systems refuse POSIX-style renames and deletes."""
 _NO_FLUSH: Final = (1, 50, 87)
-"""How network drives refuse to flush a folder."""
+"""The error codes with which network drives refuse to flush a folder."""
 _FILE_SHARE_ALL: Final = 0x7
 _FILE_FLAG_NO_BUFFERING: Final = 0x20000000
 _FILE_WRITE_DATA: Final = 0x2
@@ -133,7 +133,7 @@ def set_size(descriptor: int, size: int) -> None:
 
 
 def retry_while_held(operation: Callable[[], R]) -> R:
-    """See `capsa.platform.durable_files.retry_while_held`."""
+    """Retry an operation while another program holds its file; raise EBUSY after 2.5 seconds."""
     pauses = list(PAUSES_SECONDS)
     while True:
         try:
@@ -186,7 +186,10 @@ def _name_request(new: str, folder: int | None, flags: int) -> bytes:
 
 
 def _is_removable(path: str, folder: int | None) -> bool:
-    """Tell an open target of a rename from a lack of permission, which Windows reports alike; EISDIR for a folder."""
+    """Whether this user may delete a file; raises EISDIR for a folder.
+
+    Windows reports the same error for a rename onto an open file as for a lack of permission. This tells them apart.
+    """
     try:
         with handles.opened(path, handles.DELETE, folder=folder, options=_FILE_ITSELF):
             return True

@@ -29,7 +29,7 @@ _LINK: Final = 11
 _NAMES: Final = 12
 
 _SETTABLE_ATTRIBUTES: Final = 0x183127
-"""Those that FileBasicInformation replaces, including the pins of cloud files."""
+"""The mask of the file attributes that FileBasicInformation replaces, including the pins of cloud files."""
 _SPARE_LINK: Final = ".link-{}.capsa-part"
 _NO_LINKS: Final = "Windows makes symbolic links only on NTFS, and only in Developer Mode or for an administrator"
 
@@ -155,7 +155,10 @@ def set_read_only(target: int | str, *, is_read_only: bool) -> None:
 
 
 def _set_basic(target: int | str, information: bytes) -> None:
-    """Use the file's own handle if it may write: otherwise closing it could set the modification time again."""
+    """Set a file's times or attributes.
+
+    The file's own handle is preferred, because closing it could otherwise set the modification time again.
+    """
     if isinstance(target, int):
         with suppress(PermissionError):
             _set(handle_of(target), _BASIC, information)

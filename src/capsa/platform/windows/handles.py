@@ -251,7 +251,10 @@ def read_attributes(handle: int) -> tuple[int, int]:
 
 
 def read_basic_info(handle: int) -> tuple[FileBasicInfo, int]:
-    """As `read_attributes`, with the times. Only a reparse point is asked for its tag: FAT and exFAT refuse that."""
+    """Return an open file's times and attributes, and its reparse tag.
+
+    Only a reparse point is asked for its tag, because FAT and exFAT refuse that query.
+    """
     basic, info = FileBasicInfo(), _FileAttributeTagInfo()
     check(GetFileInformationByHandleEx(handle, _FILE_BASIC_INFO, ctypes.byref(basic), ctypes.sizeof(basic)))
     if not basic.FileAttributes & stat.FILE_ATTRIBUTE_REPARSE_POINT:

@@ -88,7 +88,7 @@ def peak_memory() -> int:
 
 
 def confine(memory_max: int) -> None:
-    """See `capsa.platform.limits.confine`."""
+    """Limit this process to `memory_max` bytes of memory, and disable crash dialogs."""
     msvcrt.SetErrorMode(msvcrt.SEM_NOGPFAULTERRORBOX | msvcrt.SEM_FAILCRITICALERRORS)
     close_handle(_job_for(_winapi.GetCurrentProcess(), _LIMIT_PROCESS_MEMORY, memory_max))
 

@@ -23,7 +23,7 @@ _WITHOUT_IDS: Final = (1, 50, 87, 124)
 _END_OF_LISTING: Final = (2, 18)
 """ERROR_FILE_NOT_FOUND for the empty root of a drive, which has no `.` either; else ERROR_NO_MORE_FILES."""
 _BUFFER_SIZE: Final = 64 * 1024
-"""Older SMB servers refuse larger requests."""
+"""The size of the buffer for listing a folder. Older SMB servers refuse larger requests."""
 
 
 class WindowsEntry:
@@ -39,7 +39,7 @@ class WindowsEntry:
         return bool(self._record.attributes & stat.FILE_ATTRIBUTE_DIRECTORY) and not is_link_tag(self._record.tag)
 
     def stat(self, *, follow_symlinks: bool) -> WindowsStatus:
-        """Ask the file itself, since NTFS updates the listing late for open files and for hard links."""
+        """Return the entry's status, from the file if possible: NTFS listings lag for open files and hard links."""
         assert not follow_symlinks
         if not is_placeholder(self._record.attributes):
             try:

@@ -17,7 +17,7 @@ _LOCKFILE_FAIL_IMMEDIATELY: Final = 0x1
 _LOCKFILE_EXCLUSIVE_LOCK: Final = 0x2
 _ERROR_LOCK_VIOLATION: Final = 33
 _LOCKED_OFFSET: Final = 1 << 62
-"""Nobody else can read or write a locked range, so the locked byte lies beyond the end of any file."""
+"""The offset of the locked byte. It is beyond the end of any file, because others cannot access a locked range."""
 
 _LockFileEx = declare(
     kernel32, "LockFileEx", wintypes.BOOL, wintypes.HANDLE, *[wintypes.DWORD] * 4, ctypes.POINTER(Overlapped)

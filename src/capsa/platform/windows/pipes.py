@@ -38,7 +38,7 @@ _QueryFullProcessImageNameW = declare(
 
 
 class Wakeable:
-    """See `capsa.platform.pipes.Wakeable`."""
+    """A blocking reader of a descriptor, whose wait another thread can interrupt."""
 
     def __init__(self, descriptor: int) -> None:
         self._descriptor = descriptor

@@ -127,12 +127,15 @@ def is_private(path: str) -> bool:
 
 
 def keeps_permissions(path: str) -> bool:
-    """See `capsa.platform.privacy.keeps_permissions`."""
+    """Whether the file system of a path stores access control lists."""
     return space.has_acls(path)
 
 
 def may_use(path: str, *, write: bool) -> bool:
-    """Find out by opening the file, since `os.access` ignores ACLs. A file that another program holds is usable."""
+    """Whether this user may read a file, and with `write` also change it.
+
+    The file is opened, because `os.access` ignores ACLs. A file that another program holds counts as usable.
+    """
     try:
         with handles.opened(path, handles.FILE_GENERIC_READ | (handles.FILE_GENERIC_WRITE if write else 0)):
             return True

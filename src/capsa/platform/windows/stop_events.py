@@ -27,7 +27,7 @@ _CTRL_CLOSE_EVENT: Final = 2
 _WM_CLOSE: Final = 0x10
 _WM_ENDSESSION: Final = 0x16
 _GRACE_SECONDS: Final = 5.0
-"""Windows ends the process as soon as the handler of a final event returns, so the handler waits for our own exit."""
+"""How long the handler of a close or shutdown event waits for our exit. Windows ends the process when it returns."""
 
 _HandlerRoutine = ctypes.WINFUNCTYPE(BOOL, DWORD)
 _WindowProcedure = ctypes.WINFUNCTYPE(LPARAM, HWND, UINT, WPARAM, LPARAM)
@@ -56,7 +56,7 @@ _FindWindowW = declare(_user32, "FindWindowW", HWND, LPCWSTR, LPCWSTR)
 _PostMessageW = declare(_user32, "PostMessageW", BOOL, HWND, UINT, WPARAM, LPARAM)
 
 _listeners: Final[list[Callable[[str], object]]] = []
-"""The last one hears of the requests. Like signal handlers, they belong to the whole process."""
+"""The process-wide stack of callbacks for stop requests. Only the last callback is called."""
 
 
 def _tell(name: str, *, is_final: bool) -> bool:

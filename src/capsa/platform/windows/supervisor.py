@@ -32,10 +32,10 @@ _MODULE: Final = "capsa.platform.windows.supervisor"
 _COMMAND_LENGTH_MAX: Final = 260
 """The limit of a value of the Run key, according to Microsoft's "Run and RunOnce Registry Keys"."""
 _FINAL_EXITS: Final = (0, 2)
-"""The node was asked to stop, or it has options or settings that it will never understand."""
+"""The exit statuses after which a node is not restarted: it was asked to stop, or has invalid options or settings."""
 RESTART_VARIABLE: Final = "CAPSA_SUPERVISED"
 RESTART_EXIT: Final = 75
-"""A node that finds the variable exits with this status instead of starting its own successor."""
+"""The exit status with which a node asks the supervisor for a restart, if `RESTART_VARIABLE` is set."""
 _LOG_SIZE_MAX: Final = 10 * 10**6
 _RESTARTING: Final = "The node was asked to restart."
 _POLL_MS: Final = 500
@@ -131,7 +131,7 @@ def ask_to_stop(name: str) -> None:
 
 
 def _environment() -> dict[str, str]:
-    """Leave out the passphrase, as other service managers do. With it, the node's keys could never be locked."""
+    """Return the environment without the passphrase, with which the node's keys could never be locked."""
     return {name: value for name, value in os.environ.items() if name != "CAPSA_PASSPHRASE"}
 
 

@@ -19,7 +19,7 @@ from capsa.platform.windows.bindings import INVALID_HANDLE_VALUE, check, close_h
 _ANSWER_SECONDS: Final = 3.0
 _AC_OFFLINE: Final = 0
 _NO_BATTERY: Final = 0x80
-"""Also set in the flags of a battery whose status is unknown."""
+"""The battery flag for a computer without a battery. It is also set if the battery's status is unknown."""
 _METERED_COSTS: Final = (2, 3)  # NetworkConnectivityCostHintFixed and NetworkConnectivityCostHintVariable
 _SIMPLE_STRING: Final = 1
 _SYSTEM_REQUIRED, _EXECUTION_REQUIRED = 1, 3
@@ -45,7 +45,7 @@ with suppress(AttributeError):  # before Windows 10 version 2004
 
 
 class WindowsSensors:
-    """See `capsa.platform.machine.power.Sensors`."""
+    """Reports the battery level, and whether the connection is metered, through the Windows API."""
 
     async def battery_percent(self) -> float | None:
         status = ctypes.create_string_buffer(12)  # SYSTEM_POWER_STATUS
