@@ -13,6 +13,7 @@ import apsw
 import pytest
 
 import capsa
+from capsa.api.home.backup_settings import KEEP_SETTINGS
 from capsa.api.home.settings import SETTINGS_FILE, HomeSettings, read_settings
 from capsa.core.control.commands import COMMAND_MESSAGES
 from capsa.core.keys import Label
@@ -201,6 +202,7 @@ def test_the_example_of_settings_is_understood(tmp_path: Path) -> None:
 def test_every_setting_is_told() -> None:
     text = (ROOT / "docs" / "reference" / "settings.md").read_text("utf-8")
     assert not [name for name in HomeSettings.__struct_fields__ if f"\n| `{name}` |" not in text]
+    assert not [name for name in KEEP_SETTINGS if f"\n| `{name}` |" not in text]
     assert not [name for name, _ in ENVIRONMENT if f"\n| `{name}` |" not in text]
 
 

@@ -65,6 +65,7 @@ def test_every_exported_name_has_a_section():
 def test_usage_shows_optional_operands_and_each_action_but_no_hidden_option():
     assert "backup [FOLDER…] " in section("backup")
     assert "--meant" not in section("backup")
+    assert "(--folder PREFIX | --all-folders)" in section("access")
     assert "bin empty [" in section("bin")
     assert "[--version V]" in section("get")
     assert "--version" not in section("ls")

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import argparse
 import textwrap
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable
 from functools import cache
 from typing import Final
 
@@ -50,15 +50,15 @@ def all_commands() -> str:
 
 def _command(name: str) -> str:
     summary, *explanation = (paragraph(from_help(text)) for text in paragraphs(name))
-    forms = dict(_forms(name, command_parser(name)))
+    forms = _forms(name)
     tables = [
-        _argument_table(arguments, "Argument" if form == name else f"Argument of `{form}`")
-        for form, arguments in forms.items()
+        _argument_table(_own_arguments(parser), "Argument" if form == name else f"Argument of `{form}`")
+        for form, parser in forms.items()
     ]
     return blocks(
         f"### {name}",
         summary,
-        fence("text", "\n".join(_usage(form, arguments) for form, arguments in forms.items())),
+        fence("text", "\n".join(_usage(form, parser) for form, parser in forms.items())),
         *explanation,
         *tables,
         fence("sh", "\n".join(f"# {effect}\n{typed}" for typed, effect in load(name).examples)),
@@ -81,15 +81,19 @@ def _is_common(argument: argparse.Action) -> bool:
     return has_common_help or not _PASSPHRASE_OPTIONS.isdisjoint(argument.option_strings)
 
 
-def _forms(name: str, parser: argparse.ArgumentParser) -> Iterator[tuple[str, list[argparse.Action]]]:
-    """Yield a command with its own arguments, operands first, or else each of its actions, such as `bin list`."""
-    own = [argument for argument in _visible(parser) if not _is_common(argument)]
-    actions = next((argument for argument in own if isinstance(argument, argparse._SubParsersAction)), None)
-    if actions is None:
-        yield name, sorted(own, key=lambda argument: bool(argument.option_strings))
-    else:
-        for action, child in actions.choices.items():
-            yield from _forms(f"{name} {action}", child)
+def _own_arguments(parser: argparse.ArgumentParser) -> list[argparse.Action]:
+    """Return a parser's operands, and then the options that not all commands have."""
+    own = (argument for argument in _visible(parser) if not _is_common(argument))
+    return sorted(own, key=lambda argument: bool(argument.option_strings))
+
+
+def _forms(name: str) -> dict[str, argparse.ArgumentParser]:
+    """Return the parser of each action of a command, such as `bin list`, or else that of the command itself."""
+    parser = command_parser(name)
+    for argument in parser._actions:
+        if isinstance(argument, argparse._SubParsersAction):
+            return {f"{name} {action}": child for action, child in argument.choices.items()}
+    return {name: parser}
 
 
 def _placeholder(argument: argparse.Action) -> str:
@@ -100,12 +104,24 @@ def _placeholder(argument: argparse.Action) -> str:
     return f"{word}…" if argument.nargs in ("*", "+", argparse.REMAINDER) else word
 
 
-def _usage(form: str, arguments: Iterable[argparse.Action]) -> str:
+def _usage(form: str, parser: argparse.ArgumentParser) -> str:
+    """Return a usage line. Optional arguments are in brackets, and bars separate those that exclude each other."""
+    # A null character stands for a space at which the line must not break.
+    spellings = {
+        argument: "\0".join(filter(None, [*argument.option_strings[:1], _placeholder(argument)]))
+        for argument in _own_arguments(parser)
+    }
+    groups = {argument: group for group in parser._mutually_exclusive_groups for argument in group._group_actions}
     words = [form]
-    for argument in arguments:
-        word = "\0".join(filter(None, [*argument.option_strings[:1], _placeholder(argument)]))
-        # Before Python 3.12, argparse calls an operand required even if it may be given zero times.
-        words.append(word if argument.required and argument.nargs != "*" else f"[{word}]")
+    for argument, word in spellings.items():
+        if group := groups.get(argument):
+            alternatives = [each for each in group._group_actions if each in spellings]
+            if argument is alternatives[0]:
+                choice = " | ".join(spellings[each] for each in alternatives)
+                words.append(f"({choice})" if group.required else f"[{choice}]")
+        else:
+            # In Python 3.11, argparse calls an operand required even if it may be given zero times.
+            words.append(word if argument.required and argument.nargs != "*" else f"[{word}]")
     text = textwrap.fill(" ".join(words), _USAGE_WIDTH, subsequent_indent="    ", break_on_hyphens=False)
     return text.replace("\0", " ")
 

@@ -13,6 +13,7 @@ html_theme = "furo"
 html_title = "capsa manual"
 html_static_path = ["manual.css"]
 html_css_files = ["manual.css"]
+html_search_scorer = "ranking.js"
 html_copy_source = False
 html_show_copyright = False
 html_use_index = False

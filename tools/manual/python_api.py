@@ -27,8 +27,11 @@ def clients() -> str:
     methods = _methods(capsa.Client)
     return blocks(
         _class(capsa.Client),
-        _class(capsa.AsyncClient),
+        "### AsyncClient",
+        describe(capsa.AsyncClient),
+        _constructor(capsa.AsyncClient),
         "## Methods",
+        "`AsyncClient` has the same methods, as coroutines and asynchronous iterators.",
         paragraph(" · ".join(f"[{name}](#client{name})" for name in sorted(methods))),
         *(_api_function(f"Client.{name}", method, blocking=True) for name, method in methods.items()),
     )

@@ -25,7 +25,7 @@ PAGES: Final[Mapping[str, Generators]] = {
         "exit statuses": commands.exit_statuses,
         "commands": commands.all_commands,
     },
-    "settings.md": {"settings": settings.node_settings},
+    "settings.md": {"settings": settings.node_settings, "backup settings": settings.backup_settings},
     "python.md": {
         "clients": python_api.clients,
         "functions": python_api.functions,

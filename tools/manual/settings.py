@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+import json
 from typing import Final
 
+from capsa.api.home.backup_settings import KEEP_SETTINGS
 from capsa.api.home.settings import HomeSettings
+from capsa.core.backup.settings import BackupSettings
 from capsa.frontends.cli.manual.syntax import arguments_of
-from tools.manual.definitions import Field, fields
+from tools.manual.definitions import fields
 from tools.manual.markup import blocks, table
 
 _SECTIONS: Final = {
@@ -30,13 +33,29 @@ def node_settings() -> str:
     for field in fields(HomeSettings):
         if field.name in HomeSettings.__struct_fields__:
             title = next(title for title, prefixes in _SECTIONS.items() if field.name.startswith(prefixes))
-            rows[title].append((f"`{field.name}`", options.get(field.name, ""), *_meaning_and_default(field)))
+            meaning, default = _meaning_and_default(field.name, field.description)
+            rows[title].append((f"`{field.name}`", options.get(field.name, ""), meaning, default))
     header = ("Setting", "Option of `up`", "Meaning", "Default")
     return blocks(*(blocks(f"### {title}", table(header, body)) for title, body in rows.items() if body))
 
 
-def _meaning_and_default(setting: Field) -> tuple[str, str]:
-    meaning, found, default = setting.description.rpartition("Default:")
+def backup_settings() -> str:
+    """Return the table of the settings in a `[[keep]]` table."""
+    docstrings = {field.name: field.description for field in fields(BackupSettings)}
+    defaults = BackupSettings("", "")
+    rows = []
+    for name, setting in KEEP_SETTINGS.items():
+        if setting.is_valid is None:
+            meaning, default = _meaning_and_default(name, setting.about)
+        else:
+            value = getattr(defaults, name)
+            meaning, default = docstrings[name], "none" if value in (None, "", ()) else f"`{json.dumps(value)}`"
+        rows.append((f"`{name}`", meaning, default, f"`{setting.example}`"))
+    return table(("Setting in `[[keep]]`", "Meaning", "Default", "Example"), rows)
+
+
+def _meaning_and_default(name: str, description: str) -> tuple[str, str]:
+    meaning, found, default = description.rpartition("Default:")
     if not found:
-        raise ValueError(f"The setting {setting.name} needs a docstring that ends with 'Default: VALUE.'")
+        raise ValueError(f"The setting {name} needs a description that ends with 'Default: VALUE.'")
     return meaning, default.removesuffix(".")

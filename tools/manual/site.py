@@ -94,6 +94,7 @@ def build(root: Path) -> int:
     if sphinx.returncode == 0:
         _write(output / "html" / "index.html", _START_PAGE.encode())
         print("The manual is in build/docs/html. Open its index.html in a browser.")
+        print("For excerpts in search results, serve it: python3 -m http.server -b 127.0.0.1 -d build/docs/html")
     return sphinx.returncode
 
 

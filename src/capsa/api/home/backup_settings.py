@@ -44,6 +44,8 @@ class KeepSetting(Struct, frozen=True):
 
     It is None for a setting that `_parse_table` and `folder_table` have to convert.
     """
+    about: str = ""
+    """The manual's text for a converted setting. For a copied one, the manual shows the docstring of its field."""
 
 
 def _is_flag(value: object) -> bool:
@@ -67,19 +69,25 @@ def _list_of(is_valid: Callable[[str], bool]) -> Callable[[object], bool]:
 
 
 KEEP_SETTINGS: Final = {
-    "folder": KeepSetting('"~/Photos"'),
-    "key": KeepSetting('"photos"'),
-    "every": KeepSetting('"1d"'),
-    "at": KeepSetting('"03:00"'),
+    "folder": KeepSetting(
+        '"~/Photos"', about="The absolute path to back up, which may begin with `~`. Default: required."
+    ),
+    "key": KeepSetting('"photos"', about="The stored path of the folder. Default: the folder's name."),
+    "every": KeepSetting('"1d"', about='The interval between backups, from a minute to a year. Default: `"1d"`.'),
+    "at": KeepSetting('"03:00"', about="The local time of a daily backup, instead of `every`. Default: none."),
     "watch": KeepSetting("true", _is_flag),
     "exclude": KeepSetting('["*.tmp"]', _list_of(_is_text)),
     "exclude_file": KeepSetting('["~/excludes.txt"]', _list_of(lambda file: file != "~" and is_full_path(file))),
     "exclude_if_present": KeepSetting('[".nobackup"]', _list_of(is_tag)),
-    "exclude_larger_than": KeepSetting('"2GB"'),
+    "exclude_larger_than": KeepSetting('"2GB"', about="The size above which a file is excluded. Default: none."),
     "one_file_system": KeepSetting("true", _is_flag),
     "download_cloud_files": KeepSetting("true", _is_flag),
-    "mirror": KeepSetting("true"),
-    "mirror_max": KeepSetting('"30%"'),
+    "mirror": KeepSetting(
+        "true", about="Whether a snapshot removes the stored files that you have deleted. Default: `false`."
+    ),
+    "mirror_max": KeepSetting(
+        '"30%"', about=f'The share or number of files that `mirror` may remove in one run. Default: `"{_MIRROR_MAX}"`.'
+    ),
     "retain": KeepSetting('"30d"', _is_duration),
     "local_copy": KeepSetting('"auto"', lambda value: value in LOCAL_COPY),
     "before": KeepSetting('"pg_dump shop > ~/shop/db.sql"', _is_text),
@@ -87,7 +95,7 @@ KEEP_SETTINGS: Final = {
     "stdin_from": KeepSetting('"pg_dump shop"', _is_text),
     "stopped": KeepSetting("true", _is_flag),
     "movable": KeepSetting("true", _is_flag),
-    "forget": KeepSetting("{ keep_daily = 30 }"),
+    "forget": KeepSetting("{ keep_daily = 30 }", about="Keep rules that replace `[forget]` here. Default: none."),
     "caches": KeepSetting("false", _is_flag),
     "copies": KeepSetting("3", lambda value: type(value) is int and 0 <= value <= COPIES_MAX),
 }
