@@ -1,4 +1,4 @@
-"""Exit codes (docs/reference/command-line.md), and how whatever went wrong becomes one of them."""
+"""The exit statuses of commands (docs/reference/command-line.md), and the mapping from exceptions to them."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from capsa.errors import CapsaError, from_os_error, leading
 
 
 class Exit(IntEnum):
-    """What a process of ours ends with."""
+    """The exit status of a capsa command."""
 
     DONE = 0
     FAILED = 1
@@ -40,7 +40,7 @@ MEANINGS: Final = {
     Exit.HOME: "the data directory is missing, in use, or from a newer version",
     Exit.INTERRUPTED: "interrupted",
 }
-"""What each code says, as help and manual tell it. A failure beats `FEWER_COPIES`."""
+"""The description of each exit status, for the help and man pages. A failure takes precedence over `FEWER_COPIES`."""
 
 _BY_CLASS: Final[dict[type[CapsaError], Exit]] = {
     errors.UsageError: Exit.USAGE,
@@ -52,11 +52,11 @@ _BY_CLASS: Final[dict[type[CapsaError], Exit]] = {
     errors.LockedError: Exit.LOCKED,
     errors.HomeError: Exit.HOME,
 }
-"""Subclasses share their parent's code; what is not listed is `FAILED`."""
+"""The exit status for each error class and its subclasses. All other errors give `FAILED`."""
 
 
 class InterruptError(CapsaError):
-    """The user or another process asked it to stop."""
+    """The command was interrupted by Ctrl-C or another stop signal."""
 
     kind = "interrupted"
     retryable = True
@@ -75,7 +75,7 @@ def exit_of(error: CapsaError) -> Exit:
 
 
 def as_capsa_error(error: BaseException) -> CapsaError:
-    """Turn anything that was raised into an error with a sentence and a hint."""
+    """Convert any exception to a `CapsaError` with a message and a hint for the user."""
     if isinstance(error, BaseExceptionGroup):
         error = leading(error)
     if isinstance(error, CapsaError):

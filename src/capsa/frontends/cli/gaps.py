@@ -1,4 +1,8 @@
-"""End a command that could not read the newest catalog of one of the owner's computers, or got no answer from one."""
+"""Warnings and exit statuses for commands whose result may be incomplete.
+
+That is the case if the newest catalog of one of the owner's computers could not be read (a "gap"), or if such a
+computer did not answer.
+"""
 
 from __future__ import annotations
 
@@ -11,16 +15,20 @@ from capsa.frontends.cli.exits import Exit
 from capsa.frontends.cli.output import Screen, safe_line, sentence
 
 _NOT_READERS: Final = frozenset({"put", "wait", "leave", "revoke", "unpublish"})
-"""Commands whose result does not depend on hidden files: they print a note, and keep their exit code."""
+"""Commands that do not need the complete catalog. If a part is unreadable, they warn but keep their exit status."""
 _REPORTERS: Final = frozenset({"status", "doctor", "support-bundle"})
-"""Commands that report it in their own way."""
+"""Commands that report unreadable catalogs themselves, and so need no extra warning."""
 _ANSWERERS: Final = frozenset({"get", "ls", "info", "history", "find", "du", "diff", "snapshots"})
-"""Commands that show what is stored, and name the computers whose latest changes they may not know."""
+"""Commands that read the catalog, and end by naming the offline computers whose latest changes may be missing."""
 _OUTWEIGHED: Final = (Exit.DONE, Exit.NOT_FOUND, Exit.FEWER_COPIES)
 
 
 async def heeding_gaps(work: Coroutine[None, None, int | None], options: Namespace, screen: Screen) -> int:
-    """Run a command; raise `IncompleteError` when it is done if it read around a gap (`at_home` keeps the log)."""
+    """Run a command, and then report any parts of the owner's catalogs that it could not read.
+
+    Raises `IncompleteError` if the command depends on the complete catalog and has no worse failure. `at_home` puts the
+    record of the unreadable parts into the options.
+    """
     try:
         code = await work or Exit.DONE
     except NotFoundError as error:

@@ -1,4 +1,4 @@
-"""Which home a command works with, and how to type a command for another one."""
+"""Selection of a command's data directory, and formatting of command lines for the user to paste."""
 
 from __future__ import annotations
 
@@ -14,11 +14,12 @@ from capsa.shell import quote_all
 
 
 def home_root(options: Namespace) -> Path:
-    """Return `--home`, else `CAPSA_HOME`, else the platform's data directory; absolute.
+    """Return the absolute path of the data directory: `--home`, else `CAPSA_HOME`, else the platform's default.
 
-    Raises `UsageError` for a user without a home folder, as in many containers, where neither is given.
+    Raises `UsageError` if the default is needed and the user has no home directory, as in many containers.
     """
-    if options.home == "":  # a script's variable is not set: another home is not meant
+    # This probably comes from an unset shell variable, so the default data directory must not be used.
+    if options.home == "":
         raise UsageError("--home is empty.", "Name a folder, or leave out --home.")
     if options.home:
         return _expanded(options.home)
@@ -36,13 +37,13 @@ def home_root(options: Namespace) -> Path:
 
 
 def usual_home() -> Path | None:
-    """Return the home that `CAPSA_HOME` names; None without one."""
+    """Return the data directory that `CAPSA_HOME` names, or None if the variable is not set."""
     named = os.environ.get("CAPSA_HOME")
     return _expanded(named) if named else None
 
 
 def command_line(*arguments: str) -> str:
-    """Return what to type to run this very capsa with these arguments, from any folder."""
+    """Return a quoted shell command that runs this installation of capsa with the arguments, from any folder."""
     import shutil  # here, since every command loads this module
 
     program = Path(sys.executable if getattr(sys, "frozen", False) else sys.argv[0])
@@ -54,7 +55,10 @@ def command_line(*arguments: str) -> str:
 
 
 def _expanded(typed: str) -> Path:
-    """Return an absolute path; `~` and `$HOME` that no shell expanded are home folders. Raises `HomeError`."""
+    """Return the absolute path of a data directory, expanding a `~` or `$HOME` that the shell has left unexpanded.
+
+    Raises `HomeError` for an unknown user, or if the data directory exists only under the unexpanded path.
+    """
     root = Path(expanded(typed)).absolute()
     if not with_tilde(typed).startswith("~"):
         return root

@@ -1,4 +1,4 @@
-"""Read what a command was given: numbers, and secrets that come by file or stdin."""
+"""Parsing of a command's inputs: numbers, stored paths, and secrets from files or stdin."""
 
 from __future__ import annotations
 
@@ -12,17 +12,19 @@ from capsa.errors import NotFoundError, UsageError, from_os_error
 
 STDIN: Final = "-"
 TEXT_SIZE_MAX: Final = 1024 * 1024
-"""Bytes of a file that holds a cap, a card, an invite or recovery words, and whatever surrounds them."""
+"""The maximum size in bytes of an input file with a cap, a contact card, an invite or recovery words."""
 _READ_WHERE_STDIN: Final = (
     "paths what cap_file invite invite_file card kit phrase_file passphrase_file new_passphrase_file"
 )
-"""Options and arguments that read stdin where they are `-`."""
+"""The names of the options and arguments for which the value `-` means stdin."""
 _STORED_PATH_OPTIONS: Final = ("what", "key", "keys", "prefix", "sources", "target", "exclude", "subjects")
+"""The names of the options and arguments whose values are stored paths or patterns for stored paths."""
 _STORED: Final = ("what", "key", "keys", "prefix", "sources", "target")
+"""The names of the options and arguments in which a local path is translated to its stored path."""
 _COMMANDS_WITH_NEW_PATHS: Final = ("put", "backup")
-"""Options and arguments that are keys, or patterns for them."""
+"""Commands that create stored paths, so that their arguments are not translated from local paths."""
 _STDIN_WITHOUT: Final = (("invite", "invite_file"), ("card", "kit", "source"))
-"""Options of which one must be given: without any, stdin is read."""
+"""Groups of alternative options. A command reads stdin if none of a group's options is given."""
 
 
 def check_stdin(options: Namespace) -> None:
@@ -35,9 +37,10 @@ def check_stdin(options: Namespace) -> None:
 
 
 def read_stored_paths_as_utf8(options: Namespace) -> None:
-    """Take keys, and patterns for them, for UTF-8 where they can be, though the locale says otherwise.
+    """Decode the stored paths and patterns in the options as UTF-8, even if the locale has another encoding.
 
-    So names are on disks, whence a shell has them. What a Latin-1 terminal sends is read as the locale says.
+    The shell takes file names from the disk, where they are usually UTF-8. Text that is not valid UTF-8, such as the
+    input of a Latin-1 terminal, keeps the locale's decoding.
     """
     if sys.getfilesystemencoding() != "utf-8":
         for name in _STORED_PATH_OPTIONS:
@@ -49,7 +52,7 @@ def read_stored_paths_as_utf8(options: Namespace) -> None:
 
 
 def read_local_paths_as_stored(options: Namespace) -> None:
-    """Take the path of a stored folder, or of something in it, for its key."""
+    """Replace local paths in the options with the stored paths under which those files or folders are backed up."""
     for name in _STORED:
         value = getattr(options, name, None) if options.command not in _COMMANDS_WITH_NEW_PATHS else None
         typed = value if isinstance(value, list) else [value]
@@ -73,17 +76,20 @@ def _as_utf8(text: str) -> str:
 
 
 def whole_number(text: str, what: str) -> int:
-    """Parse a whole number of at most nine digits, given to the option `what`; raise `UsageError`."""
+    """Parse an option's value as a non-negative integer of at most nine digits, or raise `UsageError`.
+
+    `what` is the option's name, for the error message.
+    """
     if not (text.isascii() and text.isdecimal() and len(text) <= 9):
         raise UsageError(f"{what} takes a whole number, not {text!r}.", "Write it in digits.")
     return int(text)
 
 
 def read_pasted(given: str, what: str) -> str:
-    """Return an argument that is a card, an invite or a cap; else the text of the file that it names, or of stdin.
+    """Return the text of a card, invite or cap that was given literally, as a file's path, or as `-` for stdin.
 
-    Raises `NotFoundError`, which does not repeat what may be a secret, if there is no such file either; `what` was
-    asked for. Else as `read_text`.
+    Raises `NotFoundError` if the argument is none of these. The message names the expected input, `what`, and does not
+    repeat the argument, which may be a secret. Reading raises the errors of `read_text`.
     """
     from capsa.core.text.armour import SCHEMES, has_scheme  # here, since this module is loaded with every command
 
@@ -95,10 +101,10 @@ def read_pasted(given: str, what: str) -> str:
 
 
 def read_text(source: str) -> str:
-    """Read a file, or stdin for `-`, of which only the ASCII text matters, as of caps and recovery words.
+    """Read a small text file with a cap, recovery words or the like; `-` means stdin.
 
-    Raises `UsageError` if it is no text or longer than `TEXT_SIZE_MAX`, `NotFoundError` and the like if it cannot be
-    read.
+    Only ASCII characters are sure to be decoded correctly. Raises `UsageError` if the input is empty, is not text or is
+    longer than `TEXT_SIZE_MAX`, and errors such as `NotFoundError` if it cannot be read.
     """
     from capsa.core.text.charsets import decode_text, with_mail_parts
 
@@ -128,7 +134,7 @@ def _as_list(value: object) -> list[object]:
 
 
 def _is_there(path: str) -> bool:
-    """Whether a path names anything; what is too long for a name does not."""
+    """Whether a path exists. An invalid or overlong path counts as missing."""
     try:
         return Path(path).exists()
     except (OSError, ValueError):

@@ -1,4 +1,4 @@
-"""Lines that go out together: what a command with very many of them says."""
+"""Buffering of stdout for commands that print very many lines."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ _FLUSH_SECONDS: Final = 1.0
 
 @asynccontextmanager
 async def gathering(screen: Screen) -> AsyncIterator[None]:
-    """Write to a file or a pipe only about once a second while this is open; to a terminal still at once."""
+    """Buffer stdout within the block, and flush it about once a second. Output to a terminal is not buffered."""
     if is_terminal(sys.stdout):
         yield
         return

@@ -1,4 +1,4 @@
-"""Tell in sentences what would be lost: before what cannot be undone, and for `what-if`."""
+"""Formatting of a predicted data loss, for `capsa what-if` and for the prompts before irreversible actions."""
 
 from __future__ import annotations
 
@@ -17,7 +17,10 @@ _OWNERS_MAX: Final = 8
 
 
 def warnings_of(loss: Loss | None, *, what: str = "file") -> list[str]:
-    """Return what has no copy left, or may have none, of the owner's and of others'; and what stays short of copies."""
+    """Return a warning for each kind of data that would or might lose its last copy, or would have too few copies.
+
+    This covers the owner's data and other members' data. `what` is the noun with which the owner's files are counted.
+    """
     if loss is None:
         return []
     lost = [
@@ -49,11 +52,11 @@ def warnings_of(loss: Loss | None, *, what: str = "file") -> list[str]:
 
 
 def paragraphs(sentences: Iterable[str]) -> str:
-    """Return sentences, each beginning a line, and broken between words."""
+    """Word-wrap each text for the terminal, and join the texts with line breaks."""
     return "\n".join(fill(each, _WIDTH, break_long_words=False, break_on_hyphens=False) for each in sentences)
 
 
 def loss_as_json(loss: Loss) -> Json:
-    """Return a loss as `--json` shows it."""
+    """Convert a predicted data loss to the JSON object that `--json` prints."""
     nodes = [{"node": one.node, "owner": one.owner, "name": one.name, "zone": one.zone} for one in loss.nodes]
     return asdict(loss) | {"nodes": nodes, "safe": loss.safe}

@@ -1,4 +1,4 @@
-"""The process of a node, for `up` and `web`: its log, its signals, its restart, and an end in time."""
+"""The node's process for `capsa up` and `capsa web`: logging, signals, restarts and the shutdown timeout."""
 
 from __future__ import annotations
 
@@ -33,22 +33,23 @@ from capsa.platform.space import available_space
 from capsa.platform.terminal import forget
 
 END_SECONDS: Final = 4.0
-"""After which the process waits no longer: with the last lines of its log, it has ended within 5."""
+"""The timeout for a clean shutdown. Including the flushing of its log, the process exits within five seconds."""
 
 _log = logging.getLogger("capsa")
 _SIZE_PLAUSIBLE: Final = 10**6
-"""Less was probably a number that lacks its unit."""
+"""The smallest plausible capacity or quota in bytes. A smaller setting probably lacks its unit, and gets a warning."""
 
 
 class EndDeadline:
-    """Within its context, calls `end` so many seconds after `begin`: in a thread, since a disk or a lookup may hang.
+    """A watchdog that forces the process to exit if the node's shutdown takes too long.
 
-    Nothing is lost when the process ends at once: what was confirmed to anyone is on the disk, and what is written by
-    half is found at the next start, as after a power failure.
+    `begin` starts the timer, and leaving the context cancels it. The timer runs in a thread, because a disk or a name
+    lookup may hang. A forced exit loses nothing: all acknowledged data is on the disk, and partial writes are detected
+    at the next start, as after a power failure.
     """
 
     def __init__(self, end: Callable[[bool], None], seconds: float = END_SECONDS) -> None:
-        """Prepare it. `end` ends the process, and is told whether the node is to start again."""
+        """Create the watchdog. The callback `end` exits the process; its argument says whether to restart the node."""
         self._end = end
         self._seconds = seconds
         self._timer: threading.Timer | None = None
@@ -63,7 +64,7 @@ class EndDeadline:
             self._timer.cancel()
 
     def begin(self, *, again: bool = False) -> None:
-        """Count from now on: the node was asked to end. Of several calls, the first counts."""
+        """Start the shutdown timer, unless it is running. `again` says whether to restart the node afterwards."""
         if self._timer is None:
             self._timer = threading.Timer(self._seconds, self._give_up, (again,))
             self._timer.daemon = True
@@ -83,10 +84,10 @@ def keep_running(
     beside: Sequence[Beside] = (),
     again: Sequence[str],
 ) -> None:
-    """Run the home's node as `up` does, with the settings `given` now, else those remembered.
+    """Run the node and its HTTP, S3 and WebDAV servers in the foreground, until the node is stopped.
 
-    `serve` makes what answers HTTP, and more may run `beside`. `again` are the arguments of Python that start the node
-    once more.
+    `given` overrides the saved settings. `serve` creates the HTTP server. `beside` lists further tasks to run with the
+    node. `again` has the Python interpreter's arguments for restarting the process.
     """
     remembered = completed(given, root)
     if remembered.store:
@@ -125,10 +126,10 @@ async def run_node(
     beside: Sequence[Beside] = (),
     until_exit: bool = False,
 ) -> bool:
-    """Run the home's node until SIGTERM, SIGINT, SIGHUP of a terminal that is closed, or the owner's request.
+    """Run the node until SIGTERM, SIGINT, SIGHUP or a stop request, and return whether a restart was requested.
 
-    Return whether it is to start again. The `deadline` begins when it is asked to end. With `until_exit`, the home
-    stays locked until the process ends.
+    `deadline` is started when the shutdown begins. With `until_exit`, the data directory stays locked until the process
+    exits.
     """
 
     def asked(again: bool) -> None:
@@ -183,10 +184,10 @@ def _note_absurd(options: HomeSettings, root: Path, screen: Screen) -> None:
 
 
 def _ready(ready: Ready, root: Path, options: HomeSettings, screen: Screen, urls: Mapping[str, str]) -> None:
-    """Say so; and remember the options now that they have proved to work.
+    """Announce that the node has started, and save its settings, which have now proved to work.
 
-    A node that cannot write them down, as on a full disk, serves all the same; and so does one whose output is closed,
-    as when its terminal is closed at this moment: what ends it then is SIGHUP, in order.
+    The node keeps running if the settings cannot be saved, as on a full disk. It also keeps running if stdout is
+    closed: a closed terminal sends SIGHUP, which shuts the node down cleanly.
     """
     try:
         write_settings(root, options)

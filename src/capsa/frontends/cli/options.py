@@ -1,4 +1,4 @@
-"""Options that several commands have, and the actions behind them."""
+"""Command-line options that several commands share, and their argparse actions."""
 
 from __future__ import annotations
 
@@ -18,15 +18,17 @@ PASSPHRASE: Final = (
     "CAPSA_PASSPHRASE, where an empty value means no passphrase. The passphrase cannot be given as an argument, "
     "because other users can read the arguments of a process."
 )
-"""What the help of a command that asks for it says."""
+"""The paragraph of the help that explains the ways to supply the passphrase."""
 
 
 class VersionAsked(Exception):  # noqa: N818 - a question, not an error
-    """The user wants to know the version; whatever else was typed does not matter."""
+    """Raised during parsing for `--version`, so that capsa's version is printed and the other arguments are ignored."""
 
 
 class _Version(argparse.Action):
-    """`--version`; with a value, as in `get --version 3`, one of a file's versions."""
+    """The argparse action of `--version`: alone, it asks for capsa's version; with a value, it selects a file's
+    version.
+    """
 
     def __call__(
         self, parser: argparse.ArgumentParser, namespace: argparse.Namespace, values: object, option: Any = None
@@ -43,7 +45,7 @@ class _Version(argparse.Action):
 
 
 class TakesCommand(argparse.Action):
-    """An option whose value is all that follows, a command and its arguments, in place of the operands."""
+    """An argparse action that takes all remaining arguments as a command to run, in place of positional arguments."""
 
     def __call__(
         self, parser: argparse.ArgumentParser, namespace: argparse.Namespace, values: object, option: Any = None
@@ -59,12 +61,12 @@ class TakesCommand(argparse.Action):
 
 
 def expanded(text: str) -> str:
-    """Return a path that was typed, with the `~` or `$HOME` that no shell expands in `--option=~/x`."""
+    """Expand a leading `~` or `$HOME` in a path, which shells leave unexpanded in forms such as `--option=~/x`."""
     return os.path.expanduser(with_tilde(text))  # noqa: PTH111 - a Path would lose './' and a slash at the end
 
 
 def add_common(parser: argparse.ArgumentParser, *, home: object, json: object, quiet: object) -> None:
-    """Add what every command has; the values are the defaults."""
+    """Add `--home`, `--json`, `--quiet` and `--version` to a parser. The keyword arguments are their defaults."""
     versioned = parser.prog in _VERSIONED
     group = parser.add_argument_group("common options")
     group.add_argument(
@@ -88,18 +90,18 @@ def add_common(parser: argparse.ArgumentParser, *, home: object, json: object, q
 
 
 def _lister(program: str) -> str:
-    """Return the command that lists the versions which another takes."""
+    """Return the name of the command that lists the file versions which the given command accepts."""
     return "bin list" if program == "capsa bin restore" else "history"
 
 
 def add_stored_path(parser: argparse.ArgumentParser) -> None:
-    """Add the key of one file, and what opens the owner's keys."""
+    """Add a positional argument for one stored path, and the passphrase options."""
     parser.add_argument("key", metavar="STORED_PATH", help="the path of a file, as 'capsa ls' shows it")
     add_keys(parser)
 
 
 def add_keys(parser: argparse.ArgumentParser, *, making: bool = False) -> None:
-    """Add how the passphrase of the owner's keys is given; `making`: to a command that makes keys."""
+    """Add `--passphrase-file` and `--no-passphrase`. `making` selects the help for a command that creates keys."""
     what = "store the keys unencrypted" if making else "do not ask for a passphrase, because the keys have none"
     parser.add_argument(
         "--passphrase-file", type=expanded, metavar="FILE", help="read the passphrase from this file ('-' for stdin)"

@@ -1,4 +1,4 @@
-"""Places that bytes flow to and do not stay: stdout, pipes, devices, and descriptors that the shell opened."""
+"""Streaming of downloaded content to stdout, pipes, devices and inherited file descriptors."""
 
 from __future__ import annotations
 
@@ -16,18 +16,18 @@ from capsa.platform.pipes import copy_inherited, descriptor_of, is_reader_gone, 
 
 STDOUT: Final = 1
 DASH: Final = "-"
-"""Stands for stdout where a path is asked for."""
+"""The output path that means stdout."""
 
 
 class Outlet:
-    """An open descriptor as a place for plaintext; called on a lane."""
+    """A blocking writer that sends decrypted content to an open file descriptor. It is used on a worker thread."""
 
     def __init__(self, descriptor: int, name: str) -> None:
         self._descriptor = descriptor
         self._name = name
 
     def write(self, data: memoryview, /) -> None:
-        """Write all of it; `OutputClosedError` once the reader is gone."""
+        """Write all the data; raise `OutputClosedError` if the reader has closed the pipe."""
         try:
             while data:
                 data = data[os.write(self._descriptor, data) :]
@@ -37,14 +37,14 @@ class Outlet:
             raise from_os_error(error, f"{self._name} cannot be written") from None
 
     def close(self) -> None:
-        """Let go of it."""
+        """Close the file descriptor."""
         os.close(self._descriptor)
 
 
 def is_stdout(path: str) -> bool:
-    """Whether what is written to a path comes out of our stdout, so that nothing else may.
+    """Whether an output path refers to this process's stdout, in which case nothing else may be printed there.
 
-    So it is with `-`, with /dev/stdout and its like, and with the very file or pipe that stdout is redirected to.
+    That is true for `-`, for paths such as /dev/stdout, and for the file or pipe to which stdout is redirected.
     """
     if path == DASH or descriptor_of(path) == STDOUT:
         return True
@@ -56,7 +56,9 @@ def is_stdout(path: str) -> bool:
 
 
 def check_binary_pipe(descriptor: int, alternative: str) -> None:
-    """Raise `RefusedError` if the shell may change the data in a descriptor, and recommend an `alternative` option.
+    """Raise `RefusedError` if a descriptor is a pipe of Windows PowerShell, which would corrupt binary data.
+
+    The error recommends the option in `alternative`.
 
     The user can overrule this, because a pipe does not show whether PowerShell itself or a .NET program is at its end.
     """
@@ -82,10 +84,15 @@ def open_stdout() -> Outlet:
 
 
 def open_outlet(path: str) -> Outlet | None:
-    """Open a pipe or a device; return None if the path is for files. `RefusedError` for one that cannot be used."""
+    """Open an output path that is a pipe, a character device or an inherited descriptor.
+
+    Returns None for a regular file, a folder or a missing path. Raises `RefusedError` for a block device or a socket.
+    """
     try:
         number = descriptor_of(path)
-        if number is not None:  # what we opened ourselves, such as the home's database, is no place for plaintext
+        # Only inherited descriptors are allowed: plaintext must not go to a file that capsa opened, such as its
+        # database.
+        if number is not None:
             return Outlet(copy_inherited(number), path)
         try:
             mode = Path(path).stat().st_mode

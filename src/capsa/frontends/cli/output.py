@@ -1,4 +1,4 @@
-"""What a command says: JSON or text on stdout, one-sentence errors and notes on stderr."""
+"""The output of commands: JSON or text on stdout, and errors and notes on stderr."""
 
 from __future__ import annotations
 
@@ -25,11 +25,11 @@ Json: TypeAlias = Mapping[str, object]
 _RED: Final = "\x1b[31m"
 _PLAIN: Final = "\x1b[0m"
 _TURNING: Final = {"LRE", "RLE", "LRO", "RLO", "PDF", "LRI", "RLI", "FSI", "PDI"}
-"""Characters that show what follows in the other direction: `gpj.exe` could pass as `exe.jpg`."""
+"""The classes of Unicode's bidirectional control characters, which could make `gpj.exe` look like `exe.jpg`."""
 _WORDY: Final = re.compile(r"(?:[a-z]{3,8}[\W\d_]+){7}[a-z]{3,8}", re.IGNORECASE)
-"""As many words of this length in a row as few sentences have: only then is the list of words loaded."""
+"""Matches eight short words in a row: a cheap test for recovery words that avoids loading the word list."""
 _FAILING: Final = ("strict", "surrogateescape")
-"""Of the ways in which Python meets a character that an encoding lacks, those that end in an error."""
+"""The codec error handlers that raise an error for a character which the encoding lacks."""
 
 
 class OutputClosedError(Exception):
@@ -37,15 +37,18 @@ class OutputClosedError(Exception):
 
 
 class Screen:
-    """Where a command speaks. With `json`, stdout holds nothing but JSON; with `quiet`, only results and errors."""
+    """Prints a command's output to stdout and stderr, according to `--json` and `--quiet`.
+
+    With `--json`, stdout contains only JSON. With `--quiet`, only results, warnings and errors are printed.
+    """
 
     def __init__(self, *, json: bool = False, quiet: bool = False) -> None:
         self.json = json
         self.quiet = quiet
         self.gathers = False
-        """Whether lines may wait for others: see `capsa.frontends.cli.line_buffer`."""
+        """Whether stdout is buffered instead of being flushed after each line; see `line_buffer`."""
         self.erase_progress: Callable[[], None] | None = None
-        """Is called before each line that a terminal may show."""
+        """A callback that erases the progress display before a line is printed to the terminal."""
 
     def document(self, value: Json | Struct) -> None:
         """Print one JSON document on a line of its own, at once; nothing without `--json`.
@@ -60,22 +63,25 @@ class Screen:
             self._print(_encoded(value))
 
     def result(self, text: str) -> None:
-        """Print a line that was asked for; nothing with `--json`."""
+        """Print a line of the command's result on stdout, even with `--quiet`, but not with `--json`."""
         if not self.json:
             self._print(printable(text))
 
     def drawn(self, line: str) -> None:
-        """Print as `result` does a line that may have colours: text from outside was made printable before."""
+        """Print a result line without escaping it, so that it can contain colours; nothing with `--json`.
+
+        The caller must already have escaped any untrusted text.
+        """
         if not self.json:
             self._print(line)
 
     def say(self, text: str) -> None:
-        """Print a line on what was done; nothing with `--json` or `--quiet`."""
+        """Print an informational line on stdout, unless `--json` or `--quiet` is given."""
         if not self.quiet:
             self.result(text)
 
     def flush(self) -> None:
-        """Let go out what was gathered."""
+        """Flush stdout; raise `OutputClosedError` if its reader has closed the pipe."""
         try:
             sys.stdout.flush()
         except OSError as error:
@@ -117,18 +123,19 @@ def describe(error: CapsaError) -> Json:
 
 
 def sentence(error: CapsaError, about: str = "") -> str:
-    """Return an error as people read it, without the secrets that were typed."""
+    """Format an error's message and hint for the user, with secrets redacted. `about` is an optional prefix."""
     return conceal(" ".join(part for part in (about, error.message, error.hint) if part))
 
 
 def about(key: str, error: CapsaError) -> str:
-    """Return what stands before an error of one file: its key, unless the error names it itself."""
+    """Return the prefix "PATH:" for the error of a file, or an empty string if the message already names the path."""
     return "" if safe_line(key) in safe_line(error.message) else f"{key}:"
 
 
 def printable(text: str) -> str:
-    """Escape what could move the cursor, turn the line around or does not encode; line breaks stay."""
-    if text.isprintable():  # none of what is unsafe is
+    """Escape control characters, bidirectional overrides and undecodable bytes for the terminal. Line breaks stay."""
+    # No unsafe character counts as printable.
+    if text.isprintable():
         return text
     return "".join(character if _is_safe(character) else _escaped(character) for character in text)
 
@@ -139,7 +146,7 @@ def one_line(text: str) -> str:
 
 
 def safe_line(text: str) -> str:
-    """Make a name from outside safe to stand within a line."""
+    """Escape control characters and line breaks, so that untrusted text can be printed within one line."""
     return one_line(printable(text))
 
 
@@ -149,7 +156,7 @@ def show_name(name: str, identifier: str) -> str:
 
 
 def and_more(number: int) -> str:
-    """Return ` and 2 more`; nothing for none."""
+    """Return the suffix " and N more" for a shortened list, or an empty string if the number is not positive."""
     return f" and {number:,} more" if number > 0 else ""
 
 
@@ -211,7 +218,7 @@ def _write_line(line: str, *, flush: bool) -> None:
 
 
 def conceal(text: str) -> str:
-    """Replace caps, cards, invites and recovery words with a noun: an error may repeat what was typed."""
+    """Redact caps, contact cards, invites and recovery words from a text, since an error may quote the user's input."""
     text = without_secrets(text)
     if _WORDY.search(text):
         from capsa.api.home.recovery_phrase import wordlist
@@ -221,7 +228,7 @@ def conceal(text: str) -> str:
 
 
 def escape_unknown_characters() -> None:
-    """Let stdout show a character that its encoding does not have as stderr does: as in `\\u20ac`."""
+    """Make stdout print backslash escapes for characters that its encoding lacks, as stderr does."""
     if isinstance(sys.stdout, io.TextIOWrapper) and sys.stdout.errors in _FAILING:
         sys.stdout.reconfigure(errors="backslashreplace")
 

@@ -1,7 +1,7 @@
-"""From what was typed to options. Only the command that was typed is imported: start-up stays fast.
+"""Parsing of the command line. To keep start-up fast, only the selected command's module is imported.
 
-For the same reason it is argparse, and logging is the standard library's: cyclopts, rich and structlog take 200 ms
-to import.
+For the same reason, capsa uses the standard library's argparse and logging: cyclopts, rich and structlog take 200 ms to
+import.
 """
 
 from __future__ import annotations
@@ -55,7 +55,7 @@ class _WholeParser(Parser):
 
 
 class _CommandParser(Parser):
-    """The parser of one command, which is explained when asked for."""
+    """The parser of one subcommand. It builds its help text only when the help is requested."""
 
     def format_help(self) -> str:
         from capsa.frontends.cli.manual.help_text import (
@@ -76,7 +76,7 @@ class _CommandParser(Parser):
         return super().format_help()
 
     def print_help(self, file: Any = None) -> None:
-        """Answer `--help`: briefly, if the command has many options."""
+        """Print the command's `--help`, which is abridged if the command has many options."""
         from capsa.frontends.cli.manual.help_text import short_help
 
         name = self.prog.removeprefix("capsa ")
@@ -116,7 +116,7 @@ def _is_unknown(word: str, known: Container[str]) -> bool:
 
 
 def _laid_out(argv: Sequence[str]) -> tuple[Parser, Sequence[str]]:
-    """Return the parser of the command that was typed, or of none, and the words in the order that it wants."""
+    """Return a parser for the command that the arguments name, if any, and the arguments reordered for argparse."""
     for word in dict.fromkeys(word for word in argv if word in SUMMARIES or word in FORMER_NAMES):
         parser = make_parser(word)
         if (words := arranged(parser, argv)) is not None:
@@ -126,7 +126,7 @@ def _laid_out(argv: Sequence[str]) -> tuple[Parser, Sequence[str]]:
 
 
 def _not_understood(word: str, command: str | None) -> UsageError:
-    """Say what is wrong with a word that nothing takes. Only options are repeated: others may be secrets."""
+    """Return the error for an unrecognised argument. It quotes only options, because other arguments may be secrets."""
     if command is not None and not word.startswith("-"):
         hint = f"Put quotes around names with spaces, or see 'capsa {command} --help'."
         return UsageError(f"'capsa {command}' does not take so many arguments.", hint)
@@ -144,7 +144,7 @@ def _not_understood(word: str, command: str | None) -> UsageError:
 
 
 def nearest(word: str, known: Iterable[str]) -> str:
-    """Ask whether one of the known words was meant; return nothing if none is near."""
+    """Return a "Did you mean …?" hint with the most similar known word, or an empty string if none is similar."""
     from difflib import get_close_matches  # here, since few mistype
 
     near = get_close_matches(word, list(known), 1)
@@ -168,7 +168,7 @@ def help_on(name: str | None, action: str | None = None) -> str:
 
 
 def _action_parser(parser: Parser, action: str) -> argparse.ArgumentParser:
-    """Return the parser that explains an action; for `service`, whose actions share their options, the command's."""
+    """Return the parser of a subcommand such as `bin list`, or the command's own if its actions share their options."""
     choices = next((each.choices for each in parser._actions if each.dest == "action"), None) or ()
     if action not in choices:
         hint = f"{nearest(action, choices)}See '{parser.prog} --help'."
@@ -185,7 +185,7 @@ def command_parser(name: str) -> Parser:
 
 
 def make_parser(name: str | None = None) -> Parser:
-    """Return the parser of what is typed behind `capsa`, which knows one command, or none."""
+    """Return the top-level parser, with the common options and only the named subcommand, if any."""
     parser = _WholeParser("capsa", allow_abbrev=False)
     add_common(parser, home=None, json=False, quiet=False)
     children = parser.add_subparsers(dest="command", metavar="COMMAND", parser_class=_CommandParser)
@@ -200,7 +200,7 @@ def make_parser(name: str | None = None) -> Parser:
 
 
 def _command_word(argv: Sequence[str]) -> str | None:
-    """Return the first word that is neither an option nor the value of one; for a former name, today's."""
+    """Return the command's name: the first argument that is not an option or its value. Aliases are resolved."""
     words = iter(argv)
     for word in words:
         if word == _HOME:

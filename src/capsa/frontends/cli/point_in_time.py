@@ -1,4 +1,4 @@
-"""`--at`: what a command shows as it was at an earlier time, by a snapshot."""
+"""The option `--at`, with which a command reads the files of an earlier snapshot."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 
 def add_at(parser: ArgumentParser) -> None:
-    """Add the time at which a command is to look."""
+    """Add the option `--at`, which selects a snapshot by time, id or name."""
     parser.add_argument(
         "--at",
         metavar="WHEN",
@@ -28,9 +28,9 @@ def add_at(parser: ArgumentParser) -> None:
 
 
 async def view_at(when: str | None, context: CommandContext, asked: Spellings, screen: Screen) -> CommandContext:
-    """Return a connection that shows what is `asked` for as it was at a time, and name its snapshots on stderr.
+    """Return a context that shows the requested path as it was at a time, and name the chosen snapshots on stderr.
 
-    Without a time, a path such as `@Ann/films` leads to what that member publishes.
+    Without a time, the context shows the current files, or a member's published folder for a path such as `@Ann/films`.
     """
     if when is None:
         return await view_now(context, asked)
@@ -67,14 +67,14 @@ async def pointing_to_imports(when: str | None, context: CommandContext, asked: 
 
 
 def note_covered(asked: str, covered: Sequence[str], screen: Screen) -> None:
-    """Say that snapshots show only some folders of what was asked for, if that is so."""
+    """Print a note if the chosen snapshots cover only some subfolders of the requested path."""
     if covered and not any(is_under(asked.rstrip("/"), folder) for folder in covered):
         rest = one_line(asked.rstrip("/")) or "your files"
         screen.note(f"No snapshot of that time covers the rest of {rest}: only {', '.join(map(one_line, covered))}.")
 
 
 def name_snapshot(snapshot: Snapshot) -> str:
-    """Return what follows the word 'snapshot' in a sentence: its name, its time and its id."""
+    """Format a snapshot's name, time and short id, with a leading space, to follow the word "snapshot" in a message."""
     from capsa.core.snapshots.selector import ID_SHOWN
     from capsa.core.text.times import show_moment
 
@@ -83,7 +83,7 @@ def name_snapshot(snapshot: Snapshot) -> str:
 
 
 def note_unread(snapshot: Snapshot, screen: Screen) -> None:
-    """Name what the run of a snapshot did not read."""
+    """Print notes about the files that a snapshot's backup could not read, or that changed while they were read."""
     if snapshot.unread:
         named = f"{one_line(snapshot.unread[0])}{and_more(len(snapshot.unread) - 1)}"
         screen.note(

@@ -39,7 +39,7 @@ _SKIPPED: Final[Mapping[str, str]] = {
     "junction": "a junction; to back up the folder that it leads to, name that folder",
     "system": "a system file",
 }
-"""What is skipped, for people, where its name does not say it."""
+"""The explanation to print for each reason why a file was skipped. Other reasons are printed by their names."""
 
 _STAYING: Final[Mapping[str, str]] = {
     "unrestored": "from the computer that this one replaces, and never restored to this place. Fetch such files with "
@@ -47,18 +47,21 @@ _STAYING: Final[Mapping[str, str]] = {
     "another computer's": "stored by another computer of yours. If that is lost, run 'capsa recover --replaces NAME'; "
     "else remove such files with 'capsa rm'.",
 }
-"""Why a mirror leaves files that are not in the folder."""
+"""The explanation for each reason why `put --mirror` keeps a stored file that the local folder no longer has."""
 
 _UNCHANGED: Final = ("unchanged", "unchanged except for its time or permissions (--new-version stores them)")
 
 
 class Report:
-    """Prints files one by one and counts them; keeps none."""
+    """The base class for printing a command's result for each file.
+
+    It keeps only totals, which give the exit status.
+    """
 
     def __init__(self, screen: Screen) -> None:
         self._screen = screen
         self._files: Counter[str] = Counter()
-        """By what became of them."""
+        """The number of files for each outcome, such as "new" or "failed"."""
         self._failure = Exit.DONE
         self._size = 0
         """Bytes of the files that the summary counts."""
@@ -72,13 +75,16 @@ class Report:
 
     @property
     def exit(self) -> Exit:
-        """Return the exit code: a failure beats missing copies, and a single file fails with its own code."""
+        """Return the command's exit status.
+
+        A failure takes precedence over missing copies. If the only file failed, the status is that of its error.
+        """
         if not self._files["failed"]:
             return Exit.FEWER_COPIES if self._short else Exit.DONE
         return self._failure if self.count == 1 else Exit.FAILED
 
     def fail(self, key: str, error: CapsaError) -> None:
-        """Print a file that failed."""
+        """Print the error of one file, and count the file as failed."""
         self._files["failed"] += 1
         self._failure = exit_of(error)
         self._screen.complain(error, about=about(key, error))
@@ -86,7 +92,7 @@ class Report:
 
 
 class PutReport(Report):
-    """Prints files that are put, or restored from the bin."""
+    """Prints the result for each file that is stored, or restored from the bin."""
 
     def __init__(
         self,
@@ -98,9 +104,10 @@ class PutReport(Report):
         retain_until: int = 0,
         dry_run: bool = False,
     ) -> None:
-        """Begin; `wait` and `retain_until` were asked for.
+        """Start the report. `wait`, `retain_until` and `dry_run` repeat the command's options.
 
-        Of `many` files, the unchanged ones are only counted, and the time is printed for all: they travel together.
+        `many` says that whole folders are stored. Unchanged files are then only counted, and only the total time is
+        printed, because the files are uploaded together.
         """
         super().__init__(screen)
         self._outlook = outlook
@@ -114,18 +121,18 @@ class PutReport(Report):
         self._skipped = 0
         self._binned = 0
         self._staying: dict[str, tuple[str, int]] = {}
-        """By reason, the first key that a mirror leaves, and how many more."""
+        """For each reason why `--mirror` keeps files: the first such path, and the number of further paths."""
         self._copies: Copies | None = None
-        """The fewest remote copies that any file has, the most that any wants, and the most that are offline."""
+        """The worst case over all files: the fewest existing remote copies, the most wanted, and the most offline."""
         self._away: dict[bytes, AwayLine] = {}
 
     @property
     def has_news(self) -> bool:
-        """Whether something was stored, or failed."""
+        """Whether any reported file was stored or has failed, as opposed to being unchanged."""
         return self.count > self._files["unchanged"]
 
     def add(self, result: PutResult) -> None:
-        """Print what became of a file, or would."""
+        """Print and count the outcome for one file: stored, failed, skipped, removed, or planned in a dry run."""
         match result:
             case StoredFile():
                 self._add_stored(result)
@@ -194,7 +201,7 @@ class PutReport(Report):
             self._screen.say(f"{one_line(planned.key)}: {planned.what}, {show_size(planned.size)}")
 
     def add_afterwards(self, result: Snapshot | RemovedFile | FailedFile | SkippedFile) -> None:
-        """Print a snapshot that was made, or a file that is no longer at home: it leaves the view, or stays."""
+        """Print a result of the last phase of `put`: a new snapshot, or a file that `--mirror` has removed or kept."""
         match result:
             case FailedFile(key, RefusedError() as error):
                 self._screen.document({"key": key, "retained": True, "gone": True})
@@ -219,7 +226,7 @@ class PutReport(Report):
                 self._screen.say(f"snapshot{where}: {size}{lacking} ({facts['id']})")
 
     def sum_up(self) -> None:
-        """Print many files in one line, a retention that had no effect, and what a mirror leaves."""
+        """Print the closing notes about kept and already retained files, and for folders a line with the totals."""
         for what, (first, more) in self._staying.items():
             self._screen.note(
                 f"Not in the folder, but still listed: {one_line(first)}{and_more(more)}, {_STAYING[what]}"
@@ -244,7 +251,7 @@ class PutReport(Report):
         self._screen.say(f"{count_of(self.count, 'file')}{': ' if listed else ''}{listed}{copies}")
 
     def _show_copies(self, copies: Copies, away: Sequence[AwayLine]) -> str:
-        """Return remote copies in words, and what makes the missing ones."""
+        """Describe the number of remote copies and, if some are missing, how they will be made."""
         shown, outlook = show_copies(copies, away, local=False), self._outlook
         if copies.complete:
             return shown
@@ -253,7 +260,10 @@ class PutReport(Report):
 
 
 def warn_if_lowered(asked: int | None, rule: CopyRule, screen: Screen) -> None:
-    """Warn if `--copies` gives a number that the owner has lowered: claims with it cannot be told from older ones."""
+    """Warn if `--copies` asks for a number of copies that the owner has since lowered with `capsa copies`.
+
+    New claims with that number cannot be distinguished from the older claims, so the lower number applies to them too.
+    """
     if asked in rule.lowered:
         remedy = advise("Run `capsa copies {number}` to require {number} again.", number=asked)
         screen.warn(

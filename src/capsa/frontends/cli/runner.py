@@ -22,11 +22,12 @@ _log = logging.getLogger(__name__)
 
 
 def run(work: Coroutine[None, None, T]) -> T:
-    """Run `work` to its end. On SIGINT, SIGTERM or SIGHUP it is cancelled, cleans up, and `InterruptError` is raised.
+    """Run a command's coroutine in a new event loop, and return its result.
 
-    Under nohup(1), which has SIGHUP ignored, that stays so.
+    SIGINT, SIGTERM and SIGHUP cancel the coroutine, and `InterruptError` is raised after it has cleaned up. SIGHUP
+    stays ignored under nohup(1).
     """
-    # A command speaks for itself: what the node inside it would log belongs to `up`.
+    # A command prints its own messages, so the log of a node that runs inside it is discarded.
     logging.getLogger("capsa").addHandler(logging.NullHandler())
     gc.freeze()  # what was imported stays: the collector need not look through it again and again
     return asyncio.run(_interruptible(work))
@@ -67,16 +68,17 @@ def _is_for_another_loop(context: dict[str, Any]) -> bool:
 
 
 class Complaints:
-    """Logs in a sentence what the event loop reports while no caller waits: cron mails whatever a command prints.
+    """An exception handler for the event loop that logs one line instead of a traceback.
 
-    A lack of descriptors or memory is logged once a minute at most.
+    The output is kept short because cron mails whatever a command prints. A lack of file descriptors or memory is
+    logged at most once a minute.
     """
 
     def __init__(self) -> None:
         self._said: dict[int, float] = {}
 
     def heed(self) -> None:
-        """Handle the exceptions of the running loop from now on."""
+        """Install this object as the exception handler of the running event loop."""
         asyncio.get_running_loop().set_exception_handler(self._take)
 
     def _take(self, loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:

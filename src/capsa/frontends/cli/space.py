@@ -18,11 +18,14 @@ if TYPE_CHECKING:
 
 _SIZE_WIDTH: Final = 10
 _LOCAL_COPY_SIZE_MIN: Final = 1_000_000
-"""A smaller local copy is not worth a line."""
+"""The minimum size of a backup, in bytes, at which the disk space of its local copy is mentioned."""
 
 
 def ranking_as_lines(ranking: Ranking) -> list[str]:
-    """Return a ranking as a paragraph that begins with an empty line; nothing if there is nothing to say."""
+    """Format a list of the largest uses of disk space, each with advice on freeing it.
+
+    The lines begin with a blank line. There are none if nothing can be freed and space is not short.
+    """
     if not (ranking.items or ranking.place.short):
         return []
     lines = ["", safe_line(ranking.heading)]
@@ -41,7 +44,7 @@ def ranking_as_json(ranking: Ranking) -> Json:
 
 
 async def show_shortages(connection: CommandContext, screen: Screen, *, is_disk_full: bool = False) -> None:
-    """Say what takes the space, after a command has run out of it. This needs unlocked keys, and never fails."""
+    """Print the largest uses of disk space in each full location. Errors are ignored, and locked keys print nothing."""
     from capsa.api.space.report import rank_space  # here, since most commands have enough space
 
     if connection.opened is None or screen.json or screen.quiet:
@@ -55,7 +58,7 @@ async def show_shortages(connection: CommandContext, screen: Screen, *, is_disk_
 async def show_space_of_backup(
     connection: CommandContext, done: BackupSummary, screen: Screen, *, has_new_target: bool
 ) -> None:
-    """Say where a backup takes space that its owner may not expect, and what takes the space that it has lacked."""
+    """Print notes on disk space after a backup: the local copy, full destinations, and excluded files still stored."""
     if done.snapshot is None or done.snapshot.imported or screen.json or screen.quiet:
         return
     is_first, has_destination = has_new_target or done.new >= done.snapshot.files, bool(done.targets) or not done.alone

@@ -1,4 +1,4 @@
-"""Connect a command to its home, and tell the terminal when that waits."""
+"""Connecting a command to the node of its data directory, with a notice if it has to wait."""
 
 from __future__ import annotations
 
@@ -24,10 +24,11 @@ _READ_ONLY: Final = (
 async def at_home(
     options: Namespace, *, keys: bool = False, members: bool = False, unlocker: CommandUnlocker | None = None
 ) -> AsyncIterator[CommandContext]:
-    """Connect to the home that a command's options name; a person at a terminal is told when it waits for the node.
+    """Connect to the node of the data directory that the options select, and yield the command's context.
 
-    `keys` opens the owner's keys, as the options say. `members` is for a command that needs other members: where no
-    node runs, they are looked for first. An `unlocker` opens the keys in place of the usual one.
+    With `keys`, the owner's keys are unlocked, by `unlocker` if one is given. Set `members` if the command needs other
+    nodes: if no node is running, the command then looks for them first. A notice is printed while the command waits for
+    the node.
     """
     root = home_root(options)
     async with connect_home(

@@ -28,7 +28,7 @@ def service_of(options: Namespace) -> BucketArguments:
 
 
 def show_added(added: AddedTarget, screen: Screen) -> None:
-    """Say what a new target means."""
+    """Announce a newly added backup target, and print any warnings about it."""
     target = added.target
     if added.new:
         so_far = f" That includes the {show_size(added.size)} that are stored already." if added.size else ""
@@ -43,7 +43,10 @@ def show_added(added: AddedTarget, screen: Screen) -> None:
 
 
 def show_updates(updates: Sequence[TargetUpdate], wanted: Collection[str], screen: Screen) -> None:
-    """Say what became of each target. It is no fault that one is absent, unless its id is among the `wanted` ones."""
+    """Print the result of updating each backup target.
+
+    An absent target gets a warning only if its id is in `wanted`.
+    """
     for one in updates:
         for warning in one.warnings:
             screen.warn(warning)
@@ -94,5 +97,8 @@ def _what_it_has(update: TargetUpdate) -> str:
 
 
 def without_empty(fields: Json, *names: str) -> Json:
-    """Leave out these fields if they are empty: the JSON of a computer without targets does not mention any."""
+    """Return a JSON object without those of the named fields that are empty.
+
+    This keeps fields about targets out of the output of a computer that has none.
+    """
     return {name: value for name, value in fields.items() if value or name not in names}

@@ -1,4 +1,4 @@
-"""How a stored version and its copies are shown, in words and in JSON: alike by every command."""
+"""Formatting of file versions and their copies as text and JSON, shared by all commands."""
 
 from __future__ import annotations
 
@@ -22,12 +22,12 @@ from capsa.errors import CapsaError
 from capsa.frontends.cli.output import Json, one_line, safe_line
 
 ID_SHOWN: Final = 10
-"""Characters of a version's id that tell it from others."""
+"""The number of characters of a version's id that are displayed."""
 _NAMED_MAX: Final = 3
 
 
 def file_as_json(version: VersionEntry, copies: VersionCopies | None = None) -> dict[str, object]:
-    """Return the fields of a `File` that `ls` and `info` print: all but `offloaded`, `version`, `safe_on_targets`."""
+    """Convert a file version to the JSON object that `ls` and `info` print."""
     fields = asdict(file_of(version, copies, with_id=False))
     del fields["offloaded"], fields["version"], fields["safe_on_targets"]
     if not fields["conflict"]:
@@ -36,22 +36,22 @@ def file_as_json(version: VersionEntry, copies: VersionCopies | None = None) -> 
 
 
 def show_mtime(version: VersionEntry) -> str:
-    """Return when it was last modified, before it was put."""
+    """Format the modification time that a file had when it was stored."""
     return show_moment(version.mtime_ns / 1e9)
 
 
 def show_retention(version: VersionEntry) -> str:
-    """Return until when it cannot be removed; empty if that was never asked for."""
+    """Format the end of a version's retention period, before which it cannot be removed; empty if it has none."""
     return show_deadline(version.retain_until) if version.retain_until else ""
 
 
 def show_size_of(version: VersionEntry) -> str:
-    """Return its size, or the kind of what has none."""
+    """Format the size of a regular file, or return the kind of any other entry, such as "link" or "folder"."""
     return show_size(version.size) if version.kind is Kind.FILE else version.kind.name.lower()
 
 
 async def show_target(context: CommandContext, version: VersionEntry) -> str:
-    """Return the text behind a key: a link's target, `?` if that cannot be read, or a folder's slash."""
+    """Return the suffix for a path in a listing: " -> TARGET" for a link (`?` if unreadable), or "/" for a folder."""
     if version.kind is Kind.LINK:
         with suppress(CapsaError):
             return f" -> {one_line(await read_link(context, version))}"
@@ -60,9 +60,9 @@ async def show_target(context: CommandContext, version: VersionEntry) -> str:
 
 
 def show_copies(copies: Copies | VersionCopies, away: Sequence[AwayLine] = (), *, local: bool = True) -> str:
-    """Return `3 remote copies`, `1 of 3 remote copies`, or `3 remote copies, 2 offline for 3 h (Ben, Cleo)`.
+    """Format a number of copies, as in `1 of 3 remote copies` or `3 remote copies, 2 offline for 3 h (Ben, Cleo)`.
 
-    Messages count as `--copies` does, so the `local` copy is left out of the numbers.
+    Like `--copies`, the text counts only remote copies. `local` says whether the given numbers include a local copy.
     """
     remote = remote_copies(copies, local=local)
     shown = count_of(remote.wanted, "remote copy", "remote copies") if remote.wanted else "no remote copies"
@@ -71,21 +71,23 @@ def show_copies(copies: Copies | VersionCopies, away: Sequence[AwayLine] = (), *
 
 
 def show_version_copies(copies: VersionCopies) -> str:
-    """Return `show_copies` of a stored version."""
+    """Format the number of remote copies of a file version, or "on a target" if a backup target protects it."""
     if copies.is_safe_on_targets:
         return "on a target"
     return show_copies(copies, copies.away, local=not copies.offloaded)
 
 
 def show_unreadable(durable: int) -> str:
-    """Return the remark for a file without a whole copy; nothing if it has one."""
+    """Return a remark that offline nodes must come back if a file has no complete copy; otherwise an empty string."""
     return "" if durable else " until nodes that have it are back"
 
 
 def show_away(away: Sequence[AwayLine], offline: int = 0) -> str:
-    """Say which nodes are offline, and how long: ` for 3 h (Ben, Cleo)`, or `: Ben for 3 h, Cleo for 5 min`.
+    """Format the names of offline nodes and their time offline: ` for 3 h (Ben, Cleo)`, or `: Ben for 3 h, Cleo for 5
+    min`.
 
-    Where there are more of them than copies `offline`, some blocks are on one and some on another: ` (Ben or Cleo)`.
+    `offline` is the number of offline copies. If there are more nodes than that, each has only some of the blocks, and
+    the text is ` (Ben or Cleo)`.
     """
     ages = [_age(line) for line in away[:_NAMED_MAX]]
     names = [safe_line(line.name) or format_id(line.node)[:12] for line in away[:_NAMED_MAX]]
@@ -105,7 +107,9 @@ def show_absent_holders(away: Iterable[AwayLine]) -> str:
 
 
 def away_as_json(line: AwayLine, now: float) -> Json:
-    """Return what `--json` says of a node that does not answer, and how many blocks of this home it has."""
+    """Convert an offline node to JSON, with the time it was last seen and how many of this computer's blocks it
+    holds.
+    """
     return {
         "node": format_id(line.node),
         "name": line.name,

@@ -1,4 +1,4 @@
-"""The ASGI application: find the key of a request and its method, and report errors by their status."""
+"""The ASGI application for WebDAV: authentication, dispatch by method, and the mapping of errors to HTTP statuses."""
 
 from __future__ import annotations
 
@@ -52,19 +52,25 @@ _STATUSES: Final[tuple[tuple[type[CapsaError], int], ...]] = (
     (errors.OverstrainedError, 503),
     (errors.NoSpaceError, 507),
 )
-"""The first that fits. A block that is not found is a 500: a 404 would say that the file was deleted."""
+"""The HTTP status for each error class; the first match applies.
+
+A missing block gives 500, because 404 would tell the client that the file was deleted.
+"""
 _MISSING_TO_FINDER: Final = (500, 503)
-"""macOS reports these as "no such file" (`translate_status_to_error` in webdavfs), but 424 as "resource busy"."""
+"""The HTTP statuses that are replaced with 424 for the WebDAV client of macOS.
+
+That client reports them as "no such file", but 424 as "resource busy" (`translate_status_to_error` in webdavfs).
+"""
 
 
 async def serve(root: Path, listener: socket.socket, tls: ssl.SSLContext | None, end_seconds: int) -> None:
-    """Answer for a home until cancelled; requests under way may go on for `end_seconds`."""
+    """Serve WebDAV for a data directory until cancelled. Running requests then get `end_seconds` to finish."""
     async with GatewayClient(root) as gateway:
         await answer(DavApp(gateway, settings_or_defaults(root).http_hosts or ()), listener, tls, end_seconds)
 
 
 class DavApp:
-    """Answers WebDAV for a door; `hosts` are names of web servers that pass requests on."""
+    """The ASGI application that serves WebDAV. `hosts` are the host names of reverse proxies in front of it."""
 
     def __init__(self, gateway: GatewayClient, hosts: Collection[str] = ()) -> None:
         locks = Locks(loop_time, SystemEntropy())

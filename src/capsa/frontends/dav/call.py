@@ -1,4 +1,4 @@
-"""One request of WebDAV: what its paths stand for, and whether its conditions and the locks let it go on."""
+"""The context of one WebDAV request: resolving its paths, and checking its preconditions and locks."""
 
 from __future__ import annotations
 
@@ -25,21 +25,23 @@ from capsa.frontends.http.strictness import joined_headers
 _APPLE_AGENT: Final = re.compile(r"\b(?:WebDAVFS|WebDAVLib|Darwin|Macintosh|Mac OS X|macOS|iOS)\b")
 """Finds macOS or iOS in a `User-Agent` header. There, all Unicode forms of a name are the same file."""
 _HARMLESS_METHODS: Final = ("GET", "HEAD", "PROPFIND", "UNLOCK")
-"""The methods that cannot change a file, and so may name it in any Unicode form."""
+"""The methods that cannot change a file, and so may name the file in any Unicode normalisation form."""
 
 
 class Share(Struct, frozen=True):
-    """What all requests have in common. Folders without a time of their own have that when it was `opened`."""
+    """The state of the WebDAV server that all requests share."""
 
     gateway: GatewayClient
     hosts: Collection[str]
+    """The host names of reverse proxies in front of the server."""
     opened: int
+    """The Unix time at which the server started. It is reported for folders that have no modification time."""
     locks: Locks
     scratch: Scratch
 
 
 class Call:
-    """One request, with what its path stands for once it was `looked_up`."""
+    """One WebDAV request, with the resource that its path refers to. Call `looked_up` before using it."""
 
     def __init__(self, request: Request, drive: DriveView, share: Share) -> None:
         self.request = request
@@ -54,10 +56,13 @@ class Call:
         self._lists = parse_if(headers.get("if", ""))
         self._tokens = {one.token for each in self._lists for one in each.conditions}
         self._insisted_on = set[str]()
-        """The keys that a condition is about."""
+        """The stored paths on which the request has preconditions. They must not change before the write commits."""
 
     async def looked_up(self) -> Call:
-        """Look up the request's path, and return this call. Raises as `check_name_forms` if it is to be changed."""
+        """Look up the resource at the request's path, and return this object.
+
+        For a request that writes, this also raises the errors of `check_name_forms`.
+        """
         self.key, self.facts = await self.look_up(self.path)
         # This includes DELETE: a client that cleans up after a refused upload would delete the other file.
         if self.request.method not in _HARMLESS_METHODS:
@@ -65,16 +70,21 @@ class Call:
         return self
 
     async def check_name_forms(self, path: bytes) -> None:
-        """Raise `RefusedError` if the client may mean another file than the one that a path finds."""
+        """Raise `RefusedError` if a path matches a stored name only in another Unicode normalisation form.
+
+        The client may then mean a different file. Apple's clients are exempt, because they treat all forms as one name.
+        """
         if not self._is_from_apple:
             await self.drive.check_name_forms(path)
 
     def exact_name(self, path: bytes) -> bytes | None:
-        """Return the last part of a path; None if the client's system does not tell its Unicode forms apart."""
+        """Return the last component of a path, or None for Apple's clients, which ignore Unicode normalisation
+        forms.
+        """
         return None if self._is_from_apple else path.rpartition(b"/")[2]
 
     async def look_up(self, path: bytes) -> tuple[str, Facts | None]:
-        """Return the key of a path, and what it holds."""
+        """Resolve a URL path to its stored path and the resource's metadata, which is None if nothing exists there."""
         key, opened = await self.drive.stored_path_of(path), self.share.opened
         if (data := self.share.scratch.files.get(key)) is not None and self.drive.guard.key.reaches(key):
             return key, Facts(Item(key), False, opened, len(data), etag=etag_of(blake3(data).digest()))
@@ -83,29 +93,32 @@ class Call:
 
     @property
     def existing(self) -> Facts:
-        """Return what it is about, or raise 404."""
+        """Return the metadata of the requested resource; raise a 404 error if it does not exist."""
         if self.facts is None:
             raise DavError(404, "There is no such file or folder.")
         return self.facts
 
     @property
     def is_scratch(self) -> bool:
-        """Whether it is about a file that is only in memory."""
+        """Whether the requested file is kept only in memory, as Finder's `.DS_Store` is."""
         return self.key in self.share.scratch.files
 
     def check_readable(self, *, inside: bool) -> None:
-        """Raise as `DriveView.check_readable`."""
+        """Raise an error unless the access key may see the requested resource, and with `inside` read its contents."""
         self.drive.check_readable(None if self.facts is None else self.facts.item, inside=inside)
 
     async def check_folder_of(self, key: str) -> None:
-        """Raise 409 unless the folder exists that a new key is to lie in."""
+        """Raise a 409 error unless the parent folder of a stored path exists."""
         if (folder := await self.drive.find(_folder_of(key))) is None or not Facts.of(folder, 0).is_folder:
             raise DavError(409, "The parent folder does not exist.")
 
     # --- conditions
 
     async def validators(self) -> Validators | None:
-        """Return what conditions are compared with. A file has the time that its program gave it, which may be any."""
+        """Return the resource's ETag and modification time for conditional requests, or None if it does not exist.
+
+        Clients can set any modification time, so a newer version may have an earlier time.
+        """
         if (facts := self.facts) is None:
             return None
         has_date = self.conditions.modified_since is not None or "if-range" in self.request.headers
@@ -114,7 +127,7 @@ class Call:
         return Validators(facts.etag, facts.modified, is_strong, may_go_back=True)
 
     async def check_conditions(self) -> None:
-        """Raise 412 unless the conditions hold. Whether the client has the content already is left to a read."""
+        """Raise a 412 error unless the request's preconditions hold. The caller handles 304 Not Modified."""
         current, reads = await self.validators(), self.request.method in ("GET", "HEAD")
         holds = self.conditions.is_expected(current) if reads else self.conditions.allow_change(current)
         if self.conditions:
@@ -134,10 +147,10 @@ class Call:
         return False
 
     async def check_destination(self, key: str) -> None:
-        """Raise 412 if the header `If` has lists about a destination, and none of them holds.
+        """Raise a 412 error if the `If` header has conditions on the destination of a copy or move, and none holds.
 
-        RFC 4918 is content with a list that holds for the source. But then a program whose lock on a document has ended
-        would move its draft over newer work.
+        For RFC 4918, a condition list that holds for the source is enough. But a client whose lock on a document has
+        expired could then move its temporary file over newer work.
         """
         subjects = [await self._subject_of(one) for one in self._lists]
         if any(subject == key for subject, _ in subjects) and not await self._any_list_holds(key):
@@ -147,7 +160,10 @@ class Call:
         return (self.key, self.facts) if one.url is None else await self.look_up(path_in(one.url))
 
     def expected(self, key: str, facts: Facts | None) -> ExpectedVersion | None:
-        """Return the check that a file is still the one for which the conditions held, if any is about it."""
+        """Return a check, to run at commit time, that a file is still the version that passed the preconditions.
+
+        Returns None for a folder, or if the request has no precondition on the file.
+        """
         if key not in self._insisted_on or (facts is not None and facts.is_folder):
             return None
         return as_seen(None if facts is None else facts.item)
@@ -155,12 +171,15 @@ class Call:
     # --- locks
 
     def own_locks(self, key: str) -> list[Lock]:
-        """Return the locks on a key that this program holds, and whose tokens the request names."""
+        """Return the locks on a path that belong to this access key, and whose tokens the request has submitted."""
         principal, locks = self.drive.guard.key.id, self.share.locks.covering(key)
         return [lock for lock in locks if lock.principal == principal and lock.token in self._tokens]
 
     def check_unlocked(self, key: str, *, changes_name: bool) -> None:
-        """Raise 423 unless it may change a key. To create or delete that also changes its folder and what it holds."""
+        """Raise a 423 error if a path is locked and the request lacks the lock's token.
+
+        `changes_name` means that the path is created or deleted, so the locks on its parent and its contents apply too.
+        """
         locks, principal = self.share.locks, self.drive.guard.key.id
         locks.check(key, principal, self._tokens, inside=changes_name)
         if changes_name:

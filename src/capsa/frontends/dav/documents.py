@@ -1,4 +1,4 @@
-"""Read the XML of `PROPFIND`, `PROPPATCH` and `LOCK`, within bounds."""
+"""Parsing of the XML bodies of `PROPFIND`, `PROPPATCH` and `LOCK` requests, with size limits."""
 
 from __future__ import annotations
 
@@ -14,26 +14,26 @@ from capsa.frontends.http.routes.files import content_of
 
 XML_SIZE_MAX: Final = 64 * 1024
 _XML_LIMITS: Final = XmlLimits(elements=1000, attributes=2000, depth=32, names_length=16 * 1024)
-"""Names are limited tightly, because a listing repeats them for each file."""
+"""The limits for a request's XML. The limit on names is tight, because a listing repeats them for each file."""
 _OWNER_SIZE_MAX: Final = 2048
 _TIMES: Final = (f"{DAV}getlastmodified", f"{DAV}lastmodified", "{urn:schemas-microsoft-com:}Win32LastModifiedTime")
-"""Properties by which programs set the time of a file."""
+"""The WebDAV properties with which clients set a file's modification time."""
 _SETTABLE: Final = (f"{DAV}creationdate", f"{DAV}displayname", f"{DAV}getcontentlanguage")
 
 
 class Patch(Struct):
-    """What a `PROPPATCH` asks for."""
+    """The property changes that a `PROPPATCH` request asks for."""
 
     names: list[str] = field(default_factory=list)
     changes: dict[str, str | None] = field(default_factory=dict)
-    """The XML of properties by their names; None for one that is removed."""
+    """The new XML of each property, by name; None means that the property is removed."""
     mtime_ns: int | None = None
     refused: dict[str, int] = field(default_factory=dict)
-    """The status of each property that cannot be changed so. If there is one, nothing is changed."""
+    """The HTTP status for each property whose change is rejected. If there is any, no property is changed."""
 
 
 async def read_body(request: Request) -> bytes:
-    """Return a small body; nothing if it has only blanks."""
+    """Read a small request body, or raise a 413 error if it is too long. A body of only whitespace counts as empty."""
     data = bytearray()
     too_long = DavError(413, f"This request can have {XML_SIZE_MAX:,} bytes.")
     if int(request.headers.get("content-length", 0)) > XML_SIZE_MAX:
@@ -59,7 +59,7 @@ def parse_wanted(body: bytes) -> Wanted:
 
 
 def parse_patch(body: bytes) -> Patch:
-    """Return what a `PROPPATCH` does, in the order of its document."""
+    """Parse the body of a `PROPPATCH` request, applying its instructions in document order."""
     patch = Patch()
     for step in _parse(body, "propertyupdate"):
         is_set = step.tag == f"{DAV}set"
@@ -76,7 +76,7 @@ def parse_patch(body: bytes) -> Patch:
 
 
 def parse_lock(body: bytes) -> tuple[bool, str]:
-    """Return whether a new lock is to be exclusive, and the XML of its owner."""
+    """Parse the body of a `LOCK` request, and return whether the lock is exclusive and the XML of its owner."""
     root = _parse(body, "lockinfo")
     scope, owner = root.find(f"{DAV}lockscope/*"), root.find(f"{DAV}owner")
     if scope is None or scope.tag not in (f"{DAV}exclusive", f"{DAV}shared"):

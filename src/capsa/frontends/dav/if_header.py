@@ -19,26 +19,33 @@ _LIST: Final = re.compile(rf"[\s,]*+(?:<([^<>]*+)>\s*+)?\(((?:{_CONDITION.patter
 
 
 class Condition(Struct, frozen=True):
-    """A resource is locked with a `token`, or else has an `etag`; or the opposite, if it is `negated`."""
+    """One condition of a WebDAV `If` header, which tests either a lock token or an ETag."""
 
     negated: bool
+    """Whether the condition is preceded by `Not`."""
     token: str
+    """The lock token that the resource must have; empty if the condition tests an ETag."""
     etag: str
+    """The ETag that the resource must have; empty if the condition tests a lock token."""
 
 
 class ConditionList(Struct, frozen=True):
-    """Conditions on one resource; its `url` is None for that of the request."""
+    """A list of conditions in an `If` header, all of which must hold for one resource."""
 
     url: str | None
+    """The URL of the resource to test, or None for the request's own URL."""
     conditions: tuple[Condition, ...]
 
     def holds(self, tokens: Container[str], etag: str | None) -> bool:
-        """Whether all hold for a resource with these lock tokens and this ETag."""
+        """Whether all conditions hold for a resource with the given lock tokens and ETag."""
         return all((one.etag == etag if one.etag else one.token in tokens) != one.negated for one in self.conditions)
 
 
 def parse_if(header: str) -> list[ConditionList]:
-    """Return the lists in a header. One that cannot be read is refused: ignoring it could overwrite newer work."""
+    """Parse a WebDAV `If` header.
+
+    A malformed header gives a 400 error, since ignoring it could overwrite newer work.
+    """
     lists: list[ConditionList] = []
     url, position = None, 0
     while position < len(header):

@@ -1,4 +1,4 @@
-"""Write locks (RFC 4918, 6 and 7). They live in memory, and bind only programs that come by WebDAV."""
+"""WebDAV write locks (RFC 4918, sections 6 and 7). They are kept in memory, and apply only to WebDAV clients."""
 
 from __future__ import annotations
 
@@ -14,11 +14,11 @@ from capsa.frontends.dav.requests import DavError
 from capsa.runtime import Entropy
 
 LOCKS_MAX: Final = 1000
-"""For each program."""
+"""The maximum number of locks that one access key can hold."""
 SHARED_MAX: Final = 32
-"""Of the shared locks on one file or folder, including those on the folders around it: each listing repeats them."""
+"""The maximum number of shared locks on one resource, including inherited locks. Each listing repeats them all."""
 SECONDS_MAX: Final = 3600
-"""After which a lock ends unless it is refreshed: its program may have crashed."""
+"""The maximum time for which a lock lasts without being refreshed, since its client may have crashed."""
 
 
 class Lock(Struct):
@@ -26,22 +26,23 @@ class Lock(Struct):
 
     key: str
     principal: str
-    """The id of the access key that took it. No other one can use its token."""
+    """The id of the access key that holds the lock. No other access key can use the lock's token."""
     is_exclusive: bool = True
     is_deep: bool = False
-    """Whether it also locks all that lies in a folder."""
+    """Whether the lock also covers everything inside the folder (`Depth: infinity`)."""
     is_folder: bool = False
     owner: str = ""
-    """The XML by which the program describes itself."""
+    """The XML `owner` element with which the client describes itself."""
     token: str = ""
     ends: float = 0.0
+    """The time at which the lock expires, in seconds of a monotonic clock."""
 
     def covers(self, key: str) -> bool:
         return key == self.key or (self.is_deep and (not self.key or is_under(key, self.key)))
 
 
 class Locks:
-    """The locks of all programs. `now` returns seconds of a clock that never jumps."""
+    """The table of all clients' WebDAV locks. `now` is a monotonic clock that returns seconds."""
 
     def __init__(self, now: Callable[[], float], entropy: Entropy) -> None:
         self.now = now
@@ -50,7 +51,7 @@ class Locks:
         self._writing: list[str] = []
 
     def covering(self, key: str) -> list[Lock]:
-        """Return the locks on a key itself, and the deep ones on the folders around it."""
+        """Return the active locks that apply to a path: its own locks, and the deep locks on its ancestors."""
         if not self._by_path:
             return []
         around = (lock for one in dict.fromkeys(("", *folders_of(key), key)) for lock in self._by_path.get(one, ()))
@@ -60,14 +61,14 @@ class Locks:
         return [lock for lock in self._all() if lock.key != key and (not key or is_under(lock.key, key))]
 
     def _all(self) -> list[Lock]:
-        """Return the locks that have not ended, and forget the others."""
+        """Return all active locks, and discard the expired locks."""
         now = self.now()
         live = {key: [lock for lock in locks if lock.ends > now] for key, locks in self._by_path.items()}
         self._by_path = {key: locks for key, locks in live.items() if locks}
         return [lock for locks in self._by_path.values() for lock in locks]
 
     def acquire(self, lock: Lock, seconds: int) -> None:
-        """Give a new lock its token, or raise why it cannot be had."""
+        """Register a new lock and assign its token. Raises a 423 error on a conflict, and 507 for too many locks."""
         others = [*self.covering(lock.key), *(self._inside(lock.key) if lock.is_deep else ())]
         if any(lock.is_exclusive or one.is_exclusive for one in others) or any(map(lock.covers, self._writing)):
             raise DavError(423, "This is locked, or being written.", condition="no-conflicting-lock")
@@ -80,25 +81,27 @@ class Locks:
         self._by_path.setdefault(lock.key, []).append(lock)
 
     def refresh(self, lock: Lock, seconds: int) -> None:
-        """Let a lock last so long from now; 0 stands for as long as is allowed."""
+        """Make a lock expire the given number of seconds from now. 0 selects the maximum duration."""
         lock.ends = self.now() + min(seconds or SECONDS_MAX, SECONDS_MAX)
 
     def release(self, lock: Lock) -> None:
         lock.ends = self.now()
 
     def release_under(self, key: str) -> None:
-        """End the locks on a key that is gone, and on all that lay in it."""
+        """Release the locks on a deleted path and on everything below it."""
         for lock in self._by_path.get(key, ()):
             self.release(lock)
         self.release_inside(key)
 
     def release_inside(self, key: str) -> None:
-        """End the locks on all that lay in a folder that is gone or replaced."""
+        """Release the locks on everything inside a deleted or replaced folder, but not on the folder itself."""
         for lock in self._inside(key):
             self.release(lock)
 
     def check(self, key: str, principal: str, tokens: Container[str], *, inside: bool = False) -> None:
-        """Raise unless a request has the tokens to change a key, and with `inside` all that lies in it."""
+        """Raise a 423 error unless the client has a token for the locks on a path, and with `inside` on its
+        descendants.
+        """
         for one in {key, *(lock.key for lock in (self._inside(key) if inside else ()))}:
             locks = self.covering(one)  # several can only be shared ones, of which any will do
             if locks and not any(lock.token in tokens and lock.principal == principal for lock in locks):
@@ -106,7 +109,7 @@ class Locks:
 
     @contextmanager
     def writing(self, key: str) -> Iterator[None]:
-        """Refuse new locks on a key meanwhile: their holders would read content that is about to be replaced."""
+        """Refuse new locks on a path while it is being written, since their holders would read outdated content."""
         self._writing.append(key)
         try:
             yield

@@ -1,6 +1,6 @@
-"""How far a command is: how much is done, how fast, how long it will take, and where the copies are.
+"""The live progress display of a command: bytes done, speed, time left, and a bar for each node.
 
-On stderr, only on a terminal, in a few lines that are gone at the end.
+The display is drawn on stderr if that is a terminal, and is erased when the command ends.
 """
 
 from __future__ import annotations
@@ -25,11 +25,14 @@ from capsa.runtime import flat_task_group
 _REDRAW_SECONDS: Final = 0.1
 _POLL_SECONDS: Final = 0.2
 _RETURN_SECONDS: Final = 0.02
-"""After a line was printed: sooner than the next drawing would be due, so that it is seen between many lines."""
+"""The delay before the progress display reappears after another line was printed.
+
+It is shorter than the usual redraw interval, so that the display stays visible while many lines are printed.
+"""
 
 
 class _NodeMeters:
-    """What one node received and sent since the command began."""
+    """Counters of the blocks and bytes that one node has received and sent since the command began."""
 
     def __init__(self, start: NodeTransfers | None) -> None:
         self.copies = Meter(start.copies if start else 0)
@@ -47,22 +50,26 @@ class _NodeMeters:
 
     @property
     def blocks(self) -> int:
-        """Return how many blocks it has. Those that it had before are counted by their receipts alone."""
+        """Return how many of the transfer's blocks the node holds. Blocks that it already had count by its receipts."""
         return max(self.copies.total, self.promises.total)
 
     @property
     def size(self) -> int:
-        """Return how many bytes these blocks have."""
+        """Return how many bytes of the transfer's blocks the node holds."""
         return max(self.copied.total, self.promised.total)
 
 
 class Progress(AbstractContextManager["Progress"]):
-    """Use as a context around the work, and call it with each number of further bytes done; from one thread."""
+    """A progress bar on stderr.
+
+    Use it as a context manager around the work, and call it with the size of each further piece that is done, in bytes.
+    All calls must come from one thread.
+    """
 
     def __init__(
         self, screen: Screen, label: str, total: int | None = None, clock: Callable[[], float] = time.monotonic
     ) -> None:
-        """`clock` returns seconds that never go back; `total` is in bytes, None if unknown."""
+        """Create the progress bar. `total` is in bytes, or None if unknown. `clock` returns monotonic seconds."""
         terminal = None if screen.quiet else Terminal.on(sys.stderr)
         self._region = Region(terminal) if terminal is not None else None
         self._screen = screen
@@ -84,12 +91,12 @@ class Progress(AbstractContextManager["Progress"]):
         self._draw()
 
     def set(self, done: int, total: int, files: int) -> None:
-        """Show bytes and files that the work counts by itself."""
+        """Set the absolute numbers of finished bytes, total bytes and finished files."""
         self._done, self._total, self._files = done, total, files
         self._draw()
 
     def begin(self, name: str) -> None:
-        """Show the name of the file that is worked on. From any thread."""
+        """Set the name of the file that is being processed. This method may be called from any thread."""
         self._current = safe_line(name)
 
     def end(self) -> None:
@@ -97,14 +104,14 @@ class Progress(AbstractContextManager["Progress"]):
         self._files += 1
 
     def clear(self) -> None:
-        """Make room for another line; the progress is drawn again below it."""
+        """Erase the progress display so that another line can be printed. It soon reappears below that line."""
         if self._region is not None and self._region.drawn:
             self._region.erase()
             self._next = min(self._next, self._clock() + _RETURN_SECONDS)
 
     @contextmanager
     def hidden(self) -> Iterator[None]:
-        """Draw nothing within, so that a question at the terminal is not overwritten."""
+        """Hide the progress display within the block, so that it does not overwrite a prompt."""
         self.clear()
         region, self._region = self._region, None
         try:
@@ -114,10 +121,10 @@ class Progress(AbstractContextManager["Progress"]):
 
     @asynccontextmanager
     async def watching(self, connection: CommandContext, *, wanted: int = 0) -> AsyncIterator[None]:
-        """Within, show a line for each node that copies go to, or blocks come from.
+        """Within the block, also show a progress bar for each node that receives copies or sends blocks.
 
-        A put is to make `wanted` copies, the home's own included; a get 0. Nothing is shown while the connection to
-        the home's node is lost.
+        `wanted` is the number of copies that an upload makes, including the local copy; it is 0 for a download. Nothing
+        is shown while the connection to the local node is lost.
         """
         if self._region is None:
             yield
@@ -149,7 +156,7 @@ class Progress(AbstractContextManager["Progress"]):
         self.clear()
 
     async def _watch(self, connection: CommandContext) -> None:
-        """Ask the node and draw, until cancelled. An error ends only this: the work does not depend on it."""
+        """Poll the local node's transfer statistics and redraw until cancelled. An error stops only the polling."""
         try:
             self._nodes = {NodeId(line.node): _NodeMeters(line) for line in await ask_transfers(connection.link)}
             while True:
@@ -189,7 +196,7 @@ class Progress(AbstractContextManager["Progress"]):
         )
 
     def _shares(self) -> list[NodeShare]:
-        """Return what each node received or sent, the home first."""
+        """Return how much each node has received or sent during this command, with the local node first."""
         shares = []
         for node, meters in self._nodes.items():
             home = node == self._home
@@ -203,7 +210,7 @@ class Progress(AbstractContextManager["Progress"]):
 
 
 def _names(peers: Sequence[PeerLine]) -> dict[NodeId, str]:
-    """Return each node's name, with the end of its id where several nodes have the same."""
+    """Return a display name for each node. Empty or duplicate names get the end of the node id appended."""
     names = [line.name for line in peers]
     return {
         NodeId(line.node): safe_line(line.name)

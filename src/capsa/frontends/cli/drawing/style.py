@@ -16,7 +16,7 @@ _PAINTING: Final = re.compile(r"\x1b\[[0-9;]*m")
 
 
 class Paint(StrEnum):
-    """How text looks, as the parameter of the terminal's SGR sequence (ECMA-48, 8.3.117)."""
+    """A text colour or weight. The value is the parameter of the terminal's SGR sequence (ECMA-48, 8.3.117)."""
 
     BOLD = "1"
     FAINT = "2"
@@ -27,10 +27,11 @@ class Paint(StrEnum):
 
 
 class Style(Struct, frozen=True):
-    """What the terminal can show: colours, and more than ASCII."""
+    """Renders text and progress bars according to the terminal's support for colours and Unicode."""
 
     colour: bool = False
     drawn: bool = True
+    """Whether bars use Unicode box-drawing characters instead of ASCII."""
 
     def paint(self, text: str, *paints: Paint) -> str:
         """Return the text in these colours, or unchanged if colours are off."""
@@ -49,20 +50,21 @@ class Style(Struct, frozen=True):
 
 
 class Column(Struct, frozen=True):
-    """One column of a table. Where there is too little room, the columns with the highest `dropped` are left out."""
+    """One column of a text table, with a text for each row."""
 
     texts: Sequence[str]
     dropped: int = 0
+    """The order in which columns are omitted on a narrow terminal: the highest number goes first."""
     width_min: int = 0
 
     @property
     def width(self) -> int:
-        """Return how many cells it takes."""
+        """Return the column's width in terminal cells."""
         return max(self.width_min, max(map(cells, self.texts), default=0))
 
 
 def fitting(columns: Sequence[Column], room: int) -> list[Column]:
-    """Return the columns for which there is room."""
+    """Return the columns that fit into a width of `room` cells, omitting the least important columns first."""
     kept = [column for column in columns if column.width]
     while kept and width_of(kept) > room:
         kept.remove(max(kept, key=lambda column: column.dropped))
@@ -75,12 +77,15 @@ def beside(columns: Sequence[Column], row: int) -> str:
 
 
 def width_of(columns: Sequence[Column]) -> int:
-    """Return how many cells a row of `beside` takes."""
+    """Return the total width of the columns in terminal cells, including the gap before each."""
     return sum(column.width + len(_GAP) for column in columns)
 
 
 def ends(first: str, last: Sequence[str], width: int) -> tuple[str, str]:
-    """Return a line's beginning and its right end: as many texts of `last`, from the last one, as there is room for."""
+    """Lay out a line with a left-aligned title and right-aligned details, and return the two parts.
+
+    `first` is the title. `last` lists the details, of which the earliest are omitted if the line is too narrow.
+    """
     for start in range(len(last)):
         end = ", ".join(last[start:])
         room = width - cells(end) - len(_GAP)

@@ -1,6 +1,6 @@
-"""A terminal to draw on: its size, what it can show, and lines that are redrawn in place.
+"""Terminal control for live displays: the window's size and capabilities, and redrawing lines in place.
 
-A terminal that is closed raises no error: what is drawn then goes nowhere.
+Output to a closed terminal is discarded without an error.
 """
 
 from __future__ import annotations
@@ -25,8 +25,11 @@ _HIDE_CURSOR: Final = "\x1b[?25l"
 _SHOW_CURSOR: Final = "\x1b[?25h"
 _CUT_LINES: Final = "\x1b[?7l"
 _WRAP_LINES: Final = "\x1b[?7h"
-"""While lines are drawn, they are cut and not wrapped: for a moment after a window became narrower, the system still
-returns its old width, and lines that wrapped then would push the drawing down again and again."""
+"""The escape sequence that turns automatic line wrapping on again after a redraw.
+
+Wrapping is off during a redraw. Just after a window has become narrower, the system still reports the old width, and
+wrapped lines would push the display down repeatedly.
+"""
 _COLUMNS: Final = 80
 _COLUMNS_MIN: Final = 20
 _UNABLE: Final = {"", "dumb"}
@@ -34,7 +37,7 @@ _UNABLE: Final = {"", "dumb"}
 
 
 def columns_of(stream: TextIO) -> int:
-    """Return how many cells a line of this stream has; 80 if it is no terminal, or one of unknown size."""
+    """Return the width of the stream's terminal; 80 if the stream is not a terminal or the width is unknown."""
     try:
         return max(_COLUMNS_MIN, os.get_terminal_size(stream.fileno()).columns) if is_terminal(stream) else _COLUMNS
     except OSError:
@@ -59,11 +62,11 @@ class Terminal:
 
     @property
     def open(self) -> bool:
-        """Return whether all that was written was taken."""
+        """Whether the terminal is still usable, which means that no write has failed."""
         return self._open
 
     def size(self) -> tuple[int, int]:
-        """Return how many columns and lines it has now: windows are resized while we draw."""
+        """Return the terminal's current numbers of columns and lines."""
         try:
             columns, lines = os.get_terminal_size(self._stream.fileno())
         except OSError:
@@ -75,7 +78,7 @@ class Terminal:
 
     @contextmanager
     def second_screen(self) -> Iterator[None]:
-        """Within, there is an empty window without a cursor; afterwards the terminal is as it was before."""
+        """Switch to the terminal's alternate screen and hide the cursor within the block."""
         self.write(_SECOND_SCREEN + _TO_TOP + _HIDE_CURSOR)
         try:
             yield
@@ -83,7 +86,7 @@ class Terminal:
             self.write(_SHOW_CURSOR + _FIRST_SCREEN)
 
     def write(self, text: str) -> None:
-        """Write at once; after a failure, nothing more is written."""
+        """Write and flush text. After a failed write, all further text is discarded."""
         if not self._open:
             return
         try:
@@ -100,36 +103,38 @@ class Region:
         self.style = terminal.style
         self._terminal = terminal
         self._drawn: list[int] = []
-        """How many cells each drawn line has."""
+        """The width of each line that is currently on the screen, in terminal cells."""
 
     @property
     def drawn(self) -> bool:
-        """Return whether anything is drawn."""
+        """Whether the region currently has lines on the screen."""
         return bool(self._drawn)
 
     def room(self) -> tuple[int, int]:
-        """Return how many cells a line may have, and how many lines may be drawn.
+        """Return the maximum width and height of the region.
 
-        The last column stays free, because some terminals wrap there, and one line, to keep what is above.
+        The last column is not used, because some terminals wrap there. One line is left for the preceding output.
         """
         columns, lines = self._terminal.size()
         return max(1, columns - 1), max(1, lines - 1)
 
     def draw(self, lines: Sequence[str]) -> None:
-        """Draw these lines in place of the last ones."""
+        """Replace the previously drawn lines with new lines."""
         shown = lines[: self.room()[1]]
         text = "\n".join(f"{line}{_TO_END_OF_LINE}" for line in shown)
         self._terminal.write(f"{_CUT_LINES}{self._back()}{text}{_TO_END_OF_SCREEN}{_WRAP_LINES}")
         self._drawn = [cells(plain(line)) for line in shown]
 
     def erase(self) -> None:
-        """Remove what is drawn; a repeat does nothing."""
+        """Erase the region's lines from the terminal, if any are drawn."""
         if self._drawn:
             self._terminal.write(f"{self._back()}{_TO_END_OF_SCREEN}")
             self._drawn = []
 
     def _back(self) -> str:
-        """Return what moves the cursor to the first drawn cell: a window that became narrower has wrapped lines."""
+        """Return the escape sequence that moves the cursor to the region's start, allowing for lines wrapped by a
+        resize.
+        """
         columns, lines = self._terminal.size()
         rows = sum(max(1, -(-width // columns)) for width in self._drawn)
         up = min(rows - 1, lines - 1)

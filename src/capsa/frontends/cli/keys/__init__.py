@@ -1,1 +1,1 @@
-"""How commands come by secrets: passphrases and files that hold them."""
+"""Reading passphrases and other secrets for commands, from prompts, files and the environment."""

@@ -1,4 +1,4 @@
-"""What `recover` does about the passphrase when the owner's data directory already exists."""
+"""Resetting a forgotten passphrase when `capsa recover` is run in an existing data directory."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Get the passphrase that opens the owner's keys, or will open new ones: from a file, a variable or the terminal."""
+"""Reading the passphrase for existing or new keys, from a file, an environment variable or the terminal."""
 
 from __future__ import annotations
 
@@ -24,13 +24,13 @@ _PURPOSE: Final = (
     "It is not your 24 recovery words, which bring your files back on any computer.",
 )
 _ENTER: Final = "\n"
-"""Stands for an empty line, as opposed to the end of the input. No typed passphrase has a line break."""
+"""A sentinel that distinguishes an empty line from the end of the input. No typed passphrase contains a line break."""
 _CHOICE: Final = "Type a passphrase. To do without one, press Enter, and then answer y."
 _TRIES: Final = 3
 
 
 class CommandUnlocker(Unlocker):
-    """Takes the passphrase from where a command's options or the environment say, else from the terminal."""
+    """Unlocks the owner's keys with the passphrase from `--passphrase-file`, the environment or a terminal prompt."""
 
     def __init__(self, options: Namespace) -> None:
         """Read the options and the environment; `UsageError` if they contradict each other."""
@@ -69,11 +69,12 @@ class CommandUnlocker(Unlocker):
 
 
 def new_passphrase(options: Namespace, screen: Screen) -> str | None:
-    """Return the passphrase for new keys (`init`, `join`, `recover`); None if they get none.
+    """Return the passphrase for newly created keys, or None if the keys are to be stored unencrypted.
 
-    For a command with the options of `add_keys(parser, making=True)`. It is read from where the options or the
-    environment say, else asked for twice at the terminal. Call it before the event loop runs, and before anything is
-    written. Raises `UsageError` if there is none, or it is unfit, and what reading its file raises.
+    The command must have the options of `add_keys(parser, making=True)`. The passphrase comes from those options or the
+    environment, or else is asked for twice at the terminal. Call this function before the event loop starts, and before
+    anything is written. Raises `UsageError` if the passphrase is missing or invalid, and any error from reading its
+    file.
     """
     from capsa.frontends.cli.runner import run
 
@@ -91,9 +92,10 @@ def new_passphrase(options: Namespace, screen: Screen) -> str | None:
 
 
 async def ask_new(screen: Screen, workers: Workers, ways: str, *, is_optional: bool = False) -> str:
-    """Have a new passphrase typed twice; without a terminal raise `UsageError`, with the other `ways` to give one.
+    """Prompt twice for a new passphrase, and return it.
 
-    If the passphrase `is_optional`, explain its purpose first, and return an empty string if the user wants none.
+    With `is_optional`, the passphrase's purpose is explained first, and an empty result means that the user wants none.
+    Without a terminal, this raises `UsageError`, whose hint is `ways`.
     """
     from capsa.frontends.cli.keys.prompts import ask_hidden, ask_whether, somebody_is_there
 

@@ -1,4 +1,4 @@
-"""Ask at the terminal: for secrets and pasted invites, which are not shown, and whether something is meant."""
+"""Terminal prompts: hidden input for secrets and pasted invites, and yes-or-no confirmations."""
 
 from __future__ import annotations
 
@@ -19,11 +19,11 @@ from capsa.platform.terminal import open_dialogue
 from capsa.runtime import Lane, Workers
 
 ANSWER_SIZE_MAX: Final = 4096
-"""Bytes of an answer: what a terminal hands over as one line."""
+"""The maximum size in bytes of a one-line answer, which is the size of a terminal's line buffer."""
 _LINES_SIZE_MAX: Final = 64 * 1024
-"""Bytes of an answer of several lines."""
+"""The maximum size in bytes of an answer that has several lines."""
 _PASTE_SECONDS: Final = 0.2
-"""The longest break between the lines of one paste."""
+"""The longest pause between two input lines that still count as one paste."""
 _YES: Final = ("y", "yes")
 _BACKSPACES: Final = b"\x08\x7f"
 _CTRL_D: Final = b"\x04"
@@ -32,7 +32,7 @@ _MORE: Final = "This is not complete yet. Paste the rest, or press Enter to give
 
 
 def somebody_is_there() -> bool:
-    """Whether the process was started at a terminal, and can ask there, wherever its output goes."""
+    """Whether the process has a terminal at which it can prompt the user, even if stdout is redirected."""
     if not (is_terminal(sys.stdin) or is_terminal(sys.stderr)):
         return False
     try:
@@ -43,13 +43,13 @@ def somebody_is_there() -> bool:
 
 
 def is_interactive(screen: Screen) -> bool:
-    """Whether a command may ask questions that it could do without: nothing is redirected, quiet or in JSON."""
+    """Whether optional prompts are allowed: stdin and stdout are terminals, and `--json` and `--quiet` are off."""
     is_for_script = screen.json or screen.quiet or not (is_terminal(sys.stdin) and is_terminal(sys.stdout))
     return not is_for_script and somebody_is_there()
 
 
 async def ask_hidden(prompt: str, workers: Workers, *, default: str = "") -> str:
-    """Ask at the terminal, without showing the answer. Enter alone gives the `default`, the end of the input nothing.
+    """Prompt for a line without echo. An empty line returns the default, and the end of the input an empty string.
 
     Cancellation ends the question and leaves the terminal as it was; close `workers` after that.
     Raises `UsageError` if there is no terminal, or what was typed is not UTF-8.
@@ -58,16 +58,16 @@ async def ask_hidden(prompt: str, workers: Workers, *, default: str = "") -> str
 
 
 def ask_hidden_lines(prompt: str, missing: Callable[[str], str]) -> str:
-    """Ask as `ask_hidden`, but before the event loop runs, for an answer of several lines, typed or pasted.
+    """Prompt without echo for an answer that may have several lines. Call this before the event loop starts.
 
-    After each paste `missing` is given all that came so far, and returns what to ask for next, nothing once it is
-    enough. An empty line and the end of the input end the question, too.
+    After each typed line or paste, `missing` is called with all input so far. It returns the next prompt, or an empty
+    string if the answer is complete. An empty line or the end of the input also ends the answer.
     """
     return run(_ask_alone(_Question(prompt, hidden=True, instead="Give --phrase-file.", missing=missing)))
 
 
 def ask_words(prompt: str) -> str:
-    """Ask for the recovery words, as `ask_hidden_lines` does."""
+    """Prompt without echo for the recovery words, on one or more lines. Call this before the event loop starts."""
     from capsa.api.home.recovery_phrase import wordlist  # here, since every command loads this module
     from capsa.core.keystore.recovery_phrase import PHRASE_WORDS
 
@@ -83,9 +83,10 @@ def ask_words(prompt: str) -> str:
 
 
 def read_or_paste(source: str, what: str) -> str:
-    """Read as `read_text` does; where stdin is a terminal, ask for `what` there, as `ask_hidden_lines` does.
+    """Read a cap, card or invite from a file, or from stdin for `-`. At a terminal, prompt for it without echo.
 
-    Lines may have any length, though a terminal cuts them off otherwise. What was typed before counts, too.
+    `what` names the input in the prompt. The terminal's limit on the length of a line does not apply, and input that
+    was typed before the prompt is included.
     """
     if source != STDIN or not is_terminal(sys.stdin) or not somebody_is_there():
         return read_text(source)
@@ -94,9 +95,10 @@ def read_or_paste(source: str, what: str) -> str:
 
 
 async def ask_shown(prompt: str, workers: Workers, *, instead: str, default: str = "") -> str:
-    """Ask as `ask_hidden` does, but show the answer; without a terminal, the `UsageError` has the hint `instead`.
+    """Prompt for a line with echo, and return it without surrounding spaces.
 
-    Enter alone gives the `default`. The end of the input, as by Ctrl-D, always gives an empty answer.
+    An empty line returns the default, and the end of the input (Ctrl-D) an empty string. Without a terminal, this
+    raises `UsageError`, whose hint is `instead`. Cancellation works as in `ask_hidden`.
     """
     return (await _ask(_Question(prompt, hidden=False, instead=instead, default=default), workers)).strip()
 
@@ -110,7 +112,10 @@ async def ask_whether(prompt: str, workers: Workers, *, instead: str, default: b
 
 
 async def confirm(question: str, workers: Workers, *, unasked: CapsaError, declined: CapsaError) -> None:
-    """Ask what `--yes` would skip; raise `unasked` without a terminal, `declined` unless the answer is yes."""
+    """Ask for confirmation, and return only if the user answers yes.
+
+    `unasked` is the error to raise if there is no terminal, and `declined` is the error for any other answer.
+    """
     if not somebody_is_there():
         raise unasked
     if not await ask_whether(f"{question} [y/N] ", workers, instead="Give --yes."):
@@ -131,9 +136,10 @@ async def _ask(question: _Question, workers: Workers) -> str:
 
 
 class _Question:
-    """One question. `ask` waits on a thread; `call_off`, on another, ends that.
+    """A terminal prompt that blocks one thread in `ask`, and that another thread can cancel with `call_off`.
 
-    With `missing` the answer may have several lines; unless they are `edited`, the keys that do so have no meaning.
+    If the callback `missing` is given, the answer may have several lines. `edited` says whether the terminal's own line
+    editing stays on.
     """
 
     def __init__(
@@ -165,7 +171,7 @@ class _Question:
             raise UsageError("The terminal was closed before the answer.", self._instead) from None
 
     def _read(self) -> str:
-        """Read one line, without its end."""
+        """Show the prompt, and return one line of input without its line break."""
         self._terminal.write(printable(self._prompt).encode())
         line = self._terminal.read(ANSWER_SIZE_MAX)
         if self._hidden or not line.endswith(b"\n"):
@@ -178,7 +184,7 @@ class _Question:
             raise UsageError("The typed text is not UTF-8.", "Set the terminal to UTF-8.") from None
 
     def _read_lines(self) -> str:
-        """Read lines until nothing is missing, or no more come. Only their ASCII text matters."""
+        """Read lines until the answer is complete or the user gives up. Invalid UTF-8 is replaced, not rejected."""
         assert self._missing is not None
         answer, prompt = "", self._prompt
         while prompt:

@@ -1,4 +1,4 @@
-"""Files that hold a passphrase."""
+"""Reading a passphrase from a file or from stdin."""
 
 from __future__ import annotations
 
@@ -26,10 +26,10 @@ _NOT_THERE: Final = frozenset({errno.ENOENT, errno.ENOTDIR, errno.ENAMETOOLONG})
 
 
 async def read_passphrases(path: str, screen: Screen, workers: Workers) -> tuple[str, ...]:
-    """Read what may be the passphrase in a file, or on stdin for `-`, the likeliest first.
+    """Read a passphrase from a file, or from stdin for `-`, and return its possible decodings, the likeliest first.
 
-    Cancellation ends the wait for a pipe; close `workers` after that. Raises `UsageError` if it is empty, longer than
-    a passphrase may be, or no text, and `NotFoundError` and the like if it cannot be read.
+    Cancellation stops waiting for a pipe; close `workers` afterwards. Raises `UsageError` if the input is empty, too
+    long or not text, and errors such as `NotFoundError` if it cannot be read.
     """
     try:
         if path == STDIN:
@@ -37,7 +37,7 @@ async def read_passphrases(path: str, screen: Screen, workers: Workers) -> tuple
                 raise UsageError("Stdin is closed: no passphrase can be read.", "Name a file.")
             descriptor = os.dup(sys.stdin.fileno())
         else:
-            # Without waiting for the writer of a named pipe: the reader does that, and can be called away.
+            # Opening does not wait for the writer of a named pipe. The read waits instead, because it can be cancelled.
             descriptor = open_file(path)
             with suppress(OSError):  # the file has been opened, so a warning that fails must not end the command
                 if is_readable_by_others(Path(path)):
@@ -46,7 +46,8 @@ async def read_passphrases(path: str, screen: Screen, workers: Workers) -> tuple
     except OSError as error:
         if error.errno == errno.EISDIR:
             raise UsageError(f"{path} is a folder, not a file with a passphrase.", "Check the path.") from None
-        if error.errno in _NOT_THERE:  # maybe the passphrase itself: it is not repeated
+        # The user may have typed the passphrase instead of a path, so the message must not repeat it.
+        if error.errno in _NOT_THERE:
             raise NotFoundError(
                 "The passphrase file does not exist.", "Give the path of a file, not the passphrase itself."
             ) from None
@@ -65,7 +66,7 @@ async def _read_all(descriptor: int, workers: Workers) -> bytes:
 
 
 def _read(source: Wakeable, descriptor: int) -> bytes:
-    """Read to the end, or one byte more than is allowed, and close the descriptor."""
+    """Read a passphrase file up to one byte beyond its size limit, and close the descriptor."""
     data = b""
     try:
         while len(data) <= PASSPHRASE_FILE_SIZE_MAX and (

@@ -1,4 +1,4 @@
-"""Ask a person how the node is to open the keys for scheduled backups."""
+"""Prompts that let the user choose how the node unlocks the keys for scheduled backups."""
 
 from __future__ import annotations
 
@@ -50,9 +50,10 @@ async def ask_consent(reasons: Sequence[str], question: str, workers: Workers) -
 
 
 async def offer_unattended(connection: CommandContext, unlocker: RememberingUnlocker, screen: Screen) -> bool:
-    """Offer the keychain if there is one, and then a private file; return whether the node can now unlock the keys.
+    """Offer to set up unattended unlocking, and return whether the node can now unlock the keys by itself.
 
-    Both need the passphrase: that the node keeps the keys unlocked for a while is not enough.
+    The system's keychain is offered first, and then a private file with the passphrase. Both require the passphrase,
+    even if the keys are currently unlocked in the node.
     """
     home, workers = connection.home, connection.workers
     has_keychain = await asyncio.to_thread(offered_place) == "keychain"

@@ -1,1 +1,1 @@
-"""The log of `up`: `setup` begins it, `formats` has its lines, `writer` its thread."""
+"""Logging for the node's process: its configuration, the line formats, and the background writer."""

@@ -1,4 +1,4 @@
-"""Begin and end the log of `up`, as options, settings and environment say."""
+"""Starting and stopping the node's logging, according to the settings and the environment."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ FILES: Final = 5
 
 
 def level_of_environment() -> str:
-    """Return the level that `CAPSA_LOG` names; empty without one, `UsageError` if there is none of that name."""
+    """Return the log level in `CAPSA_LOG`, or an empty string if it is not set; raise `UsageError` if it is invalid."""
     level = os.environ.get("CAPSA_LOG", "").lower()
     if level and level not in LEVELS:
         raise UsageError(f"CAPSA_LOG cannot be {level!r}.", f"Choose one of {', '.join(LEVELS)}.")
@@ -27,10 +27,10 @@ def level_of_environment() -> str:
 
 
 def start_logging(settings: HomeSettings) -> None:
-    """Log to stderr, and to a file if one is set.
+    """Start logging to stderr, and to the log file if one is configured.
 
-    Unless `CAPSA_LOG` says otherwise, a file and the journal of systemd get what an owner may want to read (info), and
-    stderr only what needs attention (warning): it may be a terminal, or mailed.
+    Unless `CAPSA_LOG` sets a level, the file and the systemd journal get the level info. Otherwise stderr gets only
+    warnings and errors, because it may be a terminal or be sent by mail.
     """
     named = level_of_environment().upper()
     journal = _is_journal(sys.stderr)
@@ -47,13 +47,13 @@ def start_logging(settings: HomeSettings) -> None:
     root = logging.getLogger()
     writer = LogWriter(outlets)
     root.addHandler(writer)
-    # What libraries say of themselves is for those who look for a fault.
+    # Libraries' messages below the level warning are useful only for debugging.
     root.setLevel(logging.DEBUG if writer.level == logging.DEBUG else max(writer.level, logging.WARNING))
     logging.getLogger("capsa").setLevel(writer.level)
 
 
 def end_logging() -> None:
-    """Write what waits, and close the log."""
+    """Flush the queued log messages, and close the log."""
     root = logging.getLogger()
     for handler in [each for each in root.handlers if isinstance(each, LogWriter)]:
         root.removeHandler(handler)
@@ -71,7 +71,7 @@ def _open(path: Path, settings: HomeSettings) -> FileOutlet:
 
 
 def _is_journal(stream: TextIO) -> bool:
-    """Whether this leads to the journal of systemd, as `JOURNAL_STREAM` says (systemd.exec(5))."""
+    """Whether a stream is connected to the systemd journal, according to `JOURNAL_STREAM` (systemd.exec(5))."""
     try:
         status = os.fstat(stream.fileno())
     except OSError:

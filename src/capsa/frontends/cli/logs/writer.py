@@ -1,4 +1,4 @@
-"""Write the log, without what repeats itself, in a thread: no full disk or paused pipe may hold up the node."""
+"""A log handler that suppresses repeated messages, and writes in a thread so that it never blocks the node."""
 
 from __future__ import annotations
 
@@ -16,18 +16,18 @@ from typing import Final, TextIO
 from capsa.platform.privacy import give_to_folder_owner
 
 _WAITING_MAX: Final = 10_000
-"""Messages that wait to be written; more are left out, and counted."""
+"""The maximum number of queued log messages. Further messages are dropped and counted."""
 _LOOK_SECONDS: Final = 10.0
-"""Between looks at what was left out, when no message comes."""
+"""The interval at which an idle log writer checks whether a summary of suppressed messages is due."""
 CLOSE_SECONDS: Final = 0.5
 WINDOW_SECONDS: Final = 60.0
 _ALIKE_MAX: Final = 20
-"""Different messages of one kind that a window lets through, such as one on each member."""
+"""The maximum number of different log messages with the same format string that are written per minute."""
 _KINDS_MAX: Final = 1000
 
 
 class LogWriter(logging.Handler):
-    """Passes messages on to `outlets`, but not again and again the same."""
+    """A log handler that forwards records to other handlers in a background thread, and suppresses repetitions."""
 
     def __init__(
         self,
@@ -46,14 +46,14 @@ class LogWriter(logging.Handler):
         self._thread.start()
 
     def emit(self, record: logging.LogRecord) -> None:
-        """Have a message written."""
+        """Queue a log record without blocking. If the queue is full, the record is dropped and counted."""
         try:
             self._waiting.put_nowait(record)
         except Full:
             self._lost += 1
 
     def close(self) -> None:
-        """Write what waits, for `close_seconds` at most, and end."""
+        """Write the queued records and stop the thread, waiting only briefly for that."""
         super().close()
         if self._thread.is_alive():
             try:
@@ -89,7 +89,7 @@ class LogWriter(logging.Handler):
 
 
 def _fitting(record: logging.LogRecord) -> logging.LogRecord:
-    """Return a message that can be written, whatever a library passed to its logger."""
+    """Return a log record that can be formatted: its arguments are discarded if they do not fit its format string."""
     try:
         record.getMessage()
     except Exception:  # noqa: BLE001 - arguments that do not fit the text, or cannot be shown: it is written alone
@@ -98,34 +98,41 @@ def _fitting(record: logging.LogRecord) -> logging.LogRecord:
 
 
 class StreamOutlet(logging.StreamHandler[TextIO]):
-    """Writes to a stream; one that is closed or full does not end the node."""
+    """A log handler for a stream that ignores write errors, so that a closed or full stream does not stop the node."""
 
     def handleError(self, record: logging.LogRecord) -> None:  # noqa: N802 (the standard library's name)
-        """Go on without this message."""
+        """Silently drop a log record that could not be written."""
 
 
 class FileOutlet(RotatingFileHandler):
-    """Writes to a file, and begins a new one at a size; on a full disk, messages are left out."""
+    """A handler for a rotating log file. It drops messages that cannot be written, as on a full disk."""
 
     def _open(self) -> TextIOWrapper:
-        """Open the log. A new log belongs to the owner of its folder, whose node could not start with root's log."""
+        """Open the log file, and give a new file to its folder's owner.
+
+        That user's node could not start if the log belonged to root.
+        """
         path = Path(self.baseFilename)
         with suppress(FileExistsError), path.open("xb") as created:
             give_to_folder_owner(created.fileno(), path.parent)
         return super()._open()
 
     def handleError(self, record: logging.LogRecord) -> None:  # noqa: N802 (the standard library's name)
-        """Go on without this message."""
+        """Silently drop a log record that could not be written."""
 
 
 class Repeats:
-    """Lets the same message through once a minute, and of one kind a few different ones. Times never jump."""
+    """A rate limiter for log messages.
+
+    Within a minute, it allows each message once, and a few different messages with the same format string. All times
+    must come from a monotonic clock.
+    """
 
     def __init__(self) -> None:
         self._windows: dict[tuple[str, int, str], _Window] = {}
 
     def is_new(self, record: logging.LogRecord, now: float) -> bool:
-        """Whether a message belongs into the log; others are counted."""
+        """Whether a log record should be written. A repeated or excess record is only counted."""
         kind = (record.name, record.levelno, str(record.msg))  # by level: many members must not hide a failed disk
         if kind not in self._windows and len(self._windows) >= _KINDS_MAX:
             kind = (record.name, record.levelno, "")
@@ -139,7 +146,7 @@ class Repeats:
         return True
 
     def ended(self, now: float) -> list[logging.LogRecord]:
-        """Return what to log of the windows that are over by now: how many messages each left out."""
+        """Close the expired rate-limit windows, and return log records that say how many messages were suppressed."""
         over = [kind for kind, window in self._windows.items() if now >= window.began + WINDOW_SECONDS]
         return [record for kind in over if (record := self._windows.pop(kind).summary()) is not None]
 

@@ -1,4 +1,7 @@
-"""What `--help` prints, for a terminal of 80 columns or fewer: the overview of all commands, and the page of each."""
+"""The texts of `--help` and `capsa help`: the overview of all commands, and the help of each command.
+
+The texts are at most 80 columns wide.
+"""
 
 from __future__ import annotations
 
@@ -30,7 +33,7 @@ _MORE: Final = (
 
 
 class HelpFormatter(argparse.RawDescriptionHelpFormatter):
-    """Options beside their explanations, in at most 80 columns; text that was laid out already stays."""
+    """An argparse help formatter that uses at most 80 columns, and leaves preformatted descriptions unchanged."""
 
     def __init__(self, prog: str, **more: Any) -> None:
         super().__init__(prog, **{**more, "max_help_position": 28, "width": _width()})
@@ -45,7 +48,7 @@ class HelpFormatter(argparse.RawDescriptionHelpFormatter):
         return "\n".join(line.lstrip().rjust(_width()) if len(line) > _width() else line for line in lines)
 
     def _format_args(self, action: argparse.Action, default_metavar: str) -> str:
-        """Write one or more as `PATH ...`: Python 3.13 breaks no line within `PATH [PATH ...]`."""
+        """Format a repeatable argument as `PATH ...`, because Python 3.13 does not wrap `PATH [PATH ...]`."""
         if action.nargs == argparse.ONE_OR_MORE:
             return f"{action.metavar or default_metavar} ..."
         return super()._format_args(action, default_metavar)
@@ -74,7 +77,7 @@ def overview() -> str:
 
 
 def short_overview() -> str:
-    """Explain the usual commands, and name all others."""
+    """Return the text of `capsa --help`, which describes the common commands and only names the others."""
     column = max(map(len, USUAL_COMMANDS)) + 2
     usual = [_hanging(f"  {name:{column}}", SUMMARIES[name]) for name in USUAL_COMMANDS]
     others = _hanging("  ", ", ".join(sorted(SUMMARIES.keys() - USUAL_COMMANDS)))
@@ -89,7 +92,7 @@ def short_overview() -> str:
 
 
 def short_help(name: str, parser: argparse.ArgumentParser) -> str:
-    """Explain a command's `USUAL_OPTIONS`, with the examples that use no others, and name the other options."""
+    """Return a command's abridged help: its common options with their examples, and the names of the other options."""
     usual = USUAL_OPTIONS[name]
     operands = [each for each in parser._actions if not each.option_strings]
     shown = (each for each in parser._actions if each.option_strings and each.help != argparse.SUPPRESS)
@@ -111,18 +114,18 @@ def short_help(name: str, parser: argparse.ArgumentParser) -> str:
 
 
 def describe(name: str) -> str:
-    """Return the beginning of a command's help: what it is for."""
+    """Return the word-wrapped description with which a command's help begins."""
     return "\n\n".join(map(_filled, paragraphs(name)))
 
 
 def paragraphs(name: str) -> list[str]:
-    """Return what a command is for, in a sentence, and each paragraph of its explanation."""
+    """Return the paragraphs of a command's description: the one-sentence summary, and then the long explanation."""
     summary, more = SUMMARIES[name], load(name).explanation
     return [f"{summary[0].upper()}{summary[1:]}.", *(more.split("\n\n") if more else ())]
 
 
 def describe_action(name: str, action: str, summary: str) -> str:
-    """Return the beginning of an action's help: its summary, and the command's paragraphs that begin with its name."""
+    """Return the description of a subcommand such as `bin list`: its summary, and the parent's paragraphs about it."""
     own = [text for text in paragraphs(name) if text.startswith(f"'{name} {action}")]
     return "\n\n".join(map(_filled, [summary, *own, f"See also 'capsa help {name}'."]))
 
@@ -163,5 +166,5 @@ def _filled(text: str) -> str:
 
 
 def _hanging(head: str, text: str) -> str:
-    """Put a text beside its head."""
+    """Word-wrap a text after a label, with a hanging indent of the label's width."""
     return textwrap.fill(text, _width(), initial_indent=head, subsequent_indent=" " * len(head), break_on_hyphens=False)

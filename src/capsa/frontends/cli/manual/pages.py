@@ -1,4 +1,4 @@
-"""The pages of the manual: what each section of them says. How that is written down is `roff`'s."""
+"""The sections and contents of the man pages. The module `roff` provides the markup."""
 
 from __future__ import annotations
 
@@ -42,12 +42,12 @@ _DESCRIPTION: Final = (
 
 
 def page_name(name: str | None) -> str:
-    """Return the name of a command's page, or of the whole's, without its section."""
+    """Return the name of a command's man page, such as `capsa-put`, or `capsa` for None."""
     return f"capsa-{name}" if name else "capsa"
 
 
 def page(name: str | None) -> str:
-    """Return the page of a command, or of the whole, as man(7)."""
+    """Return the man(7) source of a command's man page, or of the main page for None."""
     sections = _whole() if name is None else _command(name)
     return document(page_name(name), f"capsa {__version__}", sections)
 
@@ -118,7 +118,7 @@ def _terms(title: str, terms: tuple[tuple[str, str], ...]) -> list[str]:
 
 
 def _running(texts: list[str] | tuple[str, ...]) -> list[str]:
-    """Format paragraphs, of which the first stands right below the heading."""
+    """Format paragraphs as roff. The first needs no paragraph macro, because it follows a heading."""
     return [line(escape(texts[0])), *(each for text in texts[1:] for each in paragraph(text))]
 
 

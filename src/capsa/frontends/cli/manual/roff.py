@@ -1,4 +1,4 @@
-"""Text in the language of man(7), as groff and mandoc both read it. What a page says does not live here."""
+"""Escaping and markup for man pages, in the subset of man(7) that both groff and mandoc read."""
 
 from __future__ import annotations
 
@@ -14,18 +14,18 @@ _SPECIAL: Final = {
     "~": r"\(ti",
     '"': r"\(dq",
 }
-"""Characters that the formatter would take for its own, or show as a prettier one (groff_char(7))."""
+"""The roff escapes for characters that would otherwise be read as markup or typeset differently (groff_char(7))."""
 _OPTION: Final = re.compile(r"(?<![\w-])-[\w-]*")
 _UNDERLINED: Final = re.compile(r"\b[A-Z][A-Z_|]*\b")
 
 
 def escape(text: str) -> str:
-    """Escape running text: hyphens stay hyphens, but an option's are minus signs that can be copied."""
+    """Escape prose for roff. The hyphens of options become minus signs, so that the options can be copied."""
     return _OPTION.sub(lambda found: found[0].replace("-", r"\-"), _characters(text))
 
 
 def literal(text: str) -> str:
-    """Escape what is typed or stored as it stands: each hyphen is a minus sign."""
+    """Escape a command or a file name for roff. Every hyphen becomes a minus sign, so that the text can be copied."""
     return _characters(text).replace("-", r"\-")
 
 
@@ -35,17 +35,17 @@ def bold(text: str) -> str:
 
 
 def placeholder(text: str) -> str:
-    """Set words in capitals, which stand for values, in italics, and the rest, which is typed, as it stands."""
+    """Escape a text for roff, and set its upper-case placeholders, such as PATH, in italics."""
     return _UNDERLINED.sub(lambda found: rf"\fI{found[0]}\fR", literal(text))
 
 
 def line(text: str) -> str:
-    """Protect the beginning of a line, where `.` and `'` would begin a request."""
+    """Escape a leading `.` or `'`, which roff would read as the start of a request."""
     return rf"\&{text}" if text.startswith((".", "'")) else text
 
 
 def heading(title: str) -> str:
-    """Begin a section."""
+    """Return the roff macro for a section heading."""
     return f".SH {escape(title)}"
 
 
@@ -55,14 +55,14 @@ def paragraph(text: str) -> list[str]:
 
 
 def tagged(tag: str, text: str) -> list[str]:
-    """Put what a term means beside or below it; the term is formatted already."""
+    """Return the roff lines for a term and its description (`.TP`). The term must already be formatted."""
     return [".TP", line(tag), line(escape(text))]
 
 
 def document(title: str, source: str, lines: Iterable[str]) -> str:
-    """Return a whole page of section 1. It has no date, so that the same capsa always makes the same page."""
+    """Return a complete man page of section 1. The page has no date, so that it is reproducible."""
     head = rf'.TH {literal(title.upper())} 1 "" "{literal(source)}" "capsa manual"'
-    # Neither hyphenated nor stretched: what stands in a manual is copied.
+    # Hyphenation and justification are off, because readers copy commands from man pages.
     return "\n".join((head, ".nh", ".ad l", *lines)) + "\n"
 
 

@@ -1,4 +1,4 @@
-"""What each command takes, read off its parser, for the manual and for shells."""
+"""Extraction of each command's arguments from its argparse parser, for man pages and shell completion."""
 
 from __future__ import annotations
 
@@ -15,24 +15,25 @@ _MANY: Final = ("*", "+")
 
 
 class Argument(Struct, frozen=True):
-    """One option or, without `flags`, one operand.
-
-    `value` is the word that stands for its value, empty for a switch; `choices` are its only values, if it has such;
-    `needed` and `many` say how often an operand, or an option's value, is given; `again` that an option may be
-    repeated.
-    """
+    """The description of one option or positional argument of a command."""
 
     flags: tuple[str, ...]
+    """The option's spellings, such as `-o` and `--output`; empty for a positional argument."""
     value: str
+    """The placeholder for the value in the help, such as PATH; empty for an option without a value."""
     choices: tuple[str, ...]
+    """The allowed values; empty if any value is allowed."""
     explanation: str
     needed: bool
+    """Whether the positional argument, or the option's value, is required."""
     many: bool
+    """Whether the argument takes several values."""
     again: bool
+    """Whether the option may be repeated."""
 
 
 def arguments_of(name: str) -> list[Argument]:
-    """Return a command's operands, then its own options and those that all have. Hidden ones are left out."""
+    """Return a command's positional arguments, followed by its own and the common options, except hidden ones."""
     return sorted(_shown(command_parser(name)), key=lambda argument: bool(argument.flags))
 
 
@@ -42,7 +43,7 @@ def common_options() -> list[Argument]:
 
 
 def _shown(parser: argparse.ArgumentParser) -> list[Argument]:
-    # What a parser holds has no public name; it has had this one since argparse came to be.
+    # argparse has no public list of a parser's arguments, but this attribute has never changed.
     shown = [action for action in parser._actions if action.help not in (None, argparse.SUPPRESS)]
     arguments = [_argument(action) for action in shown]
     for action in shown:
@@ -52,7 +53,10 @@ def _shown(parser: argparse.ArgumentParser) -> list[Argument]:
 
 
 def _with_actions(arguments: list[Argument], taken: list[Argument]) -> list[Argument]:
-    """Return each option of a command and its actions once, and one operand that stands for those of all actions."""
+    """Merge the arguments of a command's subcommands (`taken`) into the command's own arguments.
+
+    Each option appears once, and one positional argument stands for those of all subcommands.
+    """
     options = {argument.flags: argument for argument in (*arguments, *taken) if argument.flags}
     operands = [argument for argument in taken if not argument.flags]
     value = "|".join(dict.fromkeys(argument.value for argument in operands))
@@ -76,7 +80,7 @@ def _argument(action: argparse.Action) -> Argument:
 
 
 class Takes(Enum):
-    """What completes a value."""
+    """The kind of shell completion for an argument's value."""
 
     NOTHING = "nothing"
     WORDS = "words"
@@ -96,17 +100,17 @@ _BY_VALUE: Final = {
     "PREFIX|STORED_PATH": Takes.STORED_PATHS,
     "COMMAND": Takes.WORDS,
 }
-"""By the word that stands for the value in the help; one that is not here is the user's own."""
+"""The kind of shell completion for each placeholder in the help. Other values are not completed."""
 _NOWHERE: Final = ("--listen", "--advertise")
 
 
 def takes(argument: Argument) -> Takes:
-    """Return what completes an argument's value."""
+    """Return the kind of shell completion for an argument's value."""
     return Takes.WORDS if words_of(argument) else _BY_VALUE.get(argument.value, Takes.NOTHING)
 
 
 def words_of(argument: Argument) -> tuple[str, ...]:
-    """Return the values that are known beforehand."""
+    """Return the fixed words that shell completion offers for an argument's value."""
     if argument.value == "COMMAND":
         return tuple(SUMMARIES)
     if any(flag in _NOWHERE for flag in argument.flags):

@@ -1,1 +1,1 @@
-"""What commands do to make a schedule work: the `dialogue` with the user, and installing the node's `service`."""
+"""Setting up scheduled backups from a command: the prompts for the user, and installing the node's service."""

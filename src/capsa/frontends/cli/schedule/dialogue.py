@@ -1,4 +1,4 @@
-"""The questions that lead to a working schedule: about the keys, the existing snapshots, and the service.
+"""The prompts for a new backup schedule: unattended unlocking, forgetting old snapshots, and installing the service.
 
 They are all asked before the backup or restore, which may take all night. Only a typed yes counts as consent.
 """
@@ -72,7 +72,7 @@ class ScheduleDialogue:
         self._node_warning = Advice()
 
     async def prepare(self, preview: RetentionPreview | None = None) -> bool:
-        """Ask all that a schedule needs, and return whether its keep rules may forget the snapshots of the `preview`.
+        """Ask all questions for a new backup schedule, and return whether its keep rules may forget existing snapshots.
 
         Raises `NoWayError` if the node would find the keys locked.
         """
@@ -92,7 +92,7 @@ class ScheduleDialogue:
             raise NoWayError(error.message, _AFTER_DECLINING) from None
 
     async def offer_keys(self) -> None:
-        """Offer to let the node unlock the keys by itself, unless it can."""
+        """Offer to set up unattended unlocking of the keys, unless that already works or there is no terminal."""
         if somebody_is_there() and not await can_open_unattended(self.connection, verify=True):
             await self._offer_keys_once()
 
@@ -117,7 +117,9 @@ class ScheduleDialogue:
                 self._screen.warn("The service is not installed, because it would find the keys locked.")
 
     async def finish(self, root: Path) -> None:
-        """Install the service if the user agreed to that, or else warn if no node follows the schedule."""
+        """Install the service if the user agreed to that; otherwise warn if no node is running the scheduled
+        backups.
+        """
         if self._wants_service:
             try:
                 await install_service(root, manager_of(service_of(root)), self._screen)
@@ -131,7 +133,7 @@ class ScheduleDialogue:
             self._screen.warn(self._node_warning.text)
 
     async def _offer_keys_once(self) -> bool:
-        """Return whether the user now lets the node unlock the keys; False if that was offered before."""
+        """Offer unattended unlocking unless it was offered before, and return whether the user has now set it up."""
         if self._has_offered_keys:
             return False
         self._has_offered_keys = True

@@ -1,4 +1,4 @@
-"""Install the node's service from a command, and say what keeps the node from following a schedule."""
+"""Installing the node's service from a command, and warning if no node will run the scheduled backups."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ async def install_service(root: Path, manager: Manager, screen: Screen) -> None:
 
 
 def warn_of_node(connection: CommandContext, *, has_manager: bool = True) -> Advice:
-    """Say what keeps the node from following a schedule, and how to change that; the advice is empty if nothing does.
+    """Return a warning if the node is stopped or runs another version, which affects scheduled backups; else empty.
 
     `has_manager` is False if this computer is known to run no services for this user.
     """

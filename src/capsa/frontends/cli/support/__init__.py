@@ -1,1 +1,1 @@
-"""What `support-bundle` collects: `contents` gathers it, `masks` hides people and files, `secrets` checks it."""
+"""The contents of `capsa support-bundle`: collecting diagnostics, anonymising them, and checking them for secrets."""

@@ -1,4 +1,4 @@
-"""Gather what tells a person who helps how a home and its node are: nothing secret, and nobody's name."""
+"""Collection of the diagnostic files for a support bundle, without secrets or personal names."""
 
 from __future__ import annotations
 
@@ -43,11 +43,11 @@ from capsa.frontends.cli.support.masks import HIDDEN, Masker, vocabulary
 from capsa.frontends.service.homes import installed_service
 
 _PERSONAL: Final = {"copies", "backup", "schedule"}
-"""Findings that name folders, or people who are not called as their computers."""
+"""The checks whose messages are left out of the bundle, because they may name folders or people."""
 _PUBLIC_RULE_TEXTS: Final = ("retain", "local_copy")
-"""The only texts of a schedule that are shown. All others are paths, patterns or commands."""
+"""The text settings of a scheduled backup that are not redacted. The others contain paths, patterns or commands."""
 _OWN_LINE: Final = re.compile(r'(?:^|[ >])capsa(?:\.\w+)*: |"logger": "capsa')
-"""The name of a logger, which marks capsa's lines. A service's log also has what the owner's commands print."""
+"""Matches the logger's name in capsa's own log lines. A service's log also contains the output of the user's hooks."""
 _ASK_SECONDS: Final = 20.0
 _LOG_SIZE_MAX: Final = 2 * 1024 * 1024
 _README: Final = """\
@@ -63,7 +63,7 @@ files.
 
 
 class Network(Struct, frozen=True):
-    """What the home's node told; `problem` says why not, where it did not."""
+    """The status information that the local node reports for a support bundle."""
 
     status: NodeStatus | None = None
     care: NodeCare | None = None
@@ -72,10 +72,11 @@ class Network(Struct, frozen=True):
     peers: tuple[PeerLine, ...] = ()
     version: str = ""
     problem: str = ""
+    """Why the node could not be queried; empty on success."""
 
 
 async def gather(root: Path) -> dict[str, bytes]:
-    """Return the files of the bundle by name. Whatever fails on the way is named there."""
+    """Return the support bundle's files, by name. Errors in collecting the information are recorded in those files."""
     home = DataDirectory.open(root)
     network = await _ask(root)
     findings = [
@@ -131,7 +132,10 @@ def _masker(home: DataDirectory, settings: HomeSettings, peers: tuple[PeerLine, 
 
 
 def _commands(root: Path) -> list[str]:
-    """Return the commands in the settings. If those are invalid, return every value, since any may be a command."""
+    """Return the hook commands in the settings, so that they can be redacted.
+
+    If the settings file is invalid, all its values are returned, since any of them may be a command.
+    """
     with suppress(CapsaError):
         settings = read_settings(root)
         hooks = (command for job in settings.keep or () for command in (job.before, job.after, job.stdin_from))
@@ -161,7 +165,7 @@ def _versions(node: str) -> dict[str, object]:
 
 
 def _masked(line: str, masker: Masker) -> str:
-    """Return a line of the log, which may be JSON, masked."""
+    """Redact private information from one log line, which may be text or JSON."""
     if not _OWN_LINE.search(line):
         return masker.foreign_text(line)
     if line.startswith("{"):
@@ -178,7 +182,7 @@ def _settings(root: Path) -> tuple[HomeSettings, str]:
 
 
 def _shown(settings: HomeSettings) -> dict[str, object]:
-    """Return the settings that are set, without what may be a password in a command, or names of places."""
+    """Return the configured settings, with commands, storage locations and secrets redacted."""
     shown = {name: value for name, value in asdict(settings).items() if value is not None}
     shown |= {
         name: HIDDEN
@@ -207,7 +211,7 @@ def _sizes(root: Path) -> dict[str, object]:
 
 
 def _service_log(root: Path) -> str:
-    """Return the end of what the home's service logged; nothing without one."""
+    """Return the end of the log of the node's service, or an empty string if no service is installed."""
     try:
         service = installed_service(root)
         return "" if service is None else service.read_log()
@@ -216,7 +220,7 @@ def _service_log(root: Path) -> str:
 
 
 def _log(settings: HomeSettings) -> str:
-    """Return the end of the log, of the file before, too, if this one is short."""
+    """Return the end of the log file. If that file is short, the end of the previous rotated file is included."""
     if not settings.log_file:
         return ""
     data = b""

@@ -1,7 +1,7 @@
-"""Remove from a text what may say who somebody is, what files they have, or any secret.
+"""Anonymisation of a support bundle: redacting names, addresses, file names and secrets.
 
-What is known gets the same stand-in everywhere, so that a reader can follow it: `member-2`, `host-1`. Of the rest only
-words stay that capsa itself uses; a name that nobody foresaw is none of them.
+Each known name or host gets a consistent placeholder, such as `name-2` or `host-1`. Any other word is kept only if it
+occurs in capsa's own code, so that unforeseen names are redacted too.
 """
 
 from __future__ import annotations
@@ -33,12 +33,15 @@ _NUMBER: Final = re.compile(r"[\d.,:;+%/()TZ-]{1,32}", re.ASCII)
 _VERSION: Final = re.compile(r"\d{1,3}\.\d{1,3}\.\d{1,3}\.dev\d{1,3}", re.ASCII)
 _STAND_IN: Final = re.compile(r"(?:name|host)-\d+")
 _NAMED: Final = re.compile(r"(?:^|(?<=[:,] ))[^:,]+?(?= \([a-z2-7]{12}\))|(?<=Missing copies for ).+?(?= were made)")
-"""Names where the log has them (`capsa.core.health.event_log`): an unknown member's may be common words."""
+"""Matches members' names by their position in the log messages of `capsa.core.health.event_log`.
+
+This also catches an unknown member whose name consists of common words.
+"""
 _COMMIT: Final = re.compile(r"[0-9a-f]{10}\W*")
 _FILE: Final = re.compile(r"\.[a-z][a-z0-9]{1,4}$")
 _OWN_FILES: Final = frozenset({"capsa.toml", "home.json", "state.db", "store/index.db", "index.db", "control.sock"})
 _NAMES: Final = frozenset({"name", "owner"})
-"""Fields of the log that have names."""
+"""The fields of JSON log records that contain the names of people or computers."""
 _UNNAMED: Final = frozenset({"Node", "this home", ""})
 _TOKEN_MAX: Final = 40
 _SPEAKING: Final = (
@@ -53,7 +56,10 @@ _SPEAKING: Final = (
     "frontends/http",
     "frontends/cli/runner.py",
 )
-"""What logs and judges. Examples for people, with names of files, are elsewhere."""
+"""The source files whose words are not redacted, because this code writes log messages and health reports.
+
+The help texts are not included, because their examples contain file names.
+"""
 _LONG_NUMBER: Final = re.compile(r"\d{4,}")
 """A number that is long enough to be a PIN or a password."""
 _LETTERS_OR_DIGITS: Final = re.compile(r"[^\W\d_]+|\d+")
@@ -61,14 +67,16 @@ _WORD: Final = re.compile(r"[a-z]+")
 
 
 class Masker:
-    """Masks texts, all in the same way."""
+    """Redacts private information from texts, and uses the same placeholder for a name in all of them."""
 
     def __init__(
         self, vocabulary: Set[str], names: Collection[str], ids: Collection[bytes] = (), commands: Collection[str] = ()
     ) -> None:
-        """Take capsa's own words in lower case, the `names` of people and places, and the `ids` of nodes and owners.
+        """Set up the redaction.
 
-        `commands` are the owner's command lines, or their arguments. Any part of them may be a password.
+        `vocabulary` has the lower-case words that may stay. `names` are the names of people and places, which get
+        placeholders. `ids` are the ids of nodes and owners, which are shortened. `commands` are the owner's hook
+        commands or their arguments, any part of which may be a password.
         """
         self._commands = sorted((one for one in commands if " " in one.strip()), key=len, reverse=True)
         self._command_parts = {part for one in commands for part in _LETTERS_OR_DIGITS.findall(one)}
@@ -81,7 +89,7 @@ class Masker:
         self._known = re.compile(rf"(?<!\w)(?:{'|'.join(map(re.escape, known))})(?!\w)") if known else None
 
     def text(self, text: str) -> str:
-        """Return a text without what may be private."""
+        """Return a text with names, addresses, secrets and unknown words redacted."""
         for command in self._commands:
             text = text.replace(command, HIDDEN)
         text = _LONG_NUMBER.sub(self._unless_in_command, text)
@@ -97,14 +105,19 @@ class Masker:
         )
 
     def foreign_text(self, text: str) -> str:
-        """Mask a line that another program may have printed: it also loses long numbers and all words of commands."""
+        """Redact a line of another program's output, which also hides long numbers and all words of the user's
+        hooks.
+        """
         return _LONG_NUMBER.sub(HIDDEN, _LETTERS_OR_DIGITS.sub(self._unless_in_command, self.text(text)))
 
     def _unless_in_command(self, found: re.Match[str]) -> str:
         return HIDDEN if found[0] in self._command_parts else found[0]
 
     def value(self, value: object) -> object:
-        """Return a value as JSON can have it, masked: structures by their fields, ids in short."""
+        """Recursively redact a value and convert it to JSON types.
+
+        Structs become dictionaries, and ids are shortened.
+        """
         if isinstance(value, Struct):
             return {name: self.value(getattr(value, name)) for name in value.__struct_fields__}
         if isinstance(value, Mapping):
@@ -119,7 +132,7 @@ class Masker:
         return value if value is None or isinstance(value, bool | int | float) else self.text(str(value))
 
     def _name(self, name: str) -> str:
-        """Return what stands for a name; what is called so without one stays."""
+        """Return a known name's placeholder, or `***` for an unknown name. Generic labels such as "Node" are kept."""
         shown = self._stand_ins.get(name, name)
         return shown if _STAND_IN.fullmatch(shown) or shown in _UNNAMED else HIDDEN
 
@@ -127,7 +140,9 @@ class Masker:
         return host if host in _PLAIN_HOSTS else self._hosts.setdefault(host, f"host-{len(self._hosts) + 1}")
 
     def _token(self, token: str) -> str:
-        """Return what stands between two spaces, if it is of capsa's making."""
+        """Return a word if it is known to be harmless, such as a number or one of capsa's own words; otherwise
+        `***`.
+        """
         bare = token.strip(".,:;!?'\"()[]<>")
         if bare in self._ids:
             return token.replace(bare, self._ids[bare])
@@ -145,16 +160,16 @@ class Masker:
 
 
 def _is_place(rest: str) -> bool:
-    """Whether a host and a port are as `Masker` writes them."""
+    """Whether a `host:port` text is safe to show, because its host is a placeholder or a generic local address."""
     host = re.sub(r":\d+$", "", rest)
     return host in _PLAIN_HOSTS or re.fullmatch(r"host-\d+", host) is not None
 
 
 @cache
 def vocabulary() -> frozenset[str]:
-    """Return all words, in lower case, of capsa's code and of the system's errors; none where the code is not readable.
+    """Return the lower-case words that need no redaction: those of capsa's source code and of the system's errors.
 
-    A program that was packed into one file may lack it: then texts say less.
+    A packaged executable may have no source code, in which case more words are redacted.
     """
     package = Path(capsa.__file__).parent
     texts = [os.strerror(number) for number in errno.errorcode] + [number.name for number in signal.Signals]

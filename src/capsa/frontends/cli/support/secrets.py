@@ -1,4 +1,4 @@
-"""The home's secrets, to make sure that none of them leaves in a bundle."""
+"""The final check that a support bundle contains none of the data directory's secrets."""
 
 from __future__ import annotations
 
@@ -19,11 +19,11 @@ from capsa.core.keystore.key_file import OpenKeystore
 from capsa.errors import CapsaError
 
 _LENGTH_MIN: Final = 6
-"""Shorter texts are in any file by chance."""
+"""The minimum length of a secret to search for. Shorter strings occur in any file by chance."""
 
 
 def secrets_of(home: DataDirectory) -> list[bytes]:
-    """Return all secrets of a home that can be read without its passphrase, in every form that they may take."""
+    """Return the data directory's secrets that are readable without the passphrase, in all their usual encodings."""
     found: list[bytes] = []
     for read in (
         home.secret,
@@ -43,7 +43,7 @@ def secrets_of(home: DataDirectory) -> list[bytes]:
 
 
 def has_secret(data: bytes, secrets: Iterable[bytes]) -> bool:
-    """Whether one of the secrets stands in this, in whatever case."""
+    """Whether the data contains any of the secrets, ignoring case."""
     lowered = data.lower()
     return any(secret.lower() in lowered for secret in secrets)
 

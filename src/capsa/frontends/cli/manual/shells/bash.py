@@ -1,7 +1,8 @@
-"""Completion for bash.
+"""Generation of the completion script for bash.
 
-Bash hands us words with their quotes, divided at `:` and `=` as well. Keys come from anybody's file names, so nothing
-is ever evaluated: no `eval`, and no `compgen -W` over anything but words of our own, since it expands its argument.
+Bash passes words with their quotes, and also splits them at `:` and `=`. Stored paths can contain any file name, so the
+script never evaluates them. It uses no `eval`, and it gives only fixed words to `compgen -W`, which expands its
+argument.
 """
 
 from __future__ import annotations
@@ -122,12 +123,12 @@ complete -F _capsa capsa
 
 
 def script() -> str:
-    """Return the script for bash."""
+    """Return the completion script for bash."""
     return f"{_HEAD}{_values()}{_operands()}{_TAIL}"
 
 
 def _values() -> str:
-    """Return the part that completes the value of the option before the cursor."""
+    """Return the bash code that completes the value of the option before the cursor."""
     lines = ["    case $command,$previous in"]
     shared = [argument.flags for argument in common_options()]
     for name in ("", *SUMMARIES):
@@ -139,7 +140,7 @@ def _values() -> str:
 
 
 def _operands() -> str:
-    """Return the part that completes options after a hyphen, else operands or commands."""
+    """Return the bash code that completes the names of options, positional arguments and commands."""
     lines = ["    if [[ -z $kind ]]; then", "        case $command in"]
     for name in ("", *SUMMARIES):
         arguments = arguments_of(name) if name else common_options()

@@ -1,4 +1,8 @@
-"""Completion for fish. What a command substitution prints is never evaluated again, and fish quotes what it inserts."""
+"""Generation of the completion script for fish.
+
+Any stored path is safe, because fish does not evaluate the output of a command substitution, and quotes the completions
+that it inserts.
+"""
 
 from __future__ import annotations
 
@@ -57,7 +61,7 @@ complete -c capsa -f
 
 
 def script() -> str:
-    """Return the script for fish."""
+    """Return the completion script for fish."""
     lines = [_line("", option) for option in common_options() if option.flags]
     for name, summary in SUMMARIES.items():
         lines.append(f"complete -c capsa -n '__capsa_is \"\"' -a {name} -d {_quote(summary)}")

@@ -1,4 +1,7 @@
-"""Completion for zsh, by its own `_arguments`. Keys go through `compadd`, which quotes them; nothing is evaluated."""
+"""Generation of the completion script for zsh, which uses zsh's `_arguments`.
+
+Stored paths are quoted by `compadd`, and are never evaluated.
+"""
 
 from __future__ import annotations
 
@@ -25,7 +28,7 @@ _capsa_keys() {
 
 
 def script() -> str:
-    """Return the script for zsh, to be read from a folder in its `fpath` or by `source`."""
+    """Return the completion script for zsh. It works both from a folder in `fpath` and with `source`."""
     commands = "\n".join(f"        {_quote(f'{name}:{summary}')}" for name, summary in SUMMARIES.items())
     cases = "\n".join(f"        {name}) _arguments -s -S{_specs(arguments_of(name))} ;;" for name in SUMMARIES)
     return f"""{_HEAD}
@@ -54,7 +57,7 @@ if [[ $funcstack[1] == _capsa ]]; then _capsa "$@"; else compdef _capsa capsa; f
 
 
 def _specs(arguments: list[Argument]) -> str:
-    """Format the arguments for `_arguments`, each on a line of its own."""
+    """Format a command's arguments as specifications for zsh's `_arguments`, one per line."""
     return "".join(f" \\\n            {spec}" for argument in arguments for spec in _spec(argument))
 
 
