@@ -1,4 +1,4 @@
-"""`capsa.AsyncClient`: a home, for programs that use asyncio."""
+"""`capsa.AsyncClient`: the Python API for programs that use asyncio."""
 
 from __future__ import annotations
 
@@ -91,10 +91,13 @@ from capsa.errors import LockedError, UsageError
 
 
 class AsyncClient(OpenHome):
-    """A home: its files, its node and its network. Tasks may share one.
+    """An asyncio client for the files, backups, node and network of one data directory.
 
-    It uses the home's running node; without one, it is the home's node itself for as long as it is open, and the copies
-    that are missing then are made by the next one. Methods raise `capsa.errors.CapsaError`.
+    Open it with `async with`. Several tasks may share a client. Methods raise `capsa.errors.CapsaError`. A parameter
+    named `key` is the stored path of a file or folder.
+
+    The client uses the data directory's running node. If no node is running, the client acts as the node while it is
+    open. Copies that are still missing when it closes are made the next time a node runs.
     """
 
     async def __aenter__(self) -> Self:
@@ -120,10 +123,11 @@ class AsyncClient(OpenHome):
         progress: Progress = ignore_progress,
         **options: Unpack[PutArguments],
     ) -> StoredFile:
-        """Store a file under a key, by default its name; a repeat stores nothing twice.
+        """Store a local file under the path `key`, which defaults to the file's name.
 
-        `options` are `copies`, `retain`, `private`, `new_version` and `wait`, as `PutArguments` says. Where the key
-        holds other bytes, `RefusedError` is raised unless `new_version` is given.
+        Repeating the call stores nothing twice. The options are `copies`, `retain`, `private`, `new_version` and
+        `wait`; see `PutArguments`. Raises `RefusedError` if the path already holds different content, unless
+        `new_version` is set.
         """
         connection = await self._unlocked()
         put_options = put.make_put_options(connection.clock.now(), options)
@@ -139,10 +143,13 @@ class AsyncClient(OpenHome):
         progress: Progress = ignore_progress,
         **options: Unpack[PutArguments],
     ) -> StoredFile:
-        """Store bytes, or all that an open binary file or an asynchronous iterable gives, under a key; as `put`.
+        """Store bytes, an open binary file or an asynchronous stream of bytes under the path `key`.
 
-        `modified` is the time that the file keeps; by default now. `expected` is called with the id of the key's
-        version, or None, when the file is recorded: where it says no, nothing is stored, and `SurpriseError` is raised.
+        The options are the same as for `put`. `modified` is the file's modification time, by default the current time.
+
+        `expected` makes the write conditional. When the file is added to the catalog, this function is called with the
+        id of the path's current version, or with None if there is no version. If it returns false, nothing is stored
+        and `SurpriseError` is raised.
         """
         connection = await self._unlocked()
         put_options = put.make_put_options(connection.clock.now(), options)
@@ -151,7 +158,10 @@ class AsyncClient(OpenHome):
     async def write_several(
         self, files: Sequence[NewFile], **options: Unpack[PutArguments]
     ) -> list[StoredFile | FailedFile]:
-        """Store many small files together, in a fraction of the time; one that fails does not stop the rest."""
+        """Store many small files in one batch, which is much faster than calling `write` for each.
+
+        A file that fails does not stop the others.
+        """
         connection = await self._unlocked()
         put_options = put.make_put_options(connection.clock.now(), options)
         return await put.write_several(connection, files, put_options)
@@ -165,10 +175,11 @@ class AsyncClient(OpenHome):
         progress: Progress = ignore_progress,
         **options: Unpack[PutFolderArguments],
     ) -> AsyncIterator[StoredFile | FailedFile | SkippedFile | RemovedFile]:
-        """Store all that lies in a folder, under keys that begin with `key`, by default the folder's name.
+        """Store a local folder recursively, and yield the result for each file.
 
-        `exclude` takes patterns as `.gitignore` has them. A file that fails does not stop the rest. Besides those of
-        `put`, `options` are `snapshot` and `mirror`, as `PutFolderArguments` says.
+        `key` is the folder's stored path, by default its name. `exclude` takes patterns in the syntax of `.gitignore`.
+        A file that fails does not stop the others. Besides the options of `put`, this accepts `snapshot` and `mirror`;
+        see `PutFolderArguments`.
         """
         connection = await self._unlocked()
         async for outcome in put.put_folder(connection, folder, key, options, exclude=exclude, progress=progress):
@@ -184,7 +195,9 @@ class AsyncClient(OpenHome):
         progress: Progress = ignore_progress,
         **options: Unpack[BackupArguments],
     ) -> BackupSummary:
-        """Store a folder as it is, under `key` or its name, and make one snapshot; `BackupArguments` has the options.
+        """Back up a local folder, and make a snapshot of it.
+
+        `key` is the folder's stored path, by default its name. `BackupArguments` describes the options.
 
         A file that fails does not stop the rest, and makes the snapshot partial. If the keep rules of a new schedule
         forget existing snapshots, a warning is logged first, and is repeated in the summary's `warnings`.
@@ -202,10 +215,13 @@ class AsyncClient(OpenHome):
         on_wait: OnWait = ignore_waiting,
         **options: Unpack[RestoreArguments],
     ) -> RestoreSummary:
-        """Bring a folder or a file back as it was, into `target` or `in_place`; `RestoreArguments` has the options.
+        """Restore a folder or a file from a backup to the local disk.
 
-        It does not ask before it overwrites or deletes: `dry_run` tells what it would. With `wait`, `on_wait` gets the
-        names of the computers that it waits for, and none when it continues.
+        Give a destination as `target`, or set `in_place` to restore to the original location. `RestoreArguments`
+        describes the options. Files are overwritten or deleted without confirmation; use `dry_run` for a preview.
+
+        With the option `wait`, the callback `on_wait` receives the names of the computers that the restore is waiting
+        for, and no names when the restore continues.
         """
         if in_place + bool(target) + bool(options.get("into")) != 1:
             raise UsageError("Say where to restore it.", "Give one of a target, into and in_place=True.")
@@ -223,19 +239,19 @@ class AsyncClient(OpenHome):
         progress: Progress = ignore_progress,
         **options: Unpack[ArchiveArguments],
     ) -> RestoreSummary:
-        """Write a folder or a file as it was to a buffered binary stream, as a tar archive."""
+        """Write a folder or a file from a backup to a buffered binary stream, as a tar archive."""
         return await restore_as_tar(await self._unlocked(), os.fspath(key), out, options, progress=progress)
 
     async def dismiss_restore(self, key: str | os.PathLike[str]) -> None:
-        """Give up an unfinished restore: from now on, backups take the files that are missing for deleted."""
+        """Abandon an unfinished restore. Later backups treat the files that are still missing as deleted."""
         await dismiss_restore(await self._unlocked(), os.fspath(key))
 
     async def stop_backup(self, folder: str | os.PathLike[str]) -> None:
-        """Stop the schedule of a folder, given by its path or key."""
+        """Stop the scheduled backups of a folder, given by its local path or its stored path."""
         await stop_backup(await self._unlocked(), folder)
 
     async def continue_backup(self, folder: str | os.PathLike[str]) -> Resumption:
-        """Have the node back up a folder again that was stopped, or is paused."""
+        """Restart the scheduled backups of a folder that was stopped or is paused."""
         return await continue_backup(await self._unlocked(), folder)
 
     # --- fetching
@@ -251,7 +267,11 @@ class AsyncClient(OpenHome):
         overwrite: bool = False,
         progress: Progress = ignore_progress,
     ) -> FetchedFile:
-        """Fetch a file, by key or cap, to a path, into a folder, or here under its own name: whole, or not at all."""
+        """Download a file, given by its stored path or a cap, to the local disk.
+
+        `target` is a file path or a folder. By default, the file is saved under its own name in the working directory.
+        The file is written completely or not at all.
+        """
         return await get.get_file(
             await self._for(key, at, version),
             key,
@@ -271,7 +291,10 @@ class AsyncClient(OpenHome):
         overwrite: bool = False,
         progress: Progress = ignore_progress,
     ) -> AsyncIterator[FetchedFile | FailedFile]:
-        """Fetch all that lies under a prefix into a folder; a repeat goes on where it stopped."""
+        """Download all files under a stored path into a local folder, and yield the result for each.
+
+        Repeating the call resumes an interrupted download.
+        """
         connection = await self._showing(at, prefix)
         asked = Selection.spellings(prefix)
         async for result in get.get_folder(connection, asked, Path(target), overwrite=overwrite, progress=progress):
@@ -282,16 +305,19 @@ class AsyncClient(OpenHome):
 
     @may_be_incomplete
     async def open(self, key: str, *, version: str | int | None = None, at: When | None = None) -> AsyncStoredFile:
-        """Open a stored file for reading, by key or cap."""
+        """Open a file for reading, given by its stored path or a cap."""
         return await get.open_file(await self._for(key, at, version), key, _text(version))
 
     async def read(self, key: str, *, version: str | int | None = None, at: When | None = None) -> bytes:
-        """Return all bytes of a file, by key or cap."""
+        """Return the whole content of a file, given by its stored path or a cap."""
         async with await self.open(key, version=version, at=at) as file:
             return await file.read()
 
     async def _for(self, what: str, at: When | None, version: str | int | None) -> CommandContext:
-        """Open the keys unless it is a cap, which needs none, and is one version."""
+        """Return the context in which to read a stored path or a cap.
+
+        The owner's keys are unlocked only for a path. A cap needs no keys, and already names one version.
+        """
         point_in_time.check_alone(at, what, version)
         return self._open if looks_like_cap(what) else await self._looking_back(at, what)
 
@@ -299,7 +325,7 @@ class AsyncClient(OpenHome):
         return await point_in_time.catalog_at(await self._unlocked(), at, key)
 
     async def _showing(self, at: When | None, prefix: str) -> CommandContext:
-        """Return a connection that shows the files under a prefix, which may lead into an album."""
+        """Return the context in which to list a prefix, which may be inside a published folder."""
         connection = await self._looking_back(at, prefix)
         return await view_now(connection, (prefix,)) if await leads_into_album(connection, prefix) else connection
 
@@ -307,7 +333,10 @@ class AsyncClient(OpenHome):
 
     @may_end_incomplete
     async def ls(self, prefix: str = "", *, at: When | None = None) -> AsyncIterator[File]:
-        """List the files whose keys begin with a prefix, in order; `at` a time, as they were then."""
+        """Yield the files whose stored paths begin with a prefix, sorted by path.
+
+        `at` lists the files as they were at an earlier time.
+        """
         async for copies in listing.list_files(await self._showing(at, prefix), prefix_spellings(prefix)):
             yield file_of(copies.version, copies)
 
@@ -315,47 +344,60 @@ class AsyncClient(OpenHome):
     async def browse(
         self, prefix: str = "", *, delimiter: str = "/", after: str = "", limit: int = 1000, at: When | None = None
     ) -> Listing:
-        """List what a folder holds, a part at a time: `prefix` ends with `/`, and `after` is `next` of the last part.
+        """Return one page of a folder's files and subfolders.
 
-        With an empty `delimiter`, all files whose keys begin with the prefix are listed, and no folders.
+        `prefix` is the folder's path with a trailing `/`. To get the next page, pass the result's `next` as `after`. If
+        `delimiter` is empty, all files whose paths begin with the prefix are listed, and no folders.
         """
         connection = await self._showing(at, prefix)
         return await listing.browse(connection, prefix, delimiter=delimiter, after=after, limit=limit)
 
     @may_end_incomplete
     async def find(self, pattern: str = "", **options: Unpack[FindArguments]) -> AsyncIterator[FoundFile]:
-        """Find files by a word or a shell pattern of their names, and by `options`, among all that was ever stored."""
+        """Yield the current and earlier files whose names match a word or a shell pattern.
+
+        `FindArguments` describes further filters.
+        """
         async for found in find.find_files(await self._unlocked(), pattern, options):
             yield found
 
     @may_be_incomplete
     async def usage(self, prefix: str = "", *, depth: int = 1) -> DiskUsage:
-        """Return how much is stored in each folder, what that costs, and what could be freed."""
+        """Return the size of each stored folder, the disk space that it uses, and the space that could be freed."""
         return await measure(await self._unlocked(), prefix, depth)
 
     @may_be_incomplete
     async def search(self, text: str, *, after: str = "", limit: int = 1000) -> Listing:
-        """List files and folders by words of their names, a part at a time, as `browse`; a part may be empty."""
+        """Return one page of the files and folders whose names contain the given words.
+
+        Paging works as in `browse`. A page may be empty although more pages follow.
+        """
         return await find.search(await self._unlocked(), text, after=after, limit=limit)
 
     @may_be_incomplete
     async def look_up(self, key: str, *, version: str | int | None = None, at: When | None = None) -> File:
-        """Return one file, or a version of it, at once: as `info`, without asking other computers."""
+        """Return the metadata of a file or one of its versions. Unlike `info`, this asks no other computer."""
         return await listing.look_up(await self._for(key, at, version), key, _text(version))
 
     @may_be_incomplete
     async def info(self, key: str, *, at: When | None = None) -> File:
-        """Return one file, with its copies; the members are asked for those of what another device stored."""
+        """Return the metadata of a file, including its number of copies.
+
+        If another of your computers stored the file, the members are asked for their copies.
+        """
         return await holders.describe(await self._looking_back(at, key), key)
 
     @may_be_incomplete
     async def details(self, key: str, *, at: When | None = None) -> FileDetails:
-        """Return how a file was stored, and where a link leads; unlike `info`, this reads the file's first block."""
+        """Return the options with which a file was stored, and the target of a symbolic link.
+
+        Unlike `info`, this reads the file's first block.
+        """
         return await get.read_details(await self._looking_back(at, key), key)
 
     @may_be_incomplete
     async def holders(self, key: str, *, version: str | int | None = None) -> Holders:
-        """Return which nodes have a file, and how much of it each proves to have now."""
+        """Return the nodes that store a file, and how many of its blocks each can prove that it has."""
         return await holders.find_holders(await self._unlocked(), key, _text(version))
 
     @may_be_incomplete
@@ -365,7 +407,9 @@ class AsyncClient(OpenHome):
 
     @may_be_incomplete
     async def share(self, key: str, *, at: When | None = None) -> str:
-        """Return the cap of a file: a secret by which anybody in the network can read it, as it is now, or was `at`.
+        """Return a file's cap: a secret token with which any member of the network can read the file.
+
+        The cap names the current version, or the version at the time given as `at`.
 
         Unlike the `cap` attribute of a `movable` file, this cap stays valid after compaction.
         """
@@ -382,12 +426,14 @@ class AsyncClient(OpenHome):
         merge: bool = False,
         expected: Expected | None = None,
     ) -> list[CopiedFile]:
-        """Copy a file, one `version` of it, or a folder; privacy and the number of copies stay, and no data is sent.
+        """Copy a stored file, one of its versions, or a folder to another stored path, without sending any data.
 
-        `target` is the new name; with a slash at its end, the folder to go into. `RefusedError` is raised, and nothing
-        is copied, if it is a folder that exists, unless `merge` is given, or if a key holds other bytes, unless
-        `new_version` is given, which merges, too. `expected` is called for the target as by `write`. A copy has no
-        older versions, and is not retained.
+        `target` is the new path or, if it ends with a slash, the folder to copy into. `expected` is a condition on the
+        destination, as for `write`. The copy keeps the privacy setting and the number of remote copies. It has no older
+        versions, and is not retained.
+
+        Raises `RefusedError` and copies nothing in two cases: if the destination is an existing folder and `merge` is
+        not set, or if a path holds different content and `new_version` is not set. `new_version` implies `merge`.
         """
         copied = moves.copy_or_move(
             await self._unlocked(),
@@ -411,10 +457,10 @@ class AsyncClient(OpenHome):
         merge: bool = False,
         expected: Expected | None = None,
     ) -> list[CopiedFile]:
-        """Rename a file or a folder, as `copy` copies it; all versions move, and caps that were handed out stay valid.
+        """Rename a stored file or folder, with all its versions. Shared caps stay valid.
 
-        Nothing is moved if a file is retained (`RefusedError`), or if the target is the source or lies in it
-        (`UsageError`).
+        The arguments are the same as for `copy`. Nothing is moved if a file is retained (`RefusedError`), or if the
+        destination is the source or is inside it (`UsageError`).
         """
         moved = moves.copy_or_move(
             await self._unlocked(), source, target, move=True, new_version=new_version, merge=merge, expected=expected
@@ -430,18 +476,20 @@ class AsyncClient(OpenHome):
         recursive: bool = False,
         expected: Expected | None = None,
     ) -> list[RemovedFile]:
-        """Remove a file, one version of it, or all under a prefix; `restore` can bring it back from the bin.
+        """Move a file, one of its versions, or a whole folder to the bin, from which `restore` can recover it.
 
-        Only the prefix `.` means everything. `expected` is called as by `write`; a folder has no version.
-
-        An empty path and `/` are refused.
+        A folder needs `recursive`. Only the path `.` selects all files; an empty path and `/` are refused. `expected`
+        is a condition on the current version, as for `write`; a folder has no version.
         """
         connection = await self._unlocked()
         return await remove.remove(connection, key, version=_text(version), recursive=recursive, expected=expected)
 
     @may_end_incomplete
     async def trash(self, prefix: str = "", *, after: str = "") -> AsyncIterator[TrashEntry]:
-        """List the removed versions that may still be restored, by their keys, from behind `after` on."""
+        """Yield the removed versions that may still be restored, sorted by path.
+
+        If `after` is given, the listing starts after that path.
+        """
         async for entry in list_bin(await self._unlocked(), prefix_spellings(prefix), after):
             yield narrow(entry, TrashEntry)
 
@@ -459,7 +507,10 @@ class AsyncClient(OpenHome):
     async def restore_removed(
         self, prefix: str, *, to: str | None = None
     ) -> AsyncIterator[StoredFile | FailedFile | SkippedFile]:
-        """Bring the removed files under a prefix back, each with all its versions; the prefix `.` means everything."""
+        """Restore all removed files under a path from the bin, with all their versions.
+
+        The path `.` selects all files.
+        """
         async for one in restore(await self._unlocked(), [Selection.spellings(prefix)], recursive=True, to=to):
             yield narrow(one, StoredFile) if isinstance(one, StoredFile) else one
 
@@ -473,10 +524,11 @@ class AsyncClient(OpenHome):
         on_added: Callable[[int], None] | None = None,
         remove_added: bool = False,
     ) -> AsyncIterator[StoredFile | FailedFile | Snapshot | RemovedFile]:
-        """Bring back every version and snapshot that there was at a time, from the members' bins; later ones stay.
+        """Restore all versions and snapshots that existed at a given time from the members' bins.
 
-        With a `holder`, only the computer of that name is believed about what was stored then. `on_added` is told how
-        many files were added since; `remove_added` moves them to the bin, if `prefix` names a folder.
+        Later versions and snapshots are kept. If `holder` names a computer, only that computer's record of the earlier
+        state is trusted. `on_added` is called with the number of files that were added since. `remove_added` moves
+        these files to the bin, provided that `prefix` names a folder.
         """
         connection, confirm = await self._unlocked(), without_asking if remove_added else None
         async for one in restore_at(
@@ -509,7 +561,10 @@ class AsyncClient(OpenHome):
         return await self.acknowledge(folder)
 
     async def empty_trash(self, *, preview: bool = False) -> EmptiedBin:
-        """Delete all in this computer's bin, of all owners; with `preview`, only return what would be lost."""
+        """Permanently delete everything in this computer's bin, including other members' removed files.
+
+        If `preview` is set, nothing is deleted, and the result shows what would be lost.
+        """
         return await empty_bin(await self._unlocked_if_possible(), preview=preview)
 
     async def empty_target_trash(
@@ -529,29 +584,33 @@ class AsyncClient(OpenHome):
     # --- albums
 
     async def albums(self) -> list[Album]:
-        """Return the folders that members publish. `ls`, `browse`, `get` and `open` take their paths as keys."""
+        """Return the folders that members have published. `ls`, `browse`, `get` and `open` accept their paths."""
         return await list_albums(self._open)
 
     async def publish(self, key: str, name: str = "") -> Album:
-        """Let all members read a folder, now and later; `RefusedError` if another is published under that name."""
+        """Let all members read a folder, including its future changes.
+
+        Raises `RefusedError` if another folder is already published under that name.
+        """
         connection = await self._unlocked()
         folder = await publish(connection, key, name, replacing=False)
         self.thumbnails_due.set()
         return Album.of(folder, connection.home.owner)
 
     async def unpublish(self, name: str) -> None:
-        """End the album of this name; its files stay, and so does what members saved of them."""
+        """Stop publishing an album. Its files are kept, and so are the copies that members have saved."""
         await unpublish(await self._unlocked(), name)
 
     async def search_albums(self, text: str, *, after: str = "", limit: int = 1000) -> Listing:
-        """List what other members publish by words of its names, as `search`."""
+        """Search the names of the files and folders that other members publish. Paging works as in `search`."""
         return await find.search_albums(await self._unlocked(), text, after=after, limit=limit)
 
     @may_be_incomplete
     async def save_album(self, source: str, target: str) -> int:
-        """Store an album, or a file or folder in it, under a key of one's own; return the number of its files.
+        """Copy an album, or a file or folder in it, into your own files, and return the number of files.
 
-        Nothing is overwritten: a file whose name is taken gets a number. A repeat stores only what is missing.
+        Nothing is overwritten: if a name is taken, a number is added to it. Repeating the call stores only the missing
+        files.
         """
         return await save_published(await self._unlocked(), source, target)
 
@@ -567,24 +626,33 @@ class AsyncClient(OpenHome):
         large: bool = False,
         abandoned: Abandoned = None,
     ) -> bytes:
-        """Return a small WebP picture of a photo, or a `large` one of 1,600 pixels; `NotFoundError` if it has none.
+        """Return a WebP thumbnail of a photo, or a preview of 1,600 pixels if `large` is set.
 
-        Missing ones are made one at a time. If a call is `abandoned` when its turn comes, `BusyError` is raised.
-        Another member's photo is never decoded: it has only the small picture that this member made.
+        Raises `NotFoundError` if the file has no thumbnail. Missing thumbnails are generated one at a time. `abandoned`
+        is checked when the request reaches the front of that queue; if it reports that the caller has gone, `BusyError`
+        is raised.
+
+        Another member's photo is never decoded, so it has only the small thumbnail which that member generated.
         """
         refuse_caps(key)
         connection = await self._for(key, at, version)
         return await self._viewer.picture(connection, key, _text(version), large=large, abandoned=abandoned)
 
     async def update_thumbnails(self) -> int:
-        """Store the thumbnails that this computer's photos lack, and free unused ones; return how many were tried."""
+        """Generate the missing thumbnails of this computer's photos, and delete unused thumbnails.
+
+        Returns the number of photos that were attempted.
+        """
         return await update_thumbnails(await self._unlocked())
 
     # --- snapshots
 
     @may_be_incomplete
     async def snapshot(self, prefix: str = "", name: str = "") -> Snapshot:
-        """Make a snapshot of a folder, or of everything: as long as it is kept, `at` shows files as they are now."""
+        """Make a snapshot of a stored folder, by default of all files.
+
+        While the snapshot is kept, the `at` argument of other methods can show the files as they are now.
+        """
         return await make_snapshot(await self._unlocked(), prefix, name)
 
     @may_be_incomplete
@@ -596,7 +664,10 @@ class AsyncClient(OpenHome):
     async def diff(
         self, before: When, after: When = "now", prefix: str = "", *, start_after: str = ""
     ) -> AsyncIterator[Change]:
-        """List the files that differ between two times, by their keys, from behind `start_after` on."""
+        """Yield the files that differ between two times or snapshots, sorted by path.
+
+        If `start_after` is given, the listing starts after that path.
+        """
         connection = await self._unlocked()
         old, new = [await point_in_time.catalog_at(connection, at, prefix) for at in (before, after)]
         async for change in point_in_time.list_changes(old, new, prefix, start_after):
@@ -604,17 +675,21 @@ class AsyncClient(OpenHome):
 
     @may_be_incomplete
     async def bring_back(self, key: str, at: When) -> list[StoredFile]:
-        """Store a file, or all that was in a folder, again as it was at a time, where it differs; the rest stays."""
+        """Revert a stored file or folder to its content at an earlier time.
+
+        Files that differ are stored again as they were then. All other files are left unchanged.
+        """
         return await point_in_time.bring_back(await self._unlocked(), key, at)
 
     @may_be_incomplete
     async def forget_snapshots(
         self, *chosen: Snapshot | str, keep: KeepRules | None = None, preview: bool = False
     ) -> list[Snapshot]:
-        """Forget some snapshots, by default all, but for those that the rules `keep`; return which.
+        """Delete snapshots, and return the deleted snapshots.
 
-        Rules spare snapshots that have a name. What nothing else shows goes into the trash. `chosen` may be ids. With
-        `preview`, they are only named.
+        `chosen` are the candidates, as snapshots or ids; by default, all snapshots are candidates. `keep` is a
+        retention policy that exempts some of them, and always exempts named snapshots. Data that nothing else refers to
+        moves to the bin. If `preview` is set, nothing is deleted.
         """
         choice = SnapshotChoice(ids=[one.id if isinstance(one, Snapshot) else one for one in chosen])
         return (await forget_snapshots(await self._unlocked(), choice, keep, preview=preview)).forgotten
@@ -623,7 +698,10 @@ class AsyncClient(OpenHome):
 
     @may_be_incomplete
     async def backups(self) -> Backups:
-        """Return the kept folders of all of the owner's computers; those of one that this one replaces are paused."""
+        """Return the backed-up folders of all your computers.
+
+        The folders of a computer that this computer replaces have the state `paused`.
+        """
         return await list_backups(await self._unlocked())
 
     @may_be_incomplete
@@ -637,9 +715,10 @@ class AsyncClient(OpenHome):
         wait: bool = False,
         on_wait: OnWait = ignore_waiting,
     ) -> Restoration:
-        """Restore the last whole backup of a paused folder, by default to its old place; nothing is overwritten.
+        """Restore the last complete backup of a replaced computer's folder, without overwriting any file.
 
-        With the `device` of a `Backup`, that computer's folder is restored, even if this computer has not replaced it.
+        The destination defaults to the folder's original location. Pass the `device` of a `Backup` to restore that
+        computer's folder even if this computer has not replaced it.
         """
         connection = await self._unlocked()
         return await restore_backup(connection, key, folder, progress, device=device, wait=wait, on_wait=on_wait)
@@ -648,7 +727,10 @@ class AsyncClient(OpenHome):
     async def resume_backup(
         self, key: str, folder: str | os.PathLike[str] | None = None, *, anyway: bool = False
     ) -> Resumption:
-        """Back up a paused folder from this computer; `RefusedError` while it lacks files, unless `anyway`."""
+        """Continue the paused backup of a replaced computer's folder on this computer.
+
+        Raises `RefusedError` if files are missing from the local folder, unless `anyway` is set.
+        """
         return await resume_backup(await self._unlocked(), key, folder, anyway=anyway)
 
     async def dismiss_backup(self, key: str) -> None:
@@ -670,19 +752,22 @@ class AsyncClient(OpenHome):
         parity: bool | None = None,
         **service: Unpack[BucketArguments],
     ) -> AddedTarget:
-        """Use a place as a target; `sync_targets` or the next backup fills it.
+        """Add a disk, share or bucket as a backup target. `sync_targets` or the next backup fills it.
 
-        `place` is an existing folder, `s3://BUCKET/PREFIX`, `sftp://USER@HOST/PATH` or `rclone:REMOTE:PATH`.
+        `place` is an existing folder, `s3://BUCKET/PREFIX`, `sftp://USER@HOST/PATH` or `rclone:REMOTE:PATH`. Raises
+        `RefusedError` if somebody else's target is there.
 
-        A new target keeps removed files for `bin_days`. Raises `RefusedError` if somebody else's target is there.
-        `parity` switches parity on or off for a folder, also if it is a target already. A new target has it by default.
+        `bin_days` is how long a new target keeps removed files. `parity` switches parity on or off for a folder, even
+        if it is a target already. A new target has parity by default.
         """
         return await use_target(await self._unlocked(), place, service, name=name, bin_days=bin_days, parity=parity)
 
     async def sync_targets(
         self, *names: str, check: bool = False, drop_removed: bool = False, progress: Progress = ignore_progress
     ) -> list[TargetUpdate]:
-        """Update these targets, by default all. A target that is absent or fails raises nothing: see its `state`.
+        """Update the named targets, by default all targets.
+
+        No error is raised for a target that is absent or fails; check the `state` of its result.
 
         With `check`, all of this computer's data on them is read first, and damaged blocks are written again. With
         `drop_removed`, a full target gives up its copies of the files that were removed, or renamed and changed,
@@ -704,7 +789,7 @@ class AsyncClient(OpenHome):
     async def import_target(
         self, place: str | os.PathLike[str], *, progress: Progress = ignore_progress, **service: Unpack[BucketArguments]
     ) -> ImportedTarget:
-        """Have the running node take its copies from another member's target, which is only read."""
+        """Seed the running node with another member's data from that member's target, which is only read."""
         return await import_target(self._open, place, service, progress)
 
     # --- copies
@@ -728,32 +813,35 @@ class AsyncClient(OpenHome):
 
     @may_be_incomplete
     async def repair(self, key: str = "", *, release_unneeded: bool = False) -> Verification:
-        """Verify copies, and have the missing ones made now; the node goes on if this is cancelled.
+        """Verify copies, and create the missing copies now. The node continues if the call is cancelled.
 
         With `release_unneeded`, data that no file or snapshot needs goes to the bin at once, instead of after a week.
         """
         return (await repair_copies(await self._unlocked(), key, release_unneeded=release_unneeded)).verification
 
     async def drill(self, *, everything: bool = False, words: str | None = None) -> Drill:
-        """Try a recovery: fetch the lists of files and a sample, or `everything`, from the other members alone.
+        """Run a test restore: fetch the catalogs and a sample of the files, using only the other members' copies.
 
-        Nothing is kept. Raises `UsageError` if `words` are given, and are not this owner's recovery words.
+        If `everything` is set, all files are fetched. The fetched data is discarded. Raises `UsageError` if `words` is
+        given and does not match your recovery words.
         """
         return await drill(await self._unlocked(), everything=everything, words=words)
 
     @may_be_incomplete
     async def compact(self, *, puts: bool = False, dry_run: bool = False) -> Compaction:
-        """Get back the space of removed files, by moving what is still needed out of packs that are mostly unused.
+        """Free the space of removed files by rewriting packs that are mostly unused.
 
-        Moved files get new caps. So only those of backups are moved, unless `puts` is true.
+        Files that move to another pack get new caps. Therefore only files from backups are moved, unless `puts` is
+        true.
         """
         run = compaction.preview_compaction if dry_run else compaction.compact
         return await run(await self._unlocked(), puts=puts)
 
     async def offload(self, *keys: str, recursive: bool = False, undo: bool = False) -> list[OffloadedFile]:
-        """Free this computer's disk of files, once other nodes have all copies; reading fetches them from there.
+        """Delete the local copies of stored files once all their remote copies exist.
 
-        With `recursive`, all under some prefixes is meant; with `undo`, files are fetched back and kept here.
+        Later reads fetch the files from other nodes. If `recursive` is set, the paths are folders. If `undo` is set,
+        the files are fetched back and kept on this computer.
         """
         connection = await self._unlocked()
         outcomes = [one async for one in offload.offload(connection, keys, recursive=recursive, undo=undo)]

@@ -1,4 +1,4 @@
-"""`capsa.Client`: `AsyncClient` for programs without asyncio. The work is done by a thread of its own."""
+"""`capsa.Client`: a blocking wrapper that runs an `AsyncClient` in a background thread."""
 
 from __future__ import annotations
 
@@ -27,13 +27,13 @@ P = ParamSpec("P")
 T = TypeVar("T")
 _BUFFER_SIZE: Final = 256 * 1024
 _TOGETHER: Final = 256
-"""Lines of a listing that come over from the other thread at once."""
+"""The number of listing entries that are fetched from the background thread in one batch."""
 
 
 def _waits_for(
     method: Callable[Concatenate[AsyncClient, P], Coroutine[Any, Any, T]],
 ) -> Callable[Concatenate[Client, P], T]:
-    """Return a method of `Client` that does what this one of `AsyncClient` does, with its arguments."""
+    """Wrap a coroutine method of `AsyncClient` as a blocking method of `Client`."""
 
     @wraps(method)
     def call(self: Client, /, *args: P.args, **options: P.kwargs) -> T:
@@ -46,7 +46,10 @@ def _waits_for(
 def _each_of(
     method: Callable[Concatenate[AsyncClient, P], AsyncIterator[T]], *, together: int = 1
 ) -> Callable[Concatenate[Client, P], Iterator[T]]:
-    """Return a method of `Client` that iterates over what this one of `AsyncClient` gives, so many at once."""
+    """Wrap an async generator method of `AsyncClient` as a blocking generator method of `Client`.
+
+    `together` is the number of items that are fetched from the background thread at a time.
+    """
 
     @wraps(method)
     def each(self: Client, /, *args: P.args, **options: P.kwargs) -> Iterator[T]:
@@ -70,10 +73,10 @@ def _each_of(
 
 
 class Client:
-    """A home: its files, its node and its network. Threads may share one.
+    """A blocking client for the files, backups, node and network of one data directory.
 
-    It opens when it is first used, and closes at the end of a `with` statement or by `close`. Everything else is as
-    with `AsyncClient`, whose methods these are. A `progress` function is called in another thread, and must not use the
+    It has the same methods as `AsyncClient`. It opens on first use, and is closed by `close` or at the end of a `with`
+    statement. Several threads may share a client. A `progress` callback runs in another thread, and must not use the
     client.
     """
 
@@ -84,7 +87,10 @@ class Client:
         passphrase: Passphrase = None,
         on_incomplete: OnIncomplete = None,
     ) -> None:
-        """Use the home in this folder, by default that of the command line; the rest as for `AsyncClient`."""
+        """Create a client for the data directory `home`, which has the same default as on the command line.
+
+        The other arguments are the same as for `AsyncClient`.
+        """
         self._make = lambda: AsyncClient(home, passphrase=passphrase, on_incomplete=on_incomplete)
         self._lock = threading.Lock()
         self._loop: _Loop | None = None
@@ -100,7 +106,7 @@ class Client:
         self.close()
 
     def close(self) -> None:
-        """Let the home go, in order; a repeat does nothing."""
+        """Shut the client down cleanly, and release the data directory. Further calls do nothing."""
         with self._lock:
             loop, self._loop, self._closed = self._loop, None, True
         if loop is not None:
@@ -108,7 +114,7 @@ class Client:
 
     @property
     def unanswered(self) -> tuple[str, ...]:
-        """Return the names of your other computers that did not answer when the list of files was read last."""
+        """Return the names of your other computers that did not answer when the catalog was last read."""
         return self._opened().client.unanswered
 
     def _opened(self) -> _Loop:
@@ -137,7 +143,7 @@ class Client:
     read = _waits_for(AsyncClient.read)
 
     def open(self, key: str, *, version: str | int | None = None, at: When | None = None) -> io.BufferedReader:
-        """Open a stored file for reading, by key or cap: like a local one, with the next bytes fetched ahead."""
+        """Open a file, given by its stored path or a cap, as a seekable binary file with read-ahead."""
         loop = self._opened()
         opened = loop.run(loop.client.open(key, version=version, at=at))
         return io.BufferedReader(_StoredFile(loop, opened), _BUFFER_SIZE)
@@ -232,7 +238,10 @@ class Client:
 
 
 async def _take(items: AsyncIterator[T], count: int) -> tuple[list[T], CapsaError | None]:
-    """Return the next items, none at the end, and the error that came behind them."""
+    """Return up to `count` items of an iterator, and the error that interrupted it, if any.
+
+    The list is empty when the iterator is exhausted.
+    """
     taken: list[T] = []
     try:
         async for item in items:
@@ -250,10 +259,10 @@ async def _close(items: AsyncIterator[Any]) -> None:
 
 
 class _Loop:
-    """A thread with an event loop, in which a client is open until `close`."""
+    """A background thread that runs an event loop with an open `AsyncClient`."""
 
     def __init__(self, make: Callable[[], AsyncClient]) -> None:
-        """Return when the client is open; raise what keeps it from that."""
+        """Start the thread, and block until the client is open. Errors from opening it are raised here."""
         self.process = os.getpid()
         self.client: AsyncClient
         self._make = make
@@ -261,14 +270,14 @@ class _Loop:
         self._loop: asyncio.AbstractEventLoop
         self._closing: asyncio.Event
         opened: Future[None] = Future()
-        # A daemon: a program that forgets to close is not kept from ending; `atexit` closes before that.
+        # A daemon thread lets a program exit even if it forgets to close the client. `atexit` closes the client first.
         self._thread = threading.Thread(target=self._work, args=(opened,), name="capsa-client", daemon=True)
         self._thread.start()
         opened.result()
         atexit.register(self.close)
 
     def run(self, work: Coroutine[Any, Any, T]) -> T:
-        """Do the work in the thread; return or raise what it does. An interrupt ends it."""
+        """Run a coroutine in the background thread, and return its result. An interrupt cancels the coroutine."""
         try:
             future = asyncio.run_coroutine_threadsafe(work, self._loop)
         except RuntimeError:  # the loop is closed
@@ -283,9 +292,10 @@ class _Loop:
             raise
 
     def finish(self, work: Coroutine[Any, Any, None]) -> None:
-        """Do the last work for something that is given up; nothing is left to do if the client is closed.
+        """Run a cleanup coroutine in the background thread, unless the client is closed already.
 
-        It is not waited for in the client's own thread, which may collect garbage as well.
+        The garbage collector may call this from the background thread itself. Then it does not wait, which would
+        deadlock.
         """
         if threading.current_thread() is self._thread:
             asyncio.run_coroutine_threadsafe(work, self._loop)
@@ -299,13 +309,13 @@ class _Loop:
         return LostConnectionError("The client was closed during the call.", "Make a new one.")
 
     def close(self) -> None:
-        """Close the client and end the thread; a repeat does nothing, nor does another process."""
+        """Close the client, and wait for the thread to exit. Does nothing if repeated, or in a forked process."""
         self.end()
         if self.process == os.getpid() and threading.current_thread() is not self._thread:
             self._thread.join()
 
     def end(self) -> None:
-        """Begin to close, and return at once: garbage is collected in any thread, and none may wait for another."""
+        """Ask the thread to shut down, without waiting. A finalizer may call this from any thread."""
         if self.process == os.getpid() and self._thread.is_alive():
             with suppress(RuntimeError):  # it has just ended
                 self._loop.call_soon_threadsafe(self._closing.set)
@@ -328,7 +338,7 @@ class _Loop:
 
 
 class _StoredFile(io.RawIOBase):
-    """`AsyncStoredFile` as a raw file of Python's."""
+    """A blocking `io.RawIOBase` adapter for an `AsyncStoredFile`."""
 
     def __init__(self, loop: _Loop, file: AsyncStoredFile) -> None:
         self._loop = loop

@@ -1,4 +1,4 @@
-"""Periodic jobs beside a running node, such as the weekly reconciliation and drills."""
+"""Periodic background jobs of a running node, such as test restores and the reconciliation of claims."""
 
 from __future__ import annotations
 
@@ -20,7 +20,10 @@ _log = logging.getLogger(__name__)
 
 
 async def repeat(seconds: float, job: Callable[[], Awaitable[None]], what: str, level: int = logging.DEBUG) -> None:
-    """Run a job again and again until cancelled. A failure is only logged, an expected one at this `level`."""
+    """Run a job at a fixed interval until cancelled.
+
+    Failures are only logged, with `what` as the message. `level` is the log level for expected errors.
+    """
     while True:
         await asyncio.sleep(seconds)  # first: a node that has just started has no sessions yet
         try:
@@ -32,7 +35,7 @@ async def repeat(seconds: float, job: Callable[[], Awaitable[None]], what: str, 
 
 
 async def drill_if_due(root: Path, clock: Clock, size: int, share: float, backing_up: Callable[[], bool]) -> None:
-    """Make one attempt of an `UnattendedDrill`."""
+    """Attempt an automatic test restore if one is due. See `UnattendedDrill` for the arguments."""
     if read_drills(root).is_due(clock.now()):
         from capsa.api.drill.unattended import UnattendedDrill  # here, since an idle node is to be small
         from capsa.api.home.connection import watch_node
@@ -42,7 +45,10 @@ async def drill_if_due(root: Path, clock: Clock, size: int, share: float, backin
 
 
 async def reconcile_unattended(root: Path, clock: Clock, backing_up: Callable[[], bool]) -> None:
-    """Reconcile weekly, so that it also happens on a computer that makes no backups."""
+    """Run the weekly reconciliation, which renews missing claims and releases unneeded claims, if it is due.
+
+    Backups do this too, but not every computer makes backups.
+    """
     if not is_reconciliation_due(root, clock.now()) or backing_up():
         return
     from capsa.api.home.connection import watch_node  # here, as those below, since an idle node is to be small

@@ -1,4 +1,4 @@
-"""Check keyword arguments that Python cannot: those that a function takes as `**options`."""
+"""Reject unknown keyword arguments of functions that take `**options`."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from capsa.errors import UsageError
 
 
 def check_keywords(given: Iterable[str], known: Collection[str]) -> None:
-    """Raise `UsageError` for a name that is not `known`: it may be a condition, or a mistyped protection."""
+    """Raise `UsageError` for an unknown option name. Ignoring a typo could silently disable a safeguard."""
     for name in given:
         if name not in known:
             hint = f"Its options are {', '.join(sorted(known))}." if known else "Leave it out."

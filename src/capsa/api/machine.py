@@ -11,7 +11,7 @@ from capsa.platform.machine.power import Sensors, system_sensors
 
 
 def system_probe() -> MachineProbe:
-    """Return the probe for this computer."""
+    """Return a probe that reads this computer's battery level and whether its connection is metered."""
     return SensorProbe(system_sensors(), has_network_mounts)
 
 
@@ -24,7 +24,7 @@ def has_network_mounts() -> bool:
 
 
 class SensorProbe:
-    """A `MachineProbe` that reads the system's sensors."""
+    """A `MachineProbe` that asks the operating system about the battery and metered connections."""
 
     def __init__(self, sensors: Sensors, has_network_mounts: Callable[[], bool] = lambda: False) -> None:
         self._sensors = sensors

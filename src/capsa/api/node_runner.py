@@ -1,4 +1,4 @@
-"""Run a home's node, and what runs beside it: the schedule, alarms, and faces such as the web page."""
+"""Run a node together with its background tasks: scheduled backups, alerts, and frontends such as the web UI."""
 
 from __future__ import annotations
 
@@ -46,12 +46,12 @@ if TYPE_CHECKING:
 __all__ = ["LOCK_SECONDS", "Beside", "Ready", "completed", "run_home", "run_node"]
 
 LOCK_SECONDS: Final = 10.0
-"""How long a node waits for a program that holds its home without one."""
+"""How long a starting node waits for another program to release the lock on the data directory."""
 
 Frontend: TypeAlias = Callable[["AsyncClient"], Awaitable[None]]
-"""Something that shows a home, such as a web page: it runs as long as the node."""
+"""A function that serves a user interface, such as the web UI, through a client while the node runs."""
 Beside: TypeAlias = Callable[[], Awaitable[None]]
-"""A task that runs beside a node: from when that is ready until it is to end."""
+"""A background task that starts when the node is ready, and is cancelled before the node stops."""
 
 
 async def run_node(
@@ -73,18 +73,18 @@ async def run_node(
     ready: Callable[[Sequence[str]], None] = lambda addresses: None,
     faces: Sequence[Frontend] = (),
 ) -> None:
-    """Run the home's node until cancelled, or ended by `capsa stop`, as `capsa up` does.
+    """Run a node inside this program, like `capsa up`, until it is cancelled or stopped by `capsa stop`.
 
-    `ready` is called with the addresses it listens on, and again after `capsa restart`.
+    Settings that are omitted are read from `capsa.toml`. `ready` is called with the listening addresses at the start,
+    and again after `capsa restart`.
 
-    What is left out is as `capsa.toml` says. Each of `frontends` is given the home, open, once the node is ready. One
-    that returns is done; one that raises ends the node, and its error is raised here.
+    Each function in `frontends` is called with an open `AsyncClient` once the node is ready. If a frontend returns, the
+    node keeps running. If it raises an error, the node stops and the error is raised here. `faces` is the former name
+    of `frontends`.
 
-    `map_port` is remembered. The first True allows the present router to forward the port, and no later one.
+    `map_port` is saved. The first time that it is true, port forwarding is allowed for the current router only.
 
-    `transports` are used beside the built-in and the installed ones.
-
-    `faces` is the former name of `frontends`.
+    `transports` are used in addition to the built-in and the installed transports.
     """
     root, plugins = home_folder(home), tuple(transports)
     schemes = make_transports(TlsFiles(), given=plugins)
@@ -103,7 +103,8 @@ async def run_node(
     )
     if map_port is not None:
         await asyncio.to_thread(apply_option, DataDirectory.open(root).root, map_port)
-    save_address(root, "")  # this node has no page
+    # This node serves no web UI.
+    save_address(root, "")
     beside = [_shown(frontend, root) for frontend in (*frontends, *faces)]
     while await run_home(
         root, completed(given, root), lambda is_ready: ready(is_ready.listen), beside=beside, plugins=plugins
@@ -128,7 +129,10 @@ def _rate_limit(limit: int | str | None) -> int | None:
 
 
 def completed(given: HomeSettings, root: Path) -> HomeSettings:
-    """Return the settings given now, else those given before; half of the space that is free where none ever was."""
+    """Return the saved settings, overridden by the given settings.
+
+    If no capacity was ever set, it defaults to half of the free disk space.
+    """
     before = read_settings(root)
     said = {name: value for name in given.__struct_fields__ if (value := getattr(given, name)) is not None}
     options = replace(before, **said)
@@ -154,13 +158,14 @@ async def run_home(
     until_exit: bool = False,
     plugins: Sequence[Transport] = (),
 ) -> bool:
-    """Run the home's node with `completed` settings until cancelled, or the owner's request; both end it in order.
+    """Run the node and its scheduled backups until it is cancelled or told to stop; return whether to restart.
 
-    Return whether it is to start again; `asked` is called when the owner asks for the end. An error of what runs
-    `beside` it ends the node, and is raised. The folders that the settings name are kept meanwhile.
+    The node shuts down cleanly in both cases. `settings` must come from `completed`. `asked` is called when the user
+    requests a stop or a restart. `beside` are further background tasks; an error in one stops the node, and is raised
+    here.
 
-    Waits `LOCK_SECONDS` for a program that holds the home, and tells `waiting` so once; `HomeInUseError` after that.
-    With `until_exit`, the home stays locked until the process ends.
+    If another program has locked the data directory, `waiting` is called once, and `HomeInUseError` is raised after
+    `LOCK_SECONDS`. If `until_exit` is set, the data directory stays locked until the process exits.
     """
     home = DataDirectory.open(root)
     # A node needs these sooner or later. With a limit on threads, it fails now rather than in its first scrub.
@@ -231,7 +236,7 @@ async def _run_until_asked(
 async def _lock(
     home: DataDirectory, held: ExitStack, waiting: Callable[[HomeInUseError], None], *, until_exit: bool
 ) -> None:
-    """Take the home's lock for as long as `held` is open, waiting a while for a program that runs without a node."""
+    """Lock the data directory until `held` is closed, waiting briefly if a program other than a node has it."""
     reported = False
     async for is_last in attempts(LOCK_SECONDS):
         try:

@@ -1,4 +1,4 @@
-"""An open home, and what its programs do with its node, its keys and its network; `AsyncClient` has its files, too."""
+"""The part of `AsyncClient` that manages the node, the owner's keys and the network."""
 
 from __future__ import annotations
 
@@ -47,7 +47,7 @@ from capsa.runtime import Lane
 
 
 class OpenHome:
-    """A home that is open for as long as a program uses it: its node, its owner's keys, and its network."""
+    """An open data directory, with methods for its node, keys and network. `AsyncClient` adds the file methods."""
 
     def __init__(
         self,
@@ -56,13 +56,15 @@ class OpenHome:
         passphrase: Passphrase = None,
         on_incomplete: OnIncomplete = None,
     ) -> None:
-        """Open the home in this folder, by default that of the command line.
+        """Create a client for the data directory `home`, which has the same default as on the command line.
 
-        `passphrase` opens the owner's keys, which all but `status` and `peers` need; it may be a function that asks
-        for it. Without one `CAPSA_PASSPHRASE` is used, and keys that `capsa unlock` opened.
+        `passphrase` unlocks the owner's keys, which most methods need, though not `status` and `peers`. It may be a
+        function that asks for the passphrase. By default, `CAPSA_PASSPHRASE` or the keys that `capsa unlock` has
+        unlocked are used.
 
-        Where the newest list of files from another computer of the owner cannot be read, methods return what there is
-        with an `IncompleteWarning`, and iterators end with an `IncompleteError`. `on_incomplete` is called instead.
+        If the newest catalog of another of your computers cannot be read, methods return a partial result with an
+        `IncompleteWarning`, and iterators raise `IncompleteError` at their end. If `on_incomplete` is given, it is
+        called instead.
         """
         self._root = home_folder(home)
         self._passphrase = passphrase
@@ -94,12 +96,12 @@ class OpenHome:
 
     @property
     def gaps(self) -> GapLog:
-        """Return the log of the owner's computers whose newest list of files could not be read."""
+        """Return the log of the owner's computers whose newest catalog could not be read."""
         return GapLog() if self._connection is None else self._connection.link.gaps
 
     @property
     def unanswered(self) -> tuple[str, ...]:
-        """Return the names of your other computers that did not answer when the list of files was read last."""
+        """Return the names of your other computers that did not answer when the catalog was last read."""
         return tuple(computer.called for computer in self.gaps.silent)
 
     async def _unlocked(self) -> CommandContext:
@@ -115,27 +117,30 @@ class OpenHome:
     # --- the owner's keys
 
     async def keys(self) -> KeysState:
-        """Return whether the keys have a passphrase, and are open now."""
+        """Return whether your keys are protected by a passphrase, and whether they are unlocked."""
         return await look_at_keys(self._open)
 
     async def unlock(self, passphrase: str, *, time: str = "8h") -> KeysState:
-        """Have the home's running node keep the keys open for its owner's programs, as `capsa unlock` does."""
+        """Have the running node keep your keys unlocked for the given duration, like `capsa unlock`."""
         return await unlock_home(self._open, unlock_with(passphrase), time)
 
     async def kit(self, *, to_print: bool = True) -> Kit:
-        """Return the recovery words, and what else brings everything back: a secret. Drills try one `to_print`."""
+        """Return the recovery kit, with the recovery words and a contact card. Keep it secret.
+
+        If `to_print` is true, the kit is recorded as printed, and later drills test that it still works.
+        """
         kit = await make_kit(self._open, self._unlock, to_print=to_print)
         await self._open.workers.run(Lane.DISK, note_words_shown, self._open.home.root)
         return kit
 
     async def lock(self) -> None:
-        """Have the home's node forget the keys."""
+        """Have the running node discard the unlocked keys."""
         await stop_keeping(self._open.link)
 
     # --- the network
 
     async def status(self) -> Status:
-        """Return the health and the figures of this computer's node."""
+        """Return the health and the statistics of this computer's node."""
         return await read_status(self._open)
 
     async def health(self) -> Health:
@@ -146,15 +151,15 @@ class OpenHome:
         return await ask_health(connection)
 
     async def figures(self) -> Figures:
-        """Return the figures of this computer's node for programs that watch it."""
+        """Return the metrics of this computer's node, for monitoring."""
         return await ask_figures(self._open)
 
     async def check_room(self, size: int) -> None:
-        """Raise `NoSpaceError` if this computer's disk certainly has no room for a new file of so many bytes."""
+        """Raise `NoSpaceError` if a new file of `size` bytes certainly does not fit on this computer's disk."""
         await check_room(self._open, size)
 
     async def find_failure(self) -> str:
-        """Return in a sentence why this computer's node cannot serve; nothing if it can."""
+        """Return a sentence that says why the local node cannot serve requests, or an empty string if it can."""
         return await find_failure(self._open)
 
     async def peers(self) -> list[Peer]:
@@ -162,26 +167,32 @@ class OpenHome:
         return await network.ask_peers(self._open)
 
     async def members(self, *, revoked: bool = False) -> list[Member]:
-        """Return the members, each behind its inviter, with their devices; with `revoked`, past ones, too."""
+        """Return the network's members with their devices. Each member is listed after the one who invited them.
+
+        If `revoked` is set, former members and devices are included.
+        """
         return await ask_members(self._open, revoked=revoked)
 
     async def revoke(self, name: str, **options: Unpack[RevokeArguments]) -> Revocation:
-        """End the membership of an owner, or the access of a device; with `preview`, only return what that does."""
+        """Remove a member or a device from the network. The option `preview` only reports the consequences."""
         return await revoke(await self._unlocked(), name, **options)
 
     async def replaceable(self) -> list[Computer]:
-        """Return the owner's other computers that none has replaced; that with the most files first."""
+        """Return your other computers that have not been replaced yet, sorted by falling number of files."""
         return await list_replaceable(await self._unlocked())
 
     async def replace(self, name: str) -> Replacement:
-        """Revoke a lost computer of the owner, unless it still answers, and go on with its folders on this one."""
+        """Take over the backups of a lost computer, and revoke that computer unless it still answers."""
         connection = await self._unlocked()
         replacement = await replace_computer(connection, name)
         await list_backups(connection)  # so that `status` knows the paused ones, also with locked keys
         return replacement
 
     async def copies(self, number: int | None = None) -> CopyPolicy:
-        """Return on how many other computers files are kept; with a `number`, change that, for stored ones too."""
+        """Return how many remote copies your files get, after changing the setting if `number` is given.
+
+        A change also applies to the files that are stored already.
+        """
         if number is None:
             return await ask_copy_policy(self._open)
         policy = await set_copies(await self._unlocked(), number)
@@ -190,43 +201,61 @@ class OpenHome:
         return policy
 
     async def balance(self) -> Balance:
-        """Return how much this computer keeps for other owners, and they for it."""
+        """Return how much data this computer stores for other members, and how much they store for you."""
         return await network.ask_balance(self._open)
 
     @may_be_incomplete
     async def what_if(self, *names: str) -> Loss:
-        """Return what losing some nodes for good would do to this owner's files; a name as `capsa peers` shows it."""
+        """Predict how the permanent loss of some nodes would affect your files. `capsa peers` lists the names."""
         return await what_if.predict(await self._unlocked(), names)
 
     async def evict(self, *names: str, undo: bool = False) -> list[EvictedOwner]:
-        """Store nothing more for some owners, and move their files to other nodes; a name as `what_if` takes it."""
+        """Stop storing data for the named members, and move their blocks to other nodes.
+
+        Names are given as for `what_if`. `undo` accepts their data again.
+        """
         return await eviction.evict(self._open, names, undo=undo)
 
     async def away(self, until: str = "", *, back: bool = False) -> Absence:
-        """Announce that this computer is off `until` a day, or `back`; return what is announced."""
+        """Announce to the network that this computer will be offline, and return the current announcement.
+
+        `until` is the day of its return. `back` ends the absence.
+        """
         return await announce_absence(self._open, until, back=back)
 
     async def leave(self, *, now: bool = False) -> AsyncIterator[Departure]:
-        """Take this computer out of the network once others have all copies, or `now`; yield how far that is."""
+        """Remove this computer from the network once other nodes have all its copies, and yield the progress.
+
+        If `now` is set, the computer leaves without waiting.
+        """
         async for departure in leave(await self._unlocked(), now=now):
             yield departure
 
     async def events(self, *, interval: float = 1.0, begin: bool = False) -> AsyncIterator[Event]:
-        """Report what changes from now on, looking every `interval` seconds; to `begin`, tell the health as it is."""
+        """Yield an event whenever files, nodes, copies or the health status change.
+
+        `interval` is the polling interval in seconds. If `begin` is set, the first event reports the current health
+        status.
+        """
         async for event in watch_events(self._open, interval, begin=begin):
             yield event
 
     async def traffic(self, *, interval: float = 1.0) -> AsyncIterator[tuple[Flow, ...]]:
-        """Report what flows to and from other nodes whenever that changes, looking every `interval` seconds."""
+        """Yield the transfers to and from other nodes whenever they change, polling every `interval` seconds."""
         async for flows in watch_traffic(self._open, interval):
             yield flows
 
     async def rotate(self, *, finish: bool = False) -> Rotation:
-        """Give the network a new secret; or `finish` that, which shuts out nodes that cannot take it."""
+        """Replace the network's shared secret.
+
+        `finish` completes a rotation, which locks out the nodes that cannot adopt the new secret.
+        """
         return await rotate(await self._unlocked(), finish=finish)
 
     async def card(self) -> str:
-        """Return the network's contact card: with the recovery words, it leads a new computer to the owner's files."""
+        """Return the network's contact card, which a new computer needs, with the recovery words, to find your
+        files.
+        """
         return format_card(await network.make_contact_card(self._open))
 
     async def use_card(self, card: str) -> list[str]:
@@ -234,23 +263,32 @@ class OpenHome:
         return await network.use_card(self._open, card)
 
     async def router(self) -> Router:
-        """Return whether the router lets other households connect to this computer, and why not."""
+        """Return whether the router lets other households connect to this computer and, if not, the reason."""
         return await ask_router(self._open)
 
     async def set_router(self, *, map_port: bool | None = None, host: str | None = None) -> Router:
-        """Allow the present router to forward the node's port, or none; or set a `host` name of dynamic DNS."""
+        """Change how other households reach this computer, and return the new state.
+
+        `map_port` switches port forwarding on for the current router, or off. `host` sets a dynamic DNS name.
+        """
         return await set_router(self._open, map_port=map_port, host=host)
 
     async def invite(self, *, expires: str = "48h") -> Invitation:
-        """Make an invite for one person, which is good for that long."""
+        """Create an invite with which one person can join the network. `expires` is how long it is valid."""
         return (await network.make_invite(await self._unlocked(), parse_duration(expires)))[0]
 
 
 async def unshown_kit_of(home: OpenHome) -> Kit:
-    """Return the kit without counting its words as shown: to check typed words, or until the user confirms them."""
+    """Return the recovery kit without recording that the user has seen the recovery words.
+
+    This is used to check typed words, and to display words that the user has yet to confirm.
+    """
     return await make_kit(home._open, home._unlock, to_print=False)
 
 
 async def connection_of(home: OpenHome, *, keys: bool) -> CommandContext:
-    """Return what the functions of `capsa.api` take, for capsa's own faces; `LockedError` if the `keys` are locked."""
+    """Return a client's `CommandContext`, with which capsa's frontends call the functions of `capsa.api`.
+
+    If `keys` is set, the owner's keys are unlocked first, which may raise `LockedError`.
+    """
     return await home._unlocked() if keys else home._open

@@ -28,9 +28,9 @@ EMPTY_OUTPUT_SIZE_MAX: Final = 512
 
 
 class Stdin:
-    """What comes on stdin. `close`, on another thread, ends a read that waits: it finds the end of the input.
+    """A reader of stdin that can be interrupted: calling `close` from another thread makes `read` return EOF.
 
-    Without that, an interrupted put would hang until something is typed.
+    Without this, a cancelled put would hang until something is typed.
     """
 
     def __init__(self) -> None:
@@ -42,13 +42,14 @@ class Stdin:
 
 
 class CommandOutput:
-    """What a command writes to its stdout. It has our stdin, stderr and terminal. Only a string runs in the shell.
+    """A readable stream of a child process's stdout.
 
-    Reading the end raises `CapsaError` unless the command ended with exit code 0: half is never taken for the whole.
+    The process inherits stdin, stderr and the terminal. It runs in the shell only if the command is a string. At the
+    end of the stream, `read` raises `CapsaError` if the exit status is not 0, so that truncated output is never stored.
     """
 
     def __init__(self, words: Sequence[str], name: str = "", *, may_be_empty: bool = True, **options: Any) -> None:
-        """Start it with these `options` of `Popen`; raises `CapsaError` if that fails. Errors call it by its `name`."""
+        """Start the command, or raise `CapsaError`. `name` is used in errors, and `options` are passed to `Popen`."""
         self._name = name or words[0]
         self._may_be_empty = may_be_empty
         self._start = b""
@@ -61,7 +62,7 @@ class CommandOutput:
         self._output = Wakeable(self._process.stdout.fileno())
 
     def read(self, size: int, /) -> bytes:
-        """Return what is there, once something is; nothing at the end."""
+        """Block until output is available, and return up to `size` bytes; empty at the end of the output."""
         data = self._output.read(size)
         if not data and (code := self._process.wait()):
             how = f"exited with status {code}" if code > 0 else f"was killed by signal {-code}"
@@ -77,7 +78,7 @@ class CommandOutput:
         return data
 
     def close(self) -> None:
-        """End the command if it still runs, and a read that waits for it."""
+        """Terminate the command if it is still running, and wake up a blocked `read`."""
         if self._process.stdout is None or self._process.stdout.closed:
             return
         if self._process.poll() is None:

@@ -1,4 +1,4 @@
-"""Processes of Python that work for a node and end with it, however that ends."""
+"""Python worker processes that exit when their parent node exits, even if it crashes."""
 
 from __future__ import annotations
 
@@ -16,9 +16,10 @@ _END_S: Final = 2.0
 
 
 async def start_python(order: bytes, *arguments: str, stderr: int | None = None) -> Process:
-    """Start Python with a line on stdin, which the end of this process closes: then the other must end, too.
+    """Start a Python worker process, and send it `order` as one line on stdin.
 
-    Raises `CapsaError` if the system cannot, as without memory; it may be able to later.
+    The pipe stays open until this process exits; the worker must exit when it closes. Raises `CapsaError` if no process
+    can be started, for example for lack of memory. A later attempt may succeed.
     """
     try:  # -P: a module in the folder where the node was started is not taken for one of ours
         process = await start_group(sys.executable, "-P", *arguments, stdin=PIPE, stdout=PIPE, stderr=stderr)
@@ -30,7 +31,10 @@ async def start_python(order: bytes, *arguments: str, stderr: int | None = None)
 
 
 async def read_result(process: Process, silence_s: float) -> bytes:
-    """Return all that a process writes after its empty lines; `TimeoutError` if it is silent for so many seconds."""
+    """Read a worker's stdout to its end, and return it without the leading blank keep-alive lines.
+
+    Raises `TimeoutError` if the worker writes nothing for `silence_s` seconds.
+    """
     assert process.stdout is not None
     result = b""
     while True:
@@ -42,7 +46,7 @@ async def read_result(process: Process, silence_s: float) -> bytes:
 
 
 async def end_process(process: Process) -> None:
-    """End a process, which may wait for a disk that hangs: then it is left alone."""
+    """Kill a process group, and wait briefly for it. A process that is stuck on a hung disk is abandoned."""
     if process.returncode is None:
         kill_group(process)
         with suppress(TimeoutError):

@@ -1,4 +1,4 @@
-"""Come back on a new computer: make a home from the recovery words, and take the place of the computer that is lost."""
+"""Recover on a new computer: create a data directory from the recovery words, and replace the lost computer."""
 
 from __future__ import annotations
 
@@ -35,14 +35,16 @@ def recover(
     source: str | os.PathLike[str] | None = None,
     service: BucketArguments | None = None,
 ) -> RecoveredHome:
-    """Make a further home of an owner, from the recovery words and a contact card or an invite, with all their files.
+    """Create a data directory with access to all your files, from the recovery words and a card or an invite.
 
-    `name` is what others see of this computer; without one, that is its owner's. `replaces` names a lost computer, as
-    for `Client.replace`; if that raises, the home stays. A repeat in the same folder asks all members again.
-    There, a `passphrase` that does not unlock the keys becomes the new one, and a damaged keystore is written again.
+    `name` is this computer's name in the network, by default the owner's name. `replaces` names a lost computer, as for
+    `Client.replace`. If the replacement fails, the new data directory is kept.
 
-    With a `source`, no member need answer. It is a target, which needs no card, or another node's data directory or
-    prefix in a bucket. `service` says how a bucket is reached.
+    Repeating the call in the same folder asks all members again. In that case, a `passphrase` that does not unlock the
+    keys becomes the new passphrase, and a damaged keystore is rewritten.
+
+    If `source` is given, no member needs to be online. It is the location of a target, which needs no card, or of
+    another node's data directory or prefix in a bucket. `service` has the options for connecting to a bucket.
     """
     contact, entropy = parse_card_or_invite(card) if card or source is None else None, read_phrase(phrase)
 
@@ -82,7 +84,10 @@ async def find_source(
     card: ContactCard | None,
     progress: Progress = ignore_progress,
 ) -> tuple[RecoverySource, ContactCard]:
-    """Return the store at a place, and the card of its network: the given one, which may be newer, or its own."""
+    """Open the target or node store from which to recover, and return it with its network's contact card.
+
+    A given card is preferred to the card in the store, because it may be newer.
+    """
     address = await parse_address(place, service)
     keys = OwnerKeys.from_entropy(entropy)
     if (target := await find_target_source(address, keys, progress, last_name=Path(place).name)) is None:

@@ -1,4 +1,4 @@
-"""What `capsa.Client` returns. `--json` prints the same fields."""
+"""The result types of `capsa.Client`. Commands with `--json` print the same fields."""
 
 from __future__ import annotations
 
@@ -26,16 +26,19 @@ if TYPE_CHECKING:
     from capsa.client.scan.jobs import Stored
 
 VersionCopies: TypeAlias = counts.VersionCopies
-"""A version with its copies and their absent holders: what a `File` is made of."""
+"""A file version with its numbers of copies and its offline holders, from which a `File` is built."""
 _Result = TypeVar("_Result", bound=Struct)
 
 
 class Copies(Struct, frozen=True):
-    """How many copies there are, and should be, this computer's included; `offline` ones are on nodes that are off."""
+    """The actual and the desired number of copies of a file. Both include the local copy."""
 
     durable: int
+    """The number of copies that exist."""
     wanted: int
+    """The number of copies that should exist."""
     offline: int = 0
+    """The number of copies on nodes that are offline."""
 
     @property
     def complete(self) -> bool:
@@ -44,129 +47,142 @@ class Copies(Struct, frozen=True):
 
 
 def remote_copies(copies: Copies | VersionCopies, *, local: bool) -> Copies:
-    """Return the copies on other computers, as `--copies` counts them; `local`: the numbers include a local copy."""
+    """Return the numbers of remote copies only. `local` says whether the given numbers include a local copy."""
     return Copies(max(0, copies.durable - local), max(0, copies.wanted - local), copies.offline)
 
 
 class File(Struct, frozen=True):
-    """A stored file, link or empty folder, in one version.
-
-    `size` in bytes. `cap` is a secret that lets anybody read this version; it is left out of the representation.
-    `copies` is None where this computer's node does not know them, as for some files of other devices. If it is
-    `offloaded`, all copies are on other computers. `version` is the permanent id of this version. The cap of a
-    `movable` one ends when it is moved to another pack, unless it is shared.
-    """
+    """The metadata of one version of a stored file, symbolic link or empty folder."""
 
     key: str
+    """The stored path."""
     kind: str
     size: int
+    """The size in bytes."""
     media_type: str
     mtime: datetime
     cap: str
+    """The secret token with which any member can read this version. `repr` omits it."""
     retain_until: datetime | None = None
+    """The time before which the file cannot be removed, if it is retained."""
     copies: Copies | None = None
+    """The numbers of copies; None if the local node does not know them, as for some files of other computers."""
     offloaded: bool = False
+    """Whether the file has no local copy, so that all copies are on other computers."""
     version: str = ""
+    """The permanent id of this version."""
     movable: bool = False
+    """Whether compaction may move the file to another pack. That invalidates `cap`, unless it was shared."""
     conflict: bool = False
     """Whether another computer wrote a different version at the same time, and the conflict is not resolved yet."""
     safe_on_targets: bool = False
-    """Whether targets have the file in place of the other computers that `copies` would otherwise ask for."""
+    """Whether the file is safe on backup targets, which replace the copies on other computers."""
 
     def __repr__(self) -> str:
         return f"File(key={self.key!r}, kind={self.kind!r}, size={self.size})"
 
 
 class FileDetails(Struct, frozen=True):
-    """How a file was stored: whether `private`, and with how many `copies` on other nodes; where a link leads."""
+    """The options with which a file was stored, and the target of a symbolic link."""
 
     private: bool
+    """Whether the file was stored with the option `private`."""
     copies: int
+    """The number of remote copies that was requested."""
     link_target: str = ""
 
 
 class Listing(Struct, frozen=True):
-    """A part of a listing: files, and folders that stand for all below them; `next` is where it goes on, if it does."""
+    """One page of a listing of files and folders."""
 
     files: tuple[File, ...]
     folders: tuple[str, ...]
+    """The paths of subfolders, whose contents are not listed."""
     next: str | None = None
+    """The value to pass as `after` to get the next page; None on the last page."""
 
 
 class Version(Struct, frozen=True):
-    """One version of a file: `number` counts from the oldest, 1; `id` names it for good."""
+    """One version in the history of a file."""
 
     number: int
+    """The position in the history; the oldest version is 1."""
     id: str
+    """The permanent id of this version."""
     current: bool
     file: File
 
 
 class StoredFile(Struct, frozen=True):
-    """What became of a file that was put.
-
-    `unchanged`: the key held these bytes already. `new_bytes` were new to this computer's node. `growing`: the file
-    grew meanwhile, and is stored up to the size that it had at first. `version` is the permanent id of this version.
-    """
+    """The result of storing a file."""
 
     key: str
+    """The stored path."""
     cap: str
     size: int
     blocks: int
     new_bytes: int
+    """The number of bytes that the local node did not have yet."""
     unchanged: bool
+    """Whether the path already held the same content."""
     copies: Copies
     retain_until: datetime | None = None
     growing: bool = False
+    """Whether the file grew while it was read. It is stored up to its initial size."""
     metadata_changed: bool = False
     version: str = ""
+    """The permanent id of the stored version."""
 
     def __repr__(self) -> str:
         return f"StoredFile(key={self.key!r}, size={self.size}, unchanged={self.unchanged}, copies={self.copies!r})"
 
 
 class CopiedFile(StoredFile, frozen=True):
-    """A file that was copied or moved from the key `source` to `key`, with so many `versions`."""
+    """The result of copying or moving a stored file. `key` is its new path."""
 
     source: str = ""
+    """The stored path from which the file was copied or moved."""
     versions: int = 1
+    """The number of versions that were copied or moved."""
 
     def __repr__(self) -> str:
         return f"CopiedFile(source={self.source!r}, key={self.key!r}, versions={self.versions}, copies={self.copies!r})"
 
 
 class FetchedFile(Struct, frozen=True):
-    """A file that was fetched, and where it is now; `unchanged`: it was there already.
-
-    `lacking` names what could not be restored of it, such as `owner ann`. `renamed`: Windows cannot hold a name in its
-    key, so `path` has an escaped one.
-    """
+    """The result of downloading a file."""
 
     key: str | None
+    """The stored path; None if the file was given by a cap."""
     path: str
+    """The path on the local disk."""
     size: int
     media_type: str
     unchanged: bool = False
+    """Whether the same file was on the disk already."""
     lacking: tuple[str, ...] = ()
+    """The metadata that could not be restored, such as `owner ann`."""
     renamed: bool = False
+    """Whether a name in `path` was escaped, because Windows does not allow the stored name."""
 
 
 class FailedFile(Struct, frozen=True):
-    """A file of many that failed, and why."""
+    """The path and the error of a file that failed during an operation on many files."""
 
     key: str
     error: CapsaError
 
 
 class SkippedFile(Struct, frozen=True):
-    """Something in a folder that is never stored, such as a `socket`; or a missing file that a mirror leaves stored."""
+    """A file that was skipped: a special file such as a socket, or a missing file that a mirror does not remove."""
 
     key: str
     what: str
+    """The kind of file or the reason for skipping it, such as `socket`."""
 
 
 class RemovedFile(Struct, frozen=True):
-    """A key that was removed: how many versions, and their bytes."""
+    """The result of removing a file: its path, the number of removed versions, and their size in bytes."""
 
     key: str
     versions: int
@@ -174,52 +190,59 @@ class RemovedFile(Struct, frozen=True):
 
 
 class OffloadedFile(Struct, frozen=True):
-    """A key whose content is on other computers alone, or back here, and its bytes; `offloaded` says which.
-
-    A file that is `small`, or that another `device` stored, `stays` as it is for that reason.
-    """
+    """The result of deleting a file's local copy, or of fetching that copy back."""
 
     key: str
     size: int
+    """The size in bytes."""
     offloaded: bool
+    """Whether the content is now only on other computers."""
     stays: str = ""
+    """Why the file was left unchanged: `small`, or `device` if another computer stored it. Otherwise empty."""
 
 
 class TrashEntry(Struct, frozen=True):
-    """A removed version that may still be restored; `until` when, if that is known.
-
-    `state` is whole, partly or gone; or unknown, if blocks are missing and a computer did not answer.
-    """
+    """A removed file version in the bin."""
 
     key: str
     number: int
     id: str
     size: int
     state: str
+    """How much can be restored: `whole`, `partly` or `gone`.
+
+    The state is `unknown` if blocks are missing and a computer did not answer.
+    """
     removed: datetime | None
     until: datetime | None
+    """The time until which the version can be restored, if known."""
 
 
 class Verification(Struct, frozen=True):
-    """What `verify` and `repair` found in so many files and blocks.
-
-    `missing` blocks had fewer copies than wanted, `lost` ones are on no node, and `corrupt` copies were damaged.
-    `repaired` blocks have all copies again. `lacking` are the keys of files that lacked copies, at most 1,000.
-    `damaged_snapshots` are the ids of those that cannot be restored whole. A repair of everything has `renewed` missing
-    claims and `released` unneeded ones; `unexplained` ones seem unneeded, too, and are released after a week.
-    """
+    """The result of `verify` or `repair`."""
 
     files: int
+    """The number of files that were checked."""
     blocks: int
+    """The number of blocks that were checked."""
     missing: int
+    """The number of blocks that had too few copies."""
     corrupt: int
+    """The number of damaged copies of blocks."""
     repaired: int
+    """The number of blocks that have all their copies again."""
     lost: int
+    """The number of blocks that no node has."""
     lacking: tuple[str, ...] = ()
+    """The paths of up to 1,000 files that had too few copies."""
     damaged_snapshots: tuple[str, ...] = ()
+    """The ids of the snapshots that cannot be restored completely."""
     renewed: int = 0
+    """The number of missing claims (requests to keep blocks) that a repair of all files has signed again."""
     released: int = 0
+    """The number of unneeded claims that a repair of all files has released."""
     unexplained: int = 0
+    """The number of further claims that appear to be unneeded. They are released after a week."""
     unchecked: int = 0
     """How many blocks may be only on targets that cannot be read now. They are neither lost nor known to be intact."""
     unchecked_targets: tuple[str, ...] = ()
@@ -231,7 +254,7 @@ class Verification(Struct, frozen=True):
 
 
 class NamedNode(Struct, frozen=True):
-    """A node, its owner, and its name."""
+    """A node's id, its owner's id, and its name."""
 
     node: str
     owner: str
@@ -239,54 +262,67 @@ class NamedNode(Struct, frozen=True):
 
 
 class NodeOffline(Struct, frozen=True):
-    """A node with copies of this computer's files that does not answer, and since when, if it ever did."""
+    """An offline node that holds copies of this computer's files."""
 
     node: str
     name: str
     seen: datetime | None
+    """When the node last answered; None if it never did."""
 
 
 class KeptFolder(Struct, frozen=True):
-    """A folder that the node keeps by itself under `key`: when it was stored `last`, and when it is `due` again.
-
-    `failed` files could not be stored then. `problem` says why it could not be stored since. `slower` says why changes
-    of a watched folder are stored within the hour, not at once.
-    """
+    """The state of a scheduled backup on this computer."""
 
     folder: str
     key: str
+    """The folder's stored path."""
     last: datetime | None
+    """The time of the last backup."""
     due: datetime | None
+    """When the next backup is due."""
     failed: int
+    """The number of files that the last backup could not store."""
     problem: str
+    """Why no backup has succeeded since the last one; empty if there is no problem."""
     slower: str = ""
+    """Why changes in a watched folder are stored within an hour instead of immediately; usually empty."""
 
 
 class Backup(Struct, frozen=True):
-    """A `folder` that one of the owner's computers backs up under `key`; `schedule` is empty if it is not known.
-
-    Its `state` is `here`, `elsewhere`, `paused` if this computer replaces that one, or `stopped` if that one is only
-    revoked. `files` and `size` (bytes) are those of the `last` backup. `target` is the folder's place on this computer,
-    and `refusal` says why that must be named. `problem` says that the backup failed elsewhere, or is overdue.
-    `warning` says that the newest backup of a paused folder follows a mass change that was not acknowledged.
-    """
+    """A folder that one of your computers backs up."""
 
     key: str
+    """The folder's stored path."""
     computer: str
     device: str
     folder: str
+    """The folder's local path on the computer that backs it up."""
     schedule: str
+    """The backup schedule; empty if it is not known."""
     state: str
+    """Where the backup runs: `here` or `elsewhere`.
+
+    The state is `paused` if this computer has replaced the folder's computer, and `stopped` if that computer was
+    revoked without being replaced.
+    """
     last: datetime | None
+    """The time of the last backup."""
     files: int
+    """The number of files in the last backup."""
     size: int
+    """The size of the last backup in bytes."""
     target: str
+    """The folder's local path on this computer, to which it would be restored."""
     refusal: str
+    """Why the user must name the local folder explicitly; empty if `target` can be used."""
     problem: str
+    """A message if the backup has failed on another computer, or is overdue."""
     sentence: str
+    """A description of the backup's state, for display."""
     warning: str = ""
+    """A message if the newest backup of a paused folder follows an unacknowledged mass change."""
     doubt: str = ""
-    """The reason for the `refusal`, without the command."""
+    """Why the local folder must be named explicitly: the text of `refusal` without the suggested command."""
     restored: bool = False
     """Whether the folder was restored to `target` completely before its computer was replaced."""
     web_warning: str = ""
@@ -299,10 +335,10 @@ class OtherTarget(Struct, frozen=True):
     id: str
     name: str
     location: str
-    """Where that computer saw it."""
+    """The target's path or URL on the computer that used it."""
     computer: str
     state: str
-    """`elsewhere`, `paused` if this computer replaces that one, or `stopped` if that one is only revoked."""
+    """`elsewhere` if its computer is in use, `paused` if this computer has replaced it, or `stopped` if revoked."""
     sentence: str
     advice: str
     """The commands that continue with the target or forget it; empty while it is updated `elsewhere`."""
@@ -316,28 +352,30 @@ class OtherTarget(Struct, frozen=True):
 
 
 class Backups(Struct, frozen=True):
-    """The kept folders of all of the owner's computers, and by the names of the others their `on_problem`."""
+    """The backed-up folders and the targets of all your computers."""
 
     folders: tuple[Backup, ...] = ()
     on_problem: dict[str, tuple[str, ...]] = {}
+    """The `on_problem` alert command of each other computer, by the computer's name."""
     targets: tuple[OtherTarget, ...] = ()
 
 
 class Restoration(Struct, frozen=True):
-    """How far a `folder` is restored from the backup that was `made` at some time; sizes in bytes.
-
-    `notes` name the first of the files that `failed`, and what else the owner should know.
-    """
+    """The progress or the result of restoring a folder from a backup. Sizes are in bytes."""
 
     key: str
     folder: str
+    """The local folder to which the files are restored."""
     made: datetime | None
+    """When the backup was made."""
     files: int = 0
     size: int = 0
     files_total: int = 0
     size_total: int = 0
     failed: int = 0
+    """The number of files that could not be restored."""
     notes: tuple[str, ...] = ()
+    """Messages for the user, including the names of the first files that failed."""
     unread: tuple[str, ...] = ()
     """The files and folders that the backup could not read: they are older than the rest, or missing."""
     changing: tuple[str, ...] = ()
@@ -356,95 +394,102 @@ class Restoration(Struct, frozen=True):
 
 
 class Resumption(Struct, frozen=True):
-    """A backup that this computer has taken over; `notes` say what became of the files of an interrupted run.
-
-    `schedule` is empty if the backup had none: then it has none here either.
-    If it is `locked`, the node cannot follow the schedule until it has a way to open the keys.
-    """
+    """The result of resuming a backup on this computer."""
 
     key: str
     folder: str
     schedule: str
+    """The backup schedule; empty if the original backup had none."""
     notes: tuple[str, ...]
+    """Messages that say what happened to the files of an interrupted backup."""
     locked: bool = False
+    """Whether scheduled backups cannot run yet, because the node has no way to unlock the keys."""
     advice: tuple[Advice, ...] = ()
     """The `notes`, each with its wording for the web UI and the commands that it recommends."""
 
 
 class WatchedFolder(Struct, frozen=True):
-    """A folder that a running `capsa put --watch` stores; `slower` as in `KeptFolder`.
-
-    `problem` is why it is not being stored just now, or empty.
-    """
+    """A folder whose changes are stored by a running `capsa put --watch`."""
 
     folder: str
     slower: str
+    """Why changes are stored within an hour instead of immediately; usually empty."""
     problem: str = ""
+    """Why the folder is not being stored at the moment; empty if there is no problem."""
 
 
 class Peer(Struct, frozen=True):
-    """A node of the network; `state` is alive, suspect or gone, `free` and `capacity` are bytes.
-
-    `seen` is as in `MemberDevice`. `away_until` is when it will be back, by its own word, or None.
-    """
+    """A node of the network."""
 
     node: str
     owner: str
     name: str
     zone: str
     state: str
+    """Whether the node answers: `alive`, `suspect` or `gone`."""
     addresses: tuple[str, ...]
     free: int
+    """The node's free space in bytes."""
     capacity: int
+    """The space that the node offers, in bytes."""
     seen: datetime | None
+    """When the node was last seen, as in `MemberDevice`."""
     away_until: datetime | None = None
+    """The end of the absence that the node has announced, if any."""
 
 
 class OwnerBalance(Struct, frozen=True):
-    """An owner: bytes that this computer keeps for them, and that their computers keep for this one's owner.
-
-    It keeps at most `limit` bytes for them, as things are; they are `limited` when they have reached it.
-    `kept_by` is `estimated` if a computer of theirs did not tell it, and then lacks what the owner's others stored.
-    """
+    """The storage that you exchange with one other member."""
 
     owner: str
     name: str
     kept_for: int
+    """The bytes that this computer stores for the member."""
     kept_by: int
+    """The bytes that the member's computers store for you."""
     limit: int | None = None
+    """The member's current quota on this computer, in bytes."""
     limited: bool = False
+    """Whether the member has reached the quota."""
     estimated: bool = False
+    """Whether `kept_by` is an estimate, because one of the member's computers did not report it.
+
+    The estimate omits the data that your other computers have stored.
+    """
 
 
 class Balance(Struct, frozen=True):
-    """What this computer keeps for other `owners`, and they for its owner: in all, and for each.
+    """The storage that you exchange with the other members, in total and for each member.
 
-    All figures are bytes of encrypted blocks, equal ones once on each computer, with those in its bin. Of the owner's
-    own, so many are `here`, None if the running node is too old to tell, and so many on its `own_computers` besides.
+    All figures are bytes of encrypted blocks, including blocks in the bin. Identical blocks count once per computer.
     """
 
     kept_for: int
+    """The bytes that this computer stores for other members."""
     kept_by: int
+    """The bytes that other members store for you."""
     owners: tuple[OwnerBalance, ...]
     here: int | None = None
+    """The bytes of your own data on this computer; None if the running node is too old to report them."""
     own_computers: int = 0
+    """The bytes of your own data on your other computers."""
 
 
 class EvictedOwner(Struct, frozen=True):
-    """An owner for whom this computer stores nothing more, and the bytes of theirs that are `left` to be moved.
-
-    At least `last` of these are on no other computer that answers. They are `stuck` if none took them at the last try.
-    """
+    """A member whose data this computer no longer accepts, and is moving to other nodes."""
 
     owner: str
     name: str
     left: int
+    """The bytes that remain to be moved."""
     last: int = 0
+    """A lower bound for the remaining bytes that no other reachable computer has."""
     stuck: bool = False
+    """Whether no other node accepted the remaining data at the last attempt."""
 
 
 class LastCopies(Struct, frozen=True):
-    """Another owner, and the bytes of theirs that no computer which stays and answers has."""
+    """How many bytes of another member's data would have no reachable copy if some nodes were lost."""
 
     owner: str
     name: str
@@ -452,43 +497,48 @@ class LastCopies(Struct, frozen=True):
 
 
 class Loss(Struct, frozen=True):
-    """What losing `nodes` for good would do to the files of all of this owner's computers.
-
-    Of all `files`, `lost` ones would have no copy left, `one_copy` ones a single one, and `fewer` ones, these included,
-    fewer than wanted. Also lost would be `older` versions, and versions that are only `in_snapshots`. Of `unknown`
-    files and versions, no node that answers now has another copy. `names` are the keys of up to eight of all these;
-    `fetchable` ones, with `fetchable_size` bytes, can still be read. Of `unlisted` computers, the newest list of files
-    cannot be read.
-
-    `others` are the last copies of other members' files; there may be more unless `others_counted`.
-    `offloaded_short` files want more copies than other computers stay. Of `metadata` blocks, which open the catalog and
-    the snapshots, no node that stays and answers has a copy. `silent` names the computers that did not answer, and may
-    have the `unknown` files or that metadata.
-    """
+    """A prediction of how the permanent loss of some nodes would affect the files of all your computers."""
 
     nodes: tuple[Peer, ...]
+    """The nodes that are assumed to be lost."""
     files: int
+    """The total number of your files."""
     lost: int
+    """The number of files that would have no copy left."""
     one_copy: int
+    """The number of files that would have a single copy left."""
     fewer: int
+    """The number of files that would have fewer copies than wanted, including the files counted above."""
     unknown: int
+    """The number of files and versions that may be lost: no node that answers now has another copy."""
     older: int = 0
+    """The number of older versions that would be lost."""
     in_snapshots: int = 0
+    """The number of versions that exist only in snapshots, and would be lost."""
     names: tuple[str, ...] = ()
+    """The paths of up to eight endangered files."""
     fetchable: int = 0
+    """The number of endangered files and versions that can still be read now."""
     fetchable_size: int = 0
+    """The size in bytes of the endangered files and versions that can still be read."""
     unlisted: int = 0
+    """The number of your computers whose newest catalog cannot be read."""
     others: tuple[LastCopies, ...] = ()
+    """The other members whose data would lose its last copy."""
     others_counted: bool = False
+    """Whether the list of affected other members is complete."""
     offloaded_short: int = 0
+    """The number of offloaded files that need more copies than there would be other computers."""
     metadata: int = 0
+    """The number of blocks of the catalog and the snapshots that no remaining, reachable node has."""
     silent: tuple[str, ...] = ()
+    """The names of the computers that did not answer, and may have further copies of files or metadata."""
     targets: tuple[str, ...] = ()
     """The names of the targets whose copies were counted, for files that would be left on at most one computer."""
 
     @property
     def endangered(self) -> int:
-        """Return how many files and versions would be lost, or might be; a list that is not read counts as one."""
+        """Return how many files and versions would or might be lost. Each unreadable catalog adds one."""
         return self.lost + self.older + self.in_snapshots + self.unknown + self.unlisted
 
     @property
@@ -498,7 +548,7 @@ class Loss(Struct, frozen=True):
 
 
 class Invitation(Struct, frozen=True):
-    """An invite for one person: a secret until it is used or `expires`."""
+    """An invite with which one person can join the network. Keep it secret until it is used or has expired."""
 
     invite: str
     expires: datetime
@@ -510,34 +560,37 @@ class Invitation(Struct, frozen=True):
 
 
 class KeysState(Struct, frozen=True):
-    """Whether the owner's keys have a `passphrase`, and are open; `until` when, if the node keeps them so."""
+    """The lock state of the owner's keys."""
 
     passphrase: bool
+    """Whether the keys are protected by a passphrase."""
     unlocked: bool
     until: datetime | None = None
+    """When the node will lock the keys again; None unless the node keeps them unlocked."""
 
 
 class Event(Struct, frozen=True):
-    """Something that changed: `kind` is `files` (list them again), `node`, `copies`, `health` or, at first, `status`.
-
-    `state` is that of the node, or the health; `missing` counts what lacks copies, and is 0 when all exist.
-    """
+    """A notification that files, a node, the number of copies or the health status has changed."""
 
     kind: str
+    """What changed: `files` (list them again), `node`, `copies` or `health`. The initial event is `status`."""
     at: datetime
     name: str = ""
     state: str = ""
+    """The new state of the node, or the health status."""
     missing: int = 0
+    """The number of items that have too few copies; 0 when all copies exist."""
 
 
 class NewHome(Struct, frozen=True):
-    """A home that was made. The 24 words of `phrase` are the only way back to its files: a secret."""
+    """A newly created data directory, with the ids of its owner, network and node."""
 
     home: str
     owner: str
     network: str
     node: str
     phrase: str = field(default="")
+    """The 24 recovery words. They are secret, and are the only way to recover the files."""
     admitted: bool = True
 
     def __repr__(self) -> str:
@@ -545,30 +598,32 @@ class NewHome(Struct, frozen=True):
 
 
 class RecoveredHome(Struct, frozen=True):
-    """A home that was recovered: `files` can be read, and `answered` of `others` other members said what they know.
-
-    `warnings` say why files may be missing. `replaced` is the id of the computer that it was asked to replace.
-    `backups` are the kept folders of the owner's computers.
-
-    After a recovery from a `source`, it is `complete` only if all that is listed can be restored. `missing` has the
-    paths of up to 1,000 files that cannot, and `damaged_snapshots` the ids of such snapshots.
-    """
+    """The result of recovering a data directory from the recovery words."""
 
     home: str
     owner: str
     network: str
     node: str
     files: int
+    """The number of files that can be read."""
     answered: int
+    """The number of other members that answered."""
     others: int
+    """The total number of other members."""
     warnings: tuple[str, ...] = ()
+    """The reasons why files may be missing."""
     replaced: str = ""
+    """The id of the computer that was to be replaced, if any."""
     backups: Backups = Backups()
+    """The backed-up folders of your computers."""
     complete: bool = True
+    """Whether all listed files can be restored. This is checked only in a recovery from a `source`."""
     missing: tuple[str, ...] = ()
+    """The paths of up to 1,000 files that cannot be restored from the source."""
     damaged_snapshots: tuple[str, ...] = ()
+    """The ids of the snapshots that cannot be restored completely from the source."""
     notes: tuple[str, ...] = ()
-    """As in `Replacement`."""
+    """Messages about the replacement of the lost computer, as in `Replacement`."""
     computers: int = 0
     """How many of the owner's other computers answered. Together, they count as one of the members."""
     advice: tuple[Advice, ...] = ()
@@ -576,18 +631,18 @@ class RecoveredHome(Struct, frozen=True):
 
 
 def moment_if(seconds: float) -> datetime | None:
-    """Return a time in UTC, or None for 0, which stands for none."""
+    """Convert a Unix time to a datetime in UTC. The value 0 means "not set", and gives None."""
     return moment(seconds) if seconds else None
 
 
 def copies_of(counted: VersionCopies | Stored) -> Copies:
-    """Return the copies of a version as programs see them."""
+    """Convert internal copy counts to the public `Copies`."""
     wanted = counted.needed if isinstance(counted, VersionCopies) else counted.wanted
     return Copies(counted.durable, wanted, counted.offline)
 
 
 def file_of(version: VersionEntry, copies: VersionCopies | None = None, *, with_id: bool = True) -> File:
-    """Return a version as programs see it; a long listing is quicker without the id."""
+    """Convert a catalog entry to the public `File`. Omitting the version id speeds up long listings."""
     return File(
         version.key,
         version.kind.name.lower(),
@@ -606,7 +661,7 @@ def file_of(version: VersionEntry, copies: VersionCopies | None = None, *, with_
 
 
 def stored_file_of(stored: Stored) -> StoredFile:
-    """Return what became of a put as programs see it; raise its error if it failed."""
+    """Convert the outcome of a put to the public `StoredFile`, or raise its error if it failed."""
     if stored.error is not None:
         raise stored.error
     assert stored.cap is not None
@@ -626,7 +681,7 @@ def stored_file_of(stored: Stored) -> StoredFile:
 
 
 def removal_result(removed: Removed) -> RemovedFile | FailedFile:
-    """Return the result for a key that was removed, or stays because of an error."""
+    """Convert the outcome of removing a file to its public result type."""
     if removed.error is not None:
         return FailedFile(removed.key, removed.error)
     return RemovedFile(removed.key, removed.versions, removed.size)
@@ -638,12 +693,12 @@ def narrow(details: Struct, kind: type[_Result]) -> _Result:
 
 
 def offline_of(line: AwayLine, now: float) -> NodeOffline:
-    """Return a node that does not answer as programs see it."""
+    """Convert the node's record of an offline holder to the public `NodeOffline`."""
     return NodeOffline(format_id(line.node), line.name, moment(now - line.seconds) if line.seconds >= 0 else None)
 
 
 def peer_of(line: PeerLine, now: float) -> Peer:
-    """Return a node as programs see it."""
+    """Convert the node's record of a peer to the public `Peer`."""
     return Peer(
         format_id(line.node),
         format_id(line.owner),
@@ -659,5 +714,5 @@ def peer_of(line: PeerLine, now: float) -> Peer:
 
 
 def named_nodes_of(nodes: Iterable[named_nodes.NamedNode]) -> tuple[NamedNode, ...]:
-    """Return nodes as programs see them."""
+    """Convert internal node records to the public `NamedNode`, which has its ids as text."""
     return tuple(NamedNode(format_id(one.node), format_id(one.owner), one.name) for one in nodes)

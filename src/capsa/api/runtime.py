@@ -19,7 +19,7 @@ from capsa.runtime import Lane
 __all__ = ["SystemClock", "SystemEntropy", "ThreadWorkers"]
 
 _PARALLEL_MAX: Final = 8
-"""One thread that reads files cannot keep more than these busy."""
+"""The maximum number of parallel worker threads. The one thread that reads files cannot keep more busy."""
 
 P = ParamSpec("P")
 R = TypeVar("R")
@@ -33,7 +33,10 @@ class SystemClock:
 
 
 class ThreadWorkers:
-    """The threads of all lanes. Those of the `started` lanes start at once, and the others when they are first used."""
+    """Runs blocking functions in threads, with a separate thread pool for each kind of work (`Lane`).
+
+    The pools named in the constructor start immediately, and the others on first use.
+    """
 
     def __init__(self, *started: Lane) -> None:
         self._lanes = {lane: _LaneThreads(lane) for lane in started}
@@ -49,17 +52,17 @@ class ThreadWorkers:
             del done  # as in `_LaneThreads._do`
 
     def close(self) -> None:
-        """Wait for what was handed over and end the threads."""
+        """Wait for all submitted jobs, and stop the threads."""
         for lane in self._lanes.values():
             lane.close()
         self._lanes.clear()
 
 
 class _LaneThreads:
-    """Begins the jobs of a lane in order, and wakes the loop once for all that ended meanwhile.
+    """A thread pool that starts jobs in order, and reports finished jobs to the event loop in batches.
 
-    An executor of the standard library wakes it for each, and takes several locks besides: four times the CPU time
-    where many small jobs are under way.
+    The standard library's executor wakes the loop for each job, and takes several locks. With many small jobs, it needs
+    four times the CPU time.
     """
 
     def __init__(self, lane: Lane) -> None:
@@ -72,11 +75,11 @@ class _LaneThreads:
             thread.start()
 
     def put(self, done: asyncio.Future[R], work: Callable[[], R]) -> None:
-        """Hand over a job; its outcome is that of `done`. It is left out if that is cancelled before its turn."""
+        """Queue a job whose result or error will be set on `done`. It is skipped if that future is cancelled first."""
         self._jobs.put((done, work))
 
     def close(self) -> None:
-        """Wait until all is done."""
+        """Wait for all queued jobs, and stop the threads."""
         for _ in self._threads:
             self._jobs.put(None)
         for thread in self._threads:
@@ -98,8 +101,8 @@ class _LaneThreads:
         except BaseException as error:  # noqa: BLE001 (it belongs to the caller)
             self._ended.append((done, None, error))
         finally:
-            # An error knows this frame. If the frame knew the future, which knows the error, all that the callers'
-            # frames hold would stay until the collector comes, such as blocks.
+            # Break the reference cycle from the error through this frame and the future back to the error. It would
+            # keep the callers' data, such as blocks, in memory until the garbage collector runs.
             del done, work
         if self._waking is not loop:
             self._waking = loop
@@ -107,7 +110,8 @@ class _LaneThreads:
                 loop.call_soon_threadsafe(self._tell)
 
     def _tell(self) -> None:
-        self._waking = None  # first: what ends from now on wakes the loop again
+        # Reset this first, so that a job that finishes from now on wakes the loop again.
+        self._waking = None
         while self._ended:
             done, result, error = self._ended.popleft()
             if done.cancelled():

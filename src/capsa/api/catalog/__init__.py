@@ -1,4 +1,4 @@
-"""The catalog: a `lookup` of one key, a `listing` of many, and the `gaps` that unreadable parts of it leave.
+"""Read the catalog of stored files: look up a path, list files, and report conflicts and unreadable catalogs.
 
 May use, of the packages beside it: `home`, `publications`.
 """

@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
 
 async def find_conflicts(connection: CommandContext, path: Spellings) -> AsyncIterator[PathView]:
-    """Yield the keys with conflicting versions at a path or below it. Snapshots and published folders have none."""
+    """Yield the files with conflicting versions at a path or below it. Snapshots and published folders have none."""
     if isinstance(contents := await connection.shown(), CurrentContents):
         async for view in contents.scan_folder(await contents.spelling(path)):
             if conflicting_versions(view):

@@ -1,4 +1,4 @@
-"""Report the owner's computers whose newest list of files cannot be read."""
+"""Warn that a result may be incomplete, because the newest catalog of one of the owner's computers is unreadable."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ OnIncomplete: TypeAlias = Callable[[IncompleteError], None] | None
 
 
 class GapReporter(Protocol):
-    """A client that logs the gaps it meets, and knows whom to tell."""
+    """A client with a log of the catalogs that it could not read, and a callback for incomplete results."""
 
     on_incomplete: OnIncomplete
 
@@ -36,7 +36,10 @@ def warn(error: IncompleteError) -> None:
 def may_be_incomplete(
     method: Callable[Concatenate[H, P], Coroutine[Any, Any, T]],
 ) -> Callable[Concatenate[H, P], Coroutine[Any, Any, T]]:
-    """Have a method that met a gap warn of its result, and raise `IncompleteError` for what it did not find."""
+    """Decorate a client method to warn if a catalog could not be read during the call.
+
+    In that case, `NotFoundError` becomes `IncompleteError`, because the file may be in the unreadable catalog.
+    """
 
     @wraps(method)
     async def call(home: H, /, *args: P.args, **options: P.kwargs) -> T:
@@ -59,7 +62,7 @@ def may_be_incomplete(
 def may_end_incomplete(
     method: Callable[Concatenate[H, P], AsyncIterator[T]],
 ) -> Callable[Concatenate[H, P], AsyncIterator[T]]:
-    """Have a method that met a gap yield all that it can, and then raise `IncompleteError`."""
+    """Decorate a generator method to raise `IncompleteError` after its last item if a catalog was unreadable."""
 
     @wraps(method)
     async def each(home: H, /, *args: P.args, **options: P.kwargs) -> AsyncIterator[T]:

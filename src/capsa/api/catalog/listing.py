@@ -26,7 +26,7 @@ LIMIT_MAX: Final = 1000
 
 
 async def list_files(connection: CommandContext, prefix: Spellings) -> AsyncIterator[VersionCopies]:
-    """Yield the current version of each key that begins with a prefix, in order.
+    """Yield the current version of each file whose path begins with a prefix, sorted by path.
 
     The copies of other computers' files are known only to a running node: a listing waits for no connection.
     """
@@ -38,12 +38,12 @@ async def list_files(connection: CommandContext, prefix: Spellings) -> AsyncIter
 
 
 async def spell_prefix(connection: CommandContext, prefix: Spellings) -> str:
-    """Return the spelling of a prefix under which something is stored, or was; else the usual one."""
+    """Return the Unicode spelling of a prefix under which files are or were stored, or else the default spelling."""
     return await (await connection.shown()).spelling(prefix, prefix=True)
 
 
 def check_limit(limit: int) -> None:
-    """Raise `UsageError` unless a page of a listing can have so many lines."""
+    """Raise `UsageError` if the page size of a listing is out of range."""
     if not 1 <= limit <= LIMIT_MAX:
         raise UsageError(
             f"A listing cannot have {limit} lines.", f"Give a limit from 1 to {LIMIT_MAX:,}, and continue at 'next'."
@@ -51,9 +51,10 @@ def check_limit(limit: int) -> None:
 
 
 async def browse(connection: CommandContext, prefix: str, *, delimiter: str, after: str, limit: int) -> Listing:
-    """List up to `limit` files and folders whose keys begin with a prefix, in order, behind `after`.
+    """Return up to `limit` files and folders under a prefix, sorted by path and starting after the path `after`.
 
-    Keys that have the `delimiter` behind the prefix are listed as one folder, whose name ends with it.
+    As in S3, paths that contain the delimiter after the prefix are grouped into one folder, whose name ends with the
+    delimiter.
     """
     check_limit(limit)
     contents = await connection.shown()
@@ -85,7 +86,7 @@ async def browse(connection: CommandContext, prefix: str, *, delimiter: str, aft
 
 
 async def look_up(connection: CommandContext, key: str, version: str | None) -> File:
-    """Return one version of a file as this computer knows it; no other is asked."""
+    """Return the metadata of one version of a file, without asking other computers."""
     view = await find_history(connection, spellings(key))
     found = pick(view, version)
     [copies] = with_conflicts(
@@ -110,12 +111,12 @@ async def list_versions(connection: CommandContext, key: Spellings) -> list[tupl
 
 
 async def read_link(connection: CommandContext, link: VersionEntry) -> str:
-    """Return where a stored link leads; this reads its first block."""
+    """Return the target of a stored symbolic link, which is read from its first block."""
     return (await connection.reader().open(link.cap)).link_target
 
 
 async def complete_path(root: Path, prefix: str, unlock: Unlock, limit: int) -> AsyncIterator[str]:
-    """Yield up to `limit` keys and folders that begin with a prefix. Needs the home's running node, and starts none."""
+    """Yield up to `limit` stored paths that complete a prefix in the shell. The node must be running already."""
     home = DataDirectory.open(root)
     with closing(link_to_node(home)) as link:
         owner = Owner(await unlock(home, link), home.network, home.node, 0)

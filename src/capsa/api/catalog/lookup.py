@@ -1,4 +1,4 @@
-"""Find the version that a key names, or say why there is none: it is a folder, a cap, or not stored."""
+"""Look up a stored path in the catalog, with helpful errors if it is a folder, a cap, or not stored."""
 
 from __future__ import annotations
 
@@ -17,19 +17,20 @@ from capsa.errors import NotFoundError, UsageError
 
 
 async def find_version(connection: CommandContext, key: Spellings, wanted: str | None = None) -> VersionEntry:
-    """Return the current version of a key in `view_now`, or the one that `wanted` names; `NotFoundError`."""
+    """Return a file's current version, or the version given as `wanted`. Raises `NotFoundError`."""
     return pick(await find_history(connection, key), wanted)
 
 
 async def find_history(connection: CommandContext, key: Spellings) -> PathView:
-    """Return all versions of a key in `view_now`; `NotFoundError`."""
+    """Return all versions of one of the owner's files, or of a published file. Raises `NotFoundError`."""
     return await find_view(await (await view_now(connection, key)).shown(), key)
 
 
 async def view_now(connection: CommandContext, asked: Spellings = ("",)) -> CommandContext:
-    """Return a connection that shows the owner's files or, for a path such as `@Ann/films`, what Ann publishes there.
+    """Return a context whose view is the owner's files, or a published folder for a path such as `@Ann/films`.
 
-    The owner's own keys that begin so come first. A connection that has a view keeps it. Raises as `open_published`.
+    If the owner has files under the same path, they take precedence. A context that already has a view keeps it. Raises
+    the errors of `open_published`.
     """
     if connection.view is None and usual(asked).startswith("@"):
         from capsa.api.publications.folders import means_published, open_published  # here, since it is rarely needed
@@ -40,7 +41,7 @@ async def view_now(connection: CommandContext, asked: Spellings = ("",)) -> Comm
 
 
 async def find_paths(connection: CommandContext, keys: Sequence[Spellings]) -> list[str]:
-    """Return the spelling of each key under which something is stored, or was."""
+    """Return, for each path, the Unicode spelling under which a file is or was stored."""
     if all(len(spellings) == 1 for spellings in keys):  # as nearly always: the catalog need not be read
         return [spellings[0] for spellings in keys]
     contents = await connection.contents()
@@ -48,9 +49,9 @@ async def find_paths(connection: CommandContext, keys: Sequence[Spellings]) -> l
 
 
 async def find_view(contents: CatalogView, spellings: Spellings) -> PathView:
-    """Return the versions of a key, at least one; `NotFoundError`.
+    """Return the versions of a stored path, or raise `NotFoundError` if it has none.
 
-    Raises `UsageError` for a cap, and does not repeat it: it is a secret.
+    Raises `UsageError` if the path is a cap. The message omits the cap, because it is a secret.
     """
     key = await contents.spelling(spellings)
     view = await contents.look_up(key)
@@ -69,7 +70,7 @@ async def find_view(contents: CatalogView, spellings: Spellings) -> PathView:
 
 
 def refuse_caps(*keys: str) -> None:
-    """Raise `UsageError` if a cap is given in place of a key, and do not repeat it: it is a secret."""
+    """Raise `UsageError` if a cap is given instead of a path. The message omits the cap, which is a secret."""
     if any(map(looks_like_cap, keys)):
         raise UsageError(
             "This is a cap, but the path of a stored file is needed.", at_terminal("`capsa ls` lists the paths.")

@@ -35,13 +35,13 @@ _DEFAULT_SETTINGS: Final = HomeSettings(
 _REMOTE_COPIES: Final = 3
 _LOCK_SECONDS: Final = 120.0
 _USERS_VARIABLES: Final = ("AWS_", "CREDENTIALS_DIRECTORY", "DBUS_SESSION_BUS_ADDRESS", "NOTIFY_SOCKET")
-"""Prefixes of the variables, besides capsa's own, that lead a node to the user's secrets or service manager."""
+"""Prefixes of environment variables to clear, so that nodes cannot reach the user's secrets or service manager."""
 
 
 class Cluster:
-    """The cluster in a folder. Its nodes outlive this object and this process.
+    """Controls the local cluster in a folder. Its nodes keep running after this process exits.
 
-    Where a method takes the `names` of nodes, none means all. Changes wait for those that other processes are making.
+    An empty `names` argument selects all nodes. A lock serializes changes between processes.
     """
 
     def __init__(self, folder: Path, on_silent: OnSilent = lambda _: None) -> None:
@@ -128,7 +128,7 @@ class Cluster:
                 raise
 
     async def _launch_all(self, names: Sequence[str], addresses: Sequence[str]) -> None:
-        """Tell each node of one running node only. Without one, the first node must listen before the others start."""
+        """Start nodes, each with the address of one running node. If none is running, start the first node alone."""
         if names and not addresses:
             first = self._launch(names[0], ())
             await _wait_ready(first)
@@ -148,7 +148,7 @@ class Cluster:
         return self._processes[name]
 
     async def stop(self, names: Sequence[str] = ()) -> list[str]:
-        """Stop nodes in order, and return the names of those that were running.
+        """Shut nodes down cleanly, and return the names of the nodes that were running.
 
         If a node does not stop, raises `HomeInUseError` once the others have stopped.
         """
@@ -229,7 +229,7 @@ def _check_can_run(node: ClusterNode) -> None:
 
 
 async def _wait_ready(process: NodeProcess) -> None:
-    """Do as `NodeProcess.wait_ready`, in a way that can be cancelled."""
+    """Wait until a node is ready, by polling so that the wait can be cancelled."""
     async for _ in attempts(READY_SECONDS):
         if process.has_output():
             process.wait_ready()

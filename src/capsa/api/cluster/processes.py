@@ -19,30 +19,30 @@ from capsa.platform.signals import ask_to_stop
 
 READY_SECONDS: Final = 120.0
 STOP_SECONDS: Final = 60.0
-"""Only what hangs takes that long, on however busy a machine: a node that ends is noticed at once."""
+"""How long to wait for a node to stop before killing it. Only a hung node takes this long, even under load."""
 _LINE_MAX: Final = 64 * 1024
 
 
 def command(home: Path, *arguments: str, module: str = "capsa") -> list[str]:
-    """Return the arguments that run a command of this very capsa in a home, with JSON on stdout.
+    """Return the command line that runs this installation of capsa on a data directory, with JSON output.
 
-    Another `module` is run in its place; it takes the same arguments.
+    `module` names another Python module to run instead, which must accept the same arguments.
     """
     return [sys.executable, "-m", module, "--home", str(home), "--json", *arguments]
 
 
 def log_of(home: Path) -> Path:
-    """Return the file beside a home to which its `NodeProcess` logs."""
+    """Return the path of a `NodeProcess`'s log file, which is next to its data directory."""
     return home.with_name(f"{home.name}.log")
 
 
 class NodeProcess:
-    """A node that runs `up` in a process of its own. Its log goes to the file `log` beside the home."""
+    """A child process that runs `capsa up`, and logs to a file next to its data directory."""
 
     def __init__(
         self, home: Path, *options: str, environment: Mapping[str, str] | None = None, module: str = "capsa"
     ) -> None:
-        """Start it, or a `module` in its place; `wait_ready` waits for its first line."""
+        """Start the process without waiting until it is ready. `module` is the Python module to run."""
         self.home = home
         self.log = log_of(home)
         self._ready: dict[str, Any] | None = None
@@ -60,7 +60,7 @@ class NodeProcess:
     def started(
         cls, home: Path, *options: str, environment: Mapping[str, str] | None = None, module: str = "capsa"
     ) -> Self:
-        """Start a node and wait until it is ready; one that fails is ended."""
+        """Start a node, and wait until it is ready. If that fails, the process is killed."""
         node = cls(home, *options, environment=environment, module=module)
         try:
             node.wait_ready()
@@ -105,25 +105,24 @@ class NodeProcess:
 
     @property
     def http(self) -> str | None:
-        """Return the address of its page."""
+        """Return the address of the node's web UI."""
         found = (self._ready or {}).get("http")
         return None if found is None else str(found)
 
     @property
     def dav(self) -> str | None:
-        """Return where it answers WebDAV."""
+        """Return the address of the node's WebDAV server."""
         found = (self._ready or {}).get("dav")
         return None if found is None else str(found)
 
     @property
     def s3(self) -> str | None:
-        """Return where it answers S3."""
+        """Return the address of the node's S3 server."""
         found = (self._ready or {}).get("s3")
         return None if found is None else str(found)
 
     @property
     def pid(self) -> int:
-        """Return the process id."""
         return self._process.pid
 
     @property
@@ -142,7 +141,7 @@ class NodeProcess:
         return self._process.poll() is None
 
     def stop(self) -> int:
-        """Ask it to stop, kill it if that takes too long, and return its exit code. A repeat does nothing."""
+        """Ask the node to stop, kill it if that takes too long, and return its exit status. Safe to repeat."""
         ask_to_stop(self._process)
         try:
             self._process.wait(STOP_SECONDS)
@@ -152,7 +151,7 @@ class NodeProcess:
         return self._process.returncode
 
     def kill(self) -> None:
-        """End it at once; a repeat does nothing."""
+        """Kill the process immediately. Safe to repeat."""
         self._process.kill()
         self._process.wait()
         self._close()
@@ -176,6 +175,6 @@ class NodeProcess:
 
 
 def child_environment(more: Mapping[str, str] | None = None) -> dict[str, str]:
-    """Return our environment without the variables that capsa reads, and with `more`."""
+    """Return this process's environment without capsa's own variables, plus the variables in `more`."""
     kept = {name: value for name, value in os.environ.items() if not name.startswith("CAPSA_")}
     return {**kept, "CAPSA_PASSPHRASE": "", **(more or {})}

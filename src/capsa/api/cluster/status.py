@@ -1,4 +1,4 @@
-"""Ask the nodes of a local cluster how they are, and wait until they have found each other."""
+"""Query the state of a local cluster's nodes, and wait until they are connected to each other."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ class ClusterNode(Struct, frozen=True):
     state: Literal["running", "stopped", "unresponsive", "missing"]
     """A node is missing if its data directory was deleted, damaged or replaced."""
     node: str | None = None
-    """Its id."""
+    """The node's id."""
     pid: int | None = None
     listen: tuple[str, ...] = ()
     peers: int | None = None

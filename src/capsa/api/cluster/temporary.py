@@ -58,7 +58,7 @@ class LocalCluster:
         self._clients.setdefault(name, Client(self.folder / name))
 
     def stop(self, node: int) -> None:
-        """Stop a node in order, and close its client; a repeat does nothing."""
+        """Shut a node down cleanly, and close its client. Does nothing if the node is stopped already."""
         name = self._name(node)
         self._close_client(name)
         run_in_thread(self._cluster.stop([name]))
@@ -91,8 +91,8 @@ class LocalCluster:
 def local_cluster(nodes: int = NODES_DEFAULT) -> Iterator[LocalCluster]:
     """Run 1 to 16 connected nodes of one owner on loopback, each in a process of its own.
 
-    Every key works on every node. Files get three remote copies, or as many as there are other nodes. The nodes and
-    their temporary folder are removed at the end of the `with` statement, and also if this process is killed.
+    Every stored file can be read on every node. Files get three remote copies, or as many as there are other nodes. The
+    nodes and their temporary folder are removed at the end of the `with` statement, and also if this process is killed.
     """
     numbered(nodes)  # refuses a wrong number before anything is created
     with temporary_cluster("capsa-cluster-") as cluster:
@@ -104,7 +104,10 @@ def local_cluster(nodes: int = NODES_DEFAULT) -> Iterator[LocalCluster]:
 
 @contextmanager
 def temporary_cluster(prefix: str, *, keep: bool = False) -> Iterator[Cluster]:
-    """Yield a cluster to create in a new temporary folder. Remove both at the end, unless all went well with `keep`."""
+    """Yield a `Cluster`, still without nodes, in a new temporary folder, and remove both afterwards.
+
+    If `keep` is set, they are removed only after an error.
+    """
     cluster = Cluster(Path(tempfile.mkdtemp(prefix=prefix)).absolute())
     words = [sys.executable, "-P", "-m", "capsa.api.cluster.reaper", str(cluster.folder)]
     with start_detached(words, stdin=PIPE, stdout=DEVNULL, stderr=DEVNULL, env=child_environment()) as reaper:

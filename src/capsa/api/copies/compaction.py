@@ -1,4 +1,4 @@
-"""Get space back from packs that are mostly dead: now, or after a backup when that is worth it."""
+"""Free disk space by rewriting mostly unused pack files, on request or automatically after a backup."""
 
 from __future__ import annotations
 
@@ -36,14 +36,18 @@ from capsa.core.keys import Label, derive
 from capsa.core.publications import combine
 
 _MOVED_MAX: Final = 256 * 1024 * 1024
+"""The maximum number of bytes that one round of compaction moves, which limits its memory use."""
 _PIECES_MAX: Final = 40_000
-"""Bytes and pieces that one round moves, which bounds its memory."""
+"""The maximum number of pieces (blobs in packs) that one round of compaction moves, which limits its memory use."""
 _UNASKED_SHARE: Final = 20
-"""Unasked, at most one byte in so many of all that lives is moved at a time, or else one round."""
+"""An automatic compaction moves at most the live bytes divided by this number, or one round if that is more."""
 _ENTRY_SIZE: Final = 300
-"""About the bytes that are sent for each version of a snapshot that is written anew."""
+"""The approximate bytes that are uploaded for each file in a snapshot that compaction rewrites."""
 _CLAIM_SIZE: Final = 150
-"""Of these, what a holder keeps in addition, for as long as the version's pack lives: a second claim."""
+"""The approximate extra bytes that a holder stores for each file in a rewritten snapshot.
+
+They are for a second claim, which is kept as long as the file's pack exists.
+"""
 _FREED_MIN: Final = 1024 * 1024
 _PAUSE_SECONDS: Final = 7 * 86400
 _NOTE: Final = "compacted"
@@ -52,25 +56,31 @@ _SPANS_NOTE: Final = "survey"
 
 
 class Compaction(Struct, frozen=True):
-    """The owner's `packs`, their `size`, and how many bytes of that are `alive`: versions or snapshots need them.
-
-    So many were `rewritten`, or would be. That `moved` bytes, and `freed` others in each copy, once the bin is emptied.
-    `pinned` bytes are unused, too, but lie beside versions that this computer may not move.
-    """
+    """The result or the preview of a compaction. Sizes are in bytes."""
 
     packs: int
+    """The number of your pack files before the compaction."""
     size: int
+    """The total size of the packs."""
     alive: int
+    """The bytes in the packs that file versions or snapshots still need."""
     rewritten: int = 0
+    """The number of packs that were rewritten, or would be."""
     moved: int = 0
+    """The bytes that were moved to new packs."""
     freed: int = 0
+    """The bytes that are freed in each copy, once the bin is emptied."""
     pinned: int = 0
+    """Unused bytes that cannot be freed, because their packs contain versions that this computer may not move."""
     invalid_caps: tuple[str, ...] = ()
-    """Files that were shared while another computer compacted them, and whose old packs could not be claimed back."""
+    """The paths of files whose shared caps have become invalid.
+
+    They were shared while another computer compacted them, and their old packs could not be claimed again.
+    """
 
 
 async def preview_compaction(connection: CommandContext, *, puts: bool = False) -> Compaction:
-    """Return what `compact` would do if there is room for it."""
+    """Return what `compact` would do, assuming that there is enough disk space."""
     return _preview(await _survey(connection, puts=puts))
 
 
@@ -80,7 +90,7 @@ def _preview(survey: Survey) -> Compaction:
 
 
 async def estimate_compactable(connection: CommandContext) -> int:
-    """Return the bytes that `compact` would free. That may read from other nodes, so it is remembered for this hour."""
+    """Return the bytes that `compact` would free. This may read from other nodes, so it is cached for up to an hour."""
     notes, heads = StateFiles(connection.home.root), (await connection.contents()).newest.values()
     hour = int(connection.clock.now() // 3600)  # the figure also depends on copies, retentions and publications
     state = blake3(b"%d" % hour + b"".join(sorted(head.digest for head in heads))).digest()
@@ -94,9 +104,10 @@ async def estimate_compactable(connection: CommandContext) -> int:
 async def compact(
     connection: CommandContext, *, puts: bool = False, progress: Progress = ignore_progress
 ) -> Compaction:
-    """Rewrite the packs that are less than half alive, as far as the nodes have room; with `puts`, end their caps.
+    """Rewrite the packs of which less than half is still needed, as far as the nodes' free space allows.
 
-    Raises `IncompleteError` while the catalog has gaps, `UnreachableError` if the new packs would have fewer copies.
+    If `puts` is set, files stored by `put` are moved too, which invalidates their caps. Raises `IncompleteError` if a
+    catalog cannot be read, and `UnreachableError` if the new packs would have fewer copies.
     """
     invalid = await follow_compactions(connection)
     return replace(await _compact(connection, puts=puts, asked=True, progress=progress), invalid_caps=tuple(invalid))
@@ -143,13 +154,18 @@ async def _compact(
             left, survey = left - rewrite.moved, await _survey(connection, puts=puts, earlier=survey)
     if done and not (await cached_summary(connection.link)).is_all_replicated:
         await release_claims(connection)  # else the old claims would wait for more copies than they had themselves
-    if may_pack:  # rows of dead pieces go with all others; the next put learns what lives from the catalog
+    # Unused pieces leave the deduplication index only if all of it is cleared. The next put then rebuilds it from the
+    # catalog.
+    if may_pack:
         await connection.link.ask(ForgetPieces(4 * first.usage.pieces + 100_000), Done)
     return _summary(first, done)
 
 
 def _is_worth_it(survey: Survey, rewrite: Rewrite, *, asked: bool) -> bool:
-    """Whether a rewrite frees more than the snapshots that follow it take; unasked, much more than they send."""
+    """Whether rewriting some packs frees more space than updating the affected snapshots costs.
+
+    An automatic compaction (`asked` is false) must also free much more than it uploads for the snapshots.
+    """
     entries = sum(count for series, count in survey.entries.items() if series in rewrite.series)
     return rewrite.freed > (_CLAIM_SIZE * entries if asked else _FREED_MIN + 2 * _ENTRY_SIZE * entries)
 
@@ -162,11 +178,15 @@ async def _survey(connection: CommandContext, *, puts: bool, earlier: Survey | N
 
 
 async def _update_survey(connection: CommandContext) -> Survey:
-    """Return a survey that builds on the last one. That is encrypted, since the sizes of pieces identify files."""
+    """Measure the usage of packs incrementally, starting from the cached previous measurement.
+
+    The cache is encrypted, because the sizes of pieces could identify files.
+    """
     notes, rules = StateFiles(connection.home.root), await _rules(connection, puts=False)
     cipher = AESSIV(derive(connection.keys.catalog, Label.FILE_STAMP, salt=b"survey of packs"))
     revoked = (await connection.roster()).revoked_devices(connection.home.owner)
-    # The note opens only under the same conditions. One full survey in each week notices files that were lost.
+    # The cache can be decrypted only under the same conditions. This forces a full survey each week, which notices lost
+    # files.
     conditions = [ascii((sorted(rules.published), sorted(revoked), rules.now // _PAUSE_SECONDS)).encode()]
     known: Spans = {}
     with suppress(InvalidTag, ValueError, msgspec.DecodeError):
@@ -183,7 +203,7 @@ async def _rules(connection: CommandContext, *, puts: bool) -> CompactionRules:
 
 
 async def _room(connection: CommandContext, survey: Survey) -> int:
-    """Return the bytes that may be written: the old packs stay in the bins, so half of the free space at most."""
+    """Return how many bytes compaction may write: at most half the free space, since old packs stay in the bins."""
     others = [one for one in await ask_peers(connection.link) if one.capacity and one.node != connection.home.node]
     room = await ask_room(connection.link)
     free = [room.room if room else 0]

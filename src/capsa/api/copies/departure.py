@@ -21,25 +21,29 @@ from capsa.core.text.quantities import count_of, show_size
 from capsa.errors import RefusedError
 
 _LOOKS_MIN: Final = 10
-"""How often a node has to say that the same is stuck, over some twenty seconds: others may be about to answer."""
+"""The number of polls without progress after which leaving is given up.
+
+They take about twenty seconds, which gives other nodes time to answer.
+"""
 _LOOK_SECONDS: Final = 60.0
-"""How long a computer that leaves at once looks for what is lost with it."""
+"""The time limit for predicting the data loss when a computer leaves the network without waiting."""
 
 
 class Departure(Struct, frozen=True):
-    """How far this computer is in leaving: `left` at the end.
-
-    `moving` bytes are still to be moved to others, and for `stuck` bytes other nodes lack copies. `alone` versions of
-    this owner's files and catalog are on no other computer that answers. `told` other nodes heard that it left.
-    `loss` is what leaving at once did to files, if that could be found out.
-    """
+    """The progress of this computer in leaving the network."""
 
     left: bool
+    """Whether the computer has left."""
     moving: int
+    """The bytes that remain to be moved to other nodes."""
     stuck: int
+    """The bytes that have too few copies elsewhere, and that no other node accepts."""
     alone: int
+    """The number of versions of your files and catalog that no other reachable computer has."""
     told: int = 0
+    """The number of other nodes that were informed of the departure."""
     loss: Loss | None = None
+    """How leaving without waiting has affected files, if that could be determined."""
 
 
 async def is_last_device(connection: CommandContext) -> bool:
@@ -54,10 +58,10 @@ async def undo_leaving(connection: CommandContext) -> Departure:
 
 
 async def leave(connection: CommandContext, *, now: bool = False) -> AsyncIterator[Departure]:
-    """Leave the network, and yield how far that is; a repeat goes on where an earlier call ended.
+    """Hand this computer's copies to other nodes, leave the network, and yield the progress.
 
-    Raises `RefusedError`, and this computer keeps copies for others as before, if no other node answers or takes what
-    is here. With `now`, it leaves without waiting, whatever lacks copies then.
+    Repeating the call resumes an interrupted departure. If no other node answers or accepts the data, the departure is
+    undone and `RefusedError` is raised. If `now` is set, the computer leaves immediately, even if copies are lost.
     """
     reply = await connection.link.ask(Leave(LeaveStep.ASK if now else LeaveStep.BEGIN), LeaveReply)
     stuck, before = 0, reply
@@ -82,7 +86,7 @@ async def leave(connection: CommandContext, *, now: bool = False) -> AsyncIterat
 
 
 async def _revoke(connection: CommandContext) -> bytes:
-    """Sign the revocation of this device, which keeps whom it admitted."""
+    """Return a signed revocation of this device, under which the members that it admitted remain members."""
     home, key = connection.home, connection.keys.signing
     roster = await read_roster(connection.link, home.network)
     created, keeps = time_after(roster, home.owner, int(connection.clock.now())), roster.works_of(home.node)

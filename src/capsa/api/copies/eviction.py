@@ -15,7 +15,7 @@ from capsa.core.ids import OwnerId, format_id, parse_id
 
 
 async def evict(connection: CommandContext, names: Sequence[str], *, undo: bool = False) -> list[EvictedOwner]:
-    """Evict the owners that have these nodes, or take them back with `undo`; return all evicted owners, by name.
+    """Stop storing data for the named owners, or resume if `undo` is set. Return all evicted owners, sorted by name.
 
     A name is that of a node or an owner, or an id, as `capsa members` shows them. Raises as `find_nodes`.
     """

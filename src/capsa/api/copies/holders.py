@@ -1,4 +1,4 @@
-"""Where the copies of a file are: on whose computers, how much of it, and how fresh that knowledge is."""
+"""Find out which computers store a file, and how many of its blocks each has."""
 
 from __future__ import annotations
 
@@ -24,28 +24,29 @@ from capsa.core.text.times import moment
 
 
 class Holder(Struct, frozen=True):
-    """A node that has blocks of a file: it proved `blocks` of them at the time `known`.
-
-    `blocks` is None for a node that does not answer, but had a copy when it was last seen, at `known`. `here`: it is
-    this computer's.
-    """
+    """A node that stores blocks of a file."""
 
     node: str
     name: str
     zone: str
     here: bool
+    """Whether this is the local node."""
     blocks: int | None
+    """The number of blocks that the node proved it has; None if it is offline, but had a copy when last seen."""
     known: datetime | None
+    """The time of the proof, or the time when an offline node was last seen."""
 
 
 class Holders(Struct, frozen=True):
-    """A file of some `blocks`, and the nodes that have it: this computer's first, then those with most of it."""
+    """The nodes and targets that store a file."""
 
     key: str
     blocks: int
+    """The total number of the file's blocks."""
     holders: tuple[Holder, ...]
+    """The nodes with blocks of the file: the local node first, then by falling number of blocks."""
     unchecked: tuple[str, ...] = ()
-    """As in `FileProof`."""
+    """The names of the nodes that did not answer, if fewer copies were proven than are wanted."""
     targets: tuple[str, ...] = ()
     """The names of the targets that have the file, by this computer's records."""
     only_on_targets: int = 0
@@ -53,26 +54,26 @@ class Holders(Struct, frozen=True):
 
 
 class FileProof(Struct, frozen=True):
-    """What the members proved of a file: its `copies`, and the `least` number of proofs that any of its blocks had.
-
-    `proven` are the holders that answered, and `silent` those that did not, but had a copy.
-    """
+    """The result of asking all members to prove which blocks of a file they store."""
 
     copies: VersionCopies
     blocks: int
     least: int
+    """The smallest number of proven copies of any of the file's blocks."""
     proven: tuple[Holder, ...]
+    """The holders that answered with a proof."""
     silent: tuple[Holder, ...]
+    """The holders that did not answer, but had a copy earlier."""
     targets: tuple[str, ...] = ()
-    """The names of the targets that count for it."""
+    """The names of the backup targets that count as having the file."""
     only_on_targets: int = 0
-    """How many blocks have no local copy, though `copies` count them as this computer's."""
+    """The number of blocks that are on a target instead of the local disk. `copies` counts them as local."""
     unchecked: tuple[str, ...] = ()
     """The names of the nodes that did not answer, if fewer copies were proven than are wanted."""
 
 
 async def describe(connection: CommandContext, key: str) -> File:
-    """Return one file with its copies; they are proven now only if the node has no records of them."""
+    """Return a file's metadata and copy counts. Holders are asked only if the node has no record of the copies."""
     view = await find_history(connection, spellings(key))
     version = pick(view, None)
     [copies] = with_conflicts(await find_copies(connection.link, [version], home=connection.home.node), [view])
@@ -109,7 +110,7 @@ async def prove_file(connection: CommandContext, key: Spellings, version: str | 
 
 
 async def _find_targets(connection: CommandContext, version: VersionEntry) -> tuple[tuple[str, ...], bool]:
-    """Return the names of the targets that count for a version, and whether they are enough in place of members."""
+    """Return the names of the targets that have a version, and whether they suffice without copies on members."""
     if not (lines := await ask_targets(connection)):
         return (), False
     [found] = await locate_versions(connection.link, [version], home=connection.home.node)
@@ -117,7 +118,7 @@ async def _find_targets(connection: CommandContext, version: VersionEntry) -> tu
 
 
 async def find_holders(connection: CommandContext, key: str, version: str | None) -> Holders:
-    """Return the holders that `prove_file` finds."""
+    """Ask all members to prove their copies of a file, and return the nodes that store it."""
     proof = await prove_file(connection, spellings(key), version)
     proven = sorted(proof.proven, key=lambda one: (not one.here, -(one.blocks or 0), one.name))
     key, holders = proof.copies.version.key, (*proven, *proof.silent)

@@ -26,12 +26,12 @@ from capsa.core.text.quantities import show_size
 from capsa.errors import NoSpaceError
 
 _SAMPLE: Final = 64
-"""The first files of a folder tell how it is kept: a run sheds all of them, or none."""
+"""The number of files that are sampled to see whether a folder has a local copy. A backup treats all alike."""
 
 # The values of a folder's note.
 _KEEPS: Final = b"yes"
 _DROPS: Final = b"no"
-"""The last backup kept no local copy, but `auto` may choose one again."""
+"""The state of a folder whose last backup kept no local copy, though the setting `auto` may keep one later."""
 _DECLINED: Final = b"never"
 """The owner has chosen to keep no local copy, and `auto` follows that choice."""
 _RETURNS: Final = b"fetch"
@@ -41,11 +41,11 @@ _RETURNS: Final = b"fetch"
 async def wants_local_copy(
     connection: CommandContext, sources: PutSources, choice: str, size: int | None = None
 ) -> bool:
-    """Return the value for `PutOptions.local_copy`; the `choice` is auto, yes or no.
+    """Decide whether a backup keeps a local copy, and record the decision. `choice` is auto, yes or no.
 
-    With `auto` it is false if the owner has chosen no before, if a folder is kept without a local copy already, or if
-    its new and changed files would take over half of the room on the home's disk. `size` is that of all its files, if
-    it is known.
+    With `auto`, there is no local copy if the owner has chosen `no` before, if a folder already has none, or if the new
+    and changed files would take more than half of the free space for the data directory. `size` is the total size of
+    the files, if known.
     """
     root = connection.home.root
     earlier = {StateFiles(root).read(_note_of(key)) for key in sources.keys}
@@ -72,7 +72,7 @@ def note_choice(root: Path, key: str, choice: str) -> None:
 
 
 def keeps_local_copy(root: Path, key: str, choice: str) -> bool:
-    """Whether the backups of a key keep a local copy with this `choice`; for `auto`, whether the last one did."""
+    """Whether a folder's backups keep a local copy under the given setting. For `auto`, the last backup decides."""
     return StateFiles(root).read(_note_of(key)) not in (_DROPS, _DECLINED) if choice == "auto" else choice == "yes"
 
 
@@ -118,12 +118,12 @@ def _write_note(root: Path, key: str, value: bytes) -> None:
 
 
 def _note_of(key: str) -> str:
-    """Return the name of the note that says whether this computer's last backup of a folder kept a local copy."""
+    """Return the name of the state file that records whether a folder's last backup kept a local copy."""
     return f"local-copy-{blake3(key.encode()).hexdigest()[:16]}"
 
 
 async def _choose(connection: CommandContext, sources: PutSources, size: int | None, earlier: set[bytes]) -> bool:
-    """Make the choice of `auto`, given the notes of the `earlier` choices."""
+    """Decide automatically whether to keep a local copy. `earlier` has the recorded decisions for the folders."""
     contents = await connection.contents()
     sample = [version for key in sources.keys for version in await _first_versions(contents, key)][:BATCH_MAX]
     if (room := await ask_room(connection.link, [version.claim for version in sample])) is None:
@@ -147,7 +147,10 @@ async def _first_versions(contents: CatalogView, key: str) -> list[VersionEntry]
 
 
 async def _fits(sources: PutSources, size: int, stored: CatalogView | None = None) -> bool:
-    """Whether the files have at most `size` bytes, without those that are `stored` with the same size and time."""
+    """Whether the source files total at most `size` bytes.
+
+    Files that the catalog `stored` lists with the same size and modification time are not counted.
+    """
     batches = Batches(job for job in sources.find() if isinstance(job, Job) and job.size)
     while size >= 0 and (batch := await batches.next()):
         views = await stored.look_up_all(job.key for job in batch) if stored else {}

@@ -1,4 +1,4 @@
-"""Offload files: free this computer of them, once other nodes have all copies."""
+"""Offload files: delete their local copies once all their remote copies exist."""
 
 from __future__ import annotations
 
@@ -24,9 +24,10 @@ async def offload(
     dry_run: bool = False,
     progress: Callable[[int], None] = lambda size: None,
 ) -> AsyncIterator[OffloadedFile | FailedFile]:
-    """Offload files, or with `recursive` all under some prefixes, and yield each outcome; with `undo`, fetch them back.
+    """Delete the local copies of files, or fetch them back if `undo` is set, and yield each result.
 
-    A prefix without files yields one that failed. Raises `UsageError` for an empty key or a cap.
+    If `recursive` is set, the paths are folders, and a folder without files yields a `FailedFile`. Raises `UsageError`
+    for an empty path or a cap.
     """
     for key in keys:
         Selection.check_named(key)

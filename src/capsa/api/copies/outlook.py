@@ -1,4 +1,4 @@
-"""Ask the node what missing copies wait for."""
+"""Ask the node why missing copies have not been made yet."""
 
 from __future__ import annotations
 
@@ -12,7 +12,9 @@ __all__ = ["CopyOutlook", "ask_outlook"]
 
 
 async def ask_outlook(connection: CommandContext) -> CopyOutlook:
-    """Return the circumstances as they are now."""
+    """Return the facts that explain missing copies, such as how many peers are online and whether the node is
+    paused.
+    """
     status, pause = await ask_status(connection.link), await ask_pause(connection)
     targets = await ask_targets(connection)
     return CopyOutlook(

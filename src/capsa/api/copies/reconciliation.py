@@ -1,4 +1,8 @@
-"""Reconcile claims with needed data: by `repair`, once a week, and when a backup has reason to suspect a loss."""
+"""Make the claims (requests to keep blocks) match the data that files and snapshots need.
+
+Missing claims are renewed, and unneeded claims are released. This happens in `repair`, once a week, and when a backup
+suspects a loss.
+"""
 
 from __future__ import annotations
 
@@ -38,18 +42,19 @@ from capsa.errors import IncompleteError, UsageError
 
 INVALID_CAP: Final = "The shared cap of %s is invalid: another computer compacted the file. Share it again."
 _AGAIN_SECONDS: Final = 29 * 3600
-"""The pause after a pass that missed members: the next one meets them at another time of day."""
+"""The delay before retrying a reconciliation that missed members, chosen to fall on another time of day."""
 _log = logging.getLogger(__name__)
 
 
 async def verify_and_count(
     connection: CommandContext, key: str = "", *, deep: bool = False, **observers: Unpack[Observers]
 ) -> CopyReport:
-    """Do as `verify_copies`, and correct the health status if that differs from what was found.
+    """Verify the copies on nodes and targets, and update the health status with the findings.
 
-    The targets that are present are checked and updated first, `deep` by reading all of them. While the network has no
-    other node, damaged local blocks are restored from them at once: the health status would call these lost. Needed
-    data whose claim was released is then claimed again, too, as is necessary after a recovery from a full target.
+    Connected targets are checked and updated first; with `deep`, all their data is read. If the network has no other
+    node, damaged local blocks are restored from the targets immediately, because the health status would report them as
+    lost. Needed data whose claim was released is then claimed again, which is necessary after a recovery from a full
+    target.
     """
     targets = await update_targets(connection, check=deep, progress=observers.get("progress", ignore_progress))
     repair = (await ask_coverage(connection)).replace_members
@@ -69,7 +74,7 @@ async def verify_and_count(
 
 
 async def _add_targets(connection: CommandContext, report: CopyReport, targets: Sequence[TargetUpdate]) -> CopyReport:
-    """Add the outcomes of the targets to a report. An absent one that has everything counts, like offline nodes."""
+    """Add the results of the targets to a report. Like an offline node, an absent but complete target still counts."""
     rewritten = sum(one.repaired for one in targets)
     coverage = await ask_coverage(connection)
     restored = max(0, report.corrupt - report.missing) if coverage.replace_members else 0  # fetched from a target
@@ -105,10 +110,11 @@ async def _are_targets_enough(connection: CommandContext, coverage: TargetCovera
 async def repair_copies(
     connection: CommandContext, key: str = "", *, release_unneeded: bool = False, **observers: Unpack[Observers]
 ) -> CopyReport:
-    """Have the missing copies of a file, of a folder or of everything made; for everything, reconcile the claims, too.
+    """Create the missing copies of a file, a folder or all data. For all data, also reconcile the claims.
 
-    The targets that are present are read whole first, and their damaged blocks are written again.
-    With `release_unneeded`, unexplained claims do not wait for a week. Raises as `verify_copies` and `release_claims`.
+    Connected targets are read completely first, and their damaged blocks are rewritten. `release_unneeded` releases
+    apparently unneeded claims without the usual delay of a week. Raises the errors of `verify_copies` and
+    `release_claims`.
     """
     if as_stored_path(key) and release_unneeded:
         raise UsageError("Unneeded data belongs to no file or folder.", "Leave out the name.")
@@ -162,7 +168,10 @@ async def renew_claims(connection: CommandContext) -> int:
 
 
 async def renew_for_targets(connection: CommandContext) -> int:
-    """Sign the inherited claims that the last count missed, since targets get only claimed data; return how many."""
+    """Sign the missing claims for data inherited from a revoked computer, and return their number.
+
+    Only claimed data is copied to targets.
+    """
     count, renewed = (await cached_summary(connection.link)).count, 0
     if count is not None and count.unclaimed:
         async with snapshot_service(connection) as snapshots:
@@ -172,7 +181,10 @@ async def renew_for_targets(connection: CommandContext) -> int:
 
 
 async def follow_compactions(connection: CommandContext) -> list[str]:
-    """Complete the removals, shares and publications that crossed a compaction; return as `resolve_conflicts`."""
+    """Fix up the removals, shares and publications that ran concurrently with a compaction.
+
+    Returns the paths of the files whose shared caps have become invalid.
+    """
     invalid = await resolve_conflicts(connection.files())
     with suppress(IncompleteError):  # listings cannot be written while the catalog has gaps
         await renew_publications(connection)
@@ -180,7 +192,10 @@ async def follow_compactions(connection: CommandContext) -> list[str]:
 
 
 async def release_claims(connection: CommandContext, *, at_once: bool = False) -> SweepResult:
-    """Release the claims that nothing needs, as `ClaimSweeper.run` does. Only `at_once` is a hindrance an error."""
+    """Collect garbage: release the claims that no file or snapshot needs, with a `ClaimSweeper`.
+
+    If that is not possible now, the result says so. `at_once` skips the waiting period, and raises an error instead.
+    """
     files, home, swept = connection.files(), connection.home, SweepResult(hindered=True)
     devices = home.node, *(await connection.roster()).revoked_devices(home.owner)
     async with snapshot_service(connection) as snapshots:

@@ -42,7 +42,7 @@ _NAMED_MAX: Final = 1000
 
 
 class CatalogReader(Protocol):
-    """What verifying needs of a `CommandContext`; a `Recorder` has it, too."""
+    """Access to the node and the current catalog, as both `CommandContext` and `Recorder` provide it."""
 
     @property
     def link(self) -> ControlClient: ...
@@ -50,7 +50,7 @@ class CatalogReader(Protocol):
 
 
 class Observers(TypedDict, total=False):
-    """What `verify_copies` calls on its way."""
+    """The optional progress callbacks of `verify_copies`."""
 
     on_version: Callable[[VerifiedVersion], None]
     on_repair: Callable[[int], None]
@@ -58,13 +58,7 @@ class Observers(TypedDict, total=False):
 
 
 class CopyReport(Struct):
-    """Sums over all versions that were verified.
-
-    `missing` blocks had fewer copies than wanted; of `corrupt` copies the bytes were damaged. `repaired` blocks have
-    all copies again, and `left` do not, of which `lost` are on no node. Up to `wanted` copies of a block should exist;
-    `takers` other nodes take blocks. Nodes in `away` do not answer; those in `sampled` did not read whole blocks.
-    `lacking` has the keys of up to 1,000 files with missing copies. The other fields are those of `Verification`.
-    """
+    """The totals of a verification or repair. `Verification` documents the fields that both classes have."""
 
     files: int = 0
     blocks: int = 0
@@ -73,14 +67,19 @@ class CopyReport(Struct):
     lost: int = 0
     repaired: int = 0
     left: int = 0
+    """The number of blocks that still have too few copies, including lost blocks."""
     takers: int = 0
+    """The number of other nodes that accept new blocks."""
     wanted: int = 0
+    """The highest number of copies that any of the blocks should have."""
     away: tuple[AwayLine, ...] = ()
+    """The nodes that did not answer."""
     sampled: tuple[AwayLine, ...] = ()
+    """The nodes that checked only samples instead of reading whole blocks."""
     lacking: dict[str, None] = field(default_factory=dict)
     damaged_snapshots: tuple[Snapshot, ...] = ()
     unchecked_snapshots: int = 0
-    """Those with a listing that is out of reach. Each counts as a missing block: its files cannot be checked."""
+    """The number of snapshots whose file listing is unreachable. Each also counts as one missing block."""
     renewed: int = 0
     released: int = 0
     unexplained: int = 0
@@ -94,13 +93,13 @@ class CopyReport(Struct):
     lost_catalogs: tuple[str, ...] = ()
 
     def update(self, later: CopyReport) -> None:
-        """Take what is still wrong from a verification that followed a repair."""
+        """Update the remaining and repaired problems from a later verification that followed a repair."""
         self.left, self.lost, self.damaged_snapshots = later.left, later.lost, later.damaged_snapshots
         self.repaired, self.unchecked = max(0, self.missing - later.left), later.unchecked
 
     @property
     def verification(self) -> Verification:
-        """Return the sums as programs see them."""
+        """Return the totals as the public `Verification`."""
         return Verification(
             self.files,
             self.blocks,
@@ -131,11 +130,13 @@ async def verify_copies(
     progress: Callable[[int], None] = lambda size: None,
     shape: Shape = DEFAULT_SHAPE,
 ) -> CopyReport:
-    """Verify all versions of a file, of all in a folder, or of all whose keys begin so; by default of everything.
+    """Verify the copies of all versions of a file, a folder or a path prefix; by default of all files.
 
-    That includes what snapshots show and, for everything, all metadata. `on_version` gets the findings for each
-    version. With `repair`, missing copies are made, and `on_repair` gets the number of blocks that lack some; the node
-    goes on if this is cancelled. Raises `NotFoundError` if there is no file.
+    This includes the versions in snapshots and, if no path is given, all metadata. `on_version` receives the findings
+    for each version. Raises `NotFoundError` if no file matches.
+
+    If `repair` is set, missing copies are created, and `on_repair` receives the number of blocks with too few copies.
+    The node continues the repair if the call is cancelled.
     """
     link, contents = connection.link, await connection.contents()
     refuse_caps(key)
@@ -172,9 +173,11 @@ class _Pass:
         self._report = CopyReport()
         self._metadata = VerifiedVersion()
         self._verified = set[int]()
+        """The hashes of the caps of the versions that have been verified."""
         self._lacking = set[int]()
+        """The hashes of the caps of the versions that have too few copies."""
         self._lost = set[int]()
-        """Hashes of the caps of the versions that were verified, of those that lack copies, and of lost ones."""
+        """The hashes of the caps of the versions that have lost blocks."""
         self._claims = set[ClaimId]()
         """The claims of snapshots that were verified."""
         self._damaged = 0
@@ -227,7 +230,7 @@ class _Pass:
                 self._report.files += not view.versions
 
     async def _verify_shown(self, shown: Sequence[tuple[VersionEntry, Need]]) -> None:
-        """Verify versions of snapshots. Of one that was verified already, only a claim that lacks copies is."""
+        """Verify the file versions in snapshots. A version is verified again only if its claim lacks copies."""
         known = await ask_replication(self._needed.link, (version.claim for version, _ in shown))
 
         def is_due(version: VersionEntry) -> bool:
@@ -287,7 +290,7 @@ async def _finish_repairs(link: ControlClient) -> int:
 
 
 async def _select(contents: CurrentContents, key: str) -> list[PathRange]:
-    """Return the keys that are meant: the file or folder of that name, else those that begin so."""
+    """Return the path ranges to verify: the file or folder with this path if it exists, else all with this prefix."""
     folder = await contents.spelling(Selection.spellings(key))
     named = PathRange.of_folder(folder)[-1:] if key.endswith("/") else PathRange.of_folder(folder)
     for keys in named:

@@ -46,17 +46,19 @@ async def wait_for_copies(
     on_targets: Callable[[Sequence[str], bool], None] = lambda names, have_all: None,
     on_failure: Callable[[str], None] = lambda sentence: None,
 ) -> int:
-    """Wait until these files, or all of the owner's, have their copies; return how many lack some.
+    """Wait until the given files, by default all files, are fully replicated, and return how many are not.
 
-    `on_file` is called for each of the `keys` once it has them, or the time is up. `on_wait` is called once, if any are
-    missing, with the most copies that are wanted and the number of nodes that are online. `on_silent` is called once
-    with the names of the owner's computers that do not answer, if copies wait for them. With `unless_full`, the wait
-    also ends once holders are out of space and no copy is being sent. Raises `RefusedError` if the home was restored
-    from a disk image, and no node runs in it.
+    If `unless_full` is set, the wait also ends when the holders are out of space and no copy is being sent. Raises
+    `RefusedError` if the data directory was restored from a disk image and its node is not running.
 
-    While the network has no other node, one target on another disk is enough. Then `on_targets` is called instead: with
-    the targets that are waited for, and with those that have everything. `on_failure` gets each reason why the update
-    of a target has failed, once.
+    - `on_file` is called for each given file when it has its copies, or at the timeout.
+    - `on_wait` is called once if copies are missing, with the highest wanted number of copies and the number of online
+      nodes.
+    - `on_silent` is called once with the names of the owner's offline computers, if copies depend on them.
+
+    If the network has no other node, one target on another disk is enough. Then `on_targets` is called instead: first
+    with the awaited targets, and then with the complete targets. `on_failure` is called once for each reason why a
+    target's update failed.
     """
     link, home, waiting = connection.link, connection.home.node, []
     if keys:
@@ -144,9 +146,10 @@ async def _wait_for_targets(
     on_targets: Callable[[Sequence[str], bool], None],
     on_failure: Callable[[str], None],
 ) -> int | None:
-    """Update targets as they are plugged in, until these versions, by default all, are on one; return how many are not.
+    """Update targets as they are plugged in, until a target has the given versions, by default all data.
 
-    Returns None unless targets take the place of members.
+    Returns how many versions are still missing at the end, or None if the copies belong on other nodes instead of
+    targets.
     """
     short, deadline = None, None if timeout is None else loop_time() + timeout
     rests_until, reported = dict[str, float](), set[str]()
@@ -200,7 +203,7 @@ async def _locate_on_targets(connection: CommandContext, versions: Sequence[Vers
 
 
 async def list_short(connection: CommandContext) -> AsyncIterator[VersionCopies]:
-    """Yield all versions that lack copies, in the order of their keys."""
+    """Yield all file versions that have too few copies, sorted by path."""
     contents = await connection.contents()
     async for copies in each_copies(connection.link, contents, home=connection.home.node, all_versions=True):
         if copies.under_replicated:

@@ -16,7 +16,7 @@ from capsa.errors import UsageError
 
 
 async def predict(connection: CommandContext, names: Iterable[str]) -> Loss:
-    """Return what would be left without some nodes, given by the names or ids of nodes, owners or zones.
+    """Predict the data loss if some nodes failed. They are given by the names or ids of nodes, owners or zones.
 
     Raises `NotFoundError` and `UsageError` as `find_nodes`.
     """

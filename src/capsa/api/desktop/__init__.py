@@ -1,8 +1,8 @@
-"""What a person does with a mouse, where a command line has options: these modules make the choices for the page.
+"""Operations for the web UI, which choose defaults where the command line has options.
 
-Folders are downloaded as `archives`, and come back from `bin_rows`. One of the `local_folders` gets `backups`, for
-which the node may need the `passphrase`. `preferences` are the settings that the page shows. `space` measures the
-local copy and the disks of targets.
+`archives` downloads folders as ZIP files, and `bin_rows` lists and restores the bin. `local_folders` browses this
+computer's disk, and `backups` schedules backups, for which `passphrase` gives the node access to the keys.
+`preferences` has the editable settings. `space` measures the local copy and the disks of targets.
 
 May use, of the packages beside it: `backup`, `copies`, `files`, `health`, `home`, `keystore`, `members`,
 `publications`, `restore`, `snapshots`.

@@ -1,4 +1,4 @@
-"""Download files and folders as one ZIP archive: one's own, as they are or were, or those of another member."""
+"""Download current, earlier or published files and folders as one ZIP archive."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ from capsa.errors import UsageError
 
 
 class Archive:
-    """Some files and folders that were found; `name` is a file name for their archive."""
+    """A ZIP archive of selected files and folders, generated as it is streamed. `name` is its suggested file name."""
 
     def __init__(
         self, connection: CommandContext, contents: CatalogView, keys: Sequence[str], *, lenient: bool
@@ -44,7 +44,7 @@ class Archive:
         return self._archiver.left_out
 
     async def stream(self) -> AsyncGenerator[bytes, None]:
-        """Yield its bytes, once. After an error they are no archive that any program takes for whole."""
+        """Yield the archive's bytes; call this only once. After an error, the output is not a valid ZIP file."""
         async with aclosing(self._archiver.stream(self._versions(), self._connection.clock.now())) as pieces:
             async for piece in pieces:
                 yield piece
