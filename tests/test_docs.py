@@ -34,6 +34,8 @@ from capsa.stores.tables import schema
 from tools.manual.links import broken_links, find_pages
 
 ROOT = Path(__file__).parents[1]
+SOURCE = ROOT / "src" / "capsa"
+ARCHITECTURE = ROOT / "ARCHITECTURE.md"
 PROTOCOL = ROOT / "docs" / "specifications" / "protocol.md"
 CONTROL_SOCKET = ROOT / "docs" / "specifications" / "control-socket.md"
 PEERS = ROOT / "docs" / "specifications" / "peers.md"
@@ -73,6 +75,26 @@ def test_a_dead_link_is_seen(link: str) -> None:
 def test_source_files_that_are_named_exist(page: Path) -> None:
     named = set(_SOURCE_FILE.findall(page.read_text("utf-8")))
     assert not [name for name in named if not any((base / name).exists() for base in (ROOT, ROOT / "src" / "capsa"))]
+
+
+def test_the_architecture_names_paths_that_exist() -> None:
+    paths = re.findall(r"`(\w+/[\w/.]+)`", ARCHITECTURE.read_text("utf-8"))
+    assert paths
+    assert not [path for path in paths if not (ROOT / path).exists() and not (SOURCE / path).exists()]
+
+
+def test_the_architecture_says_where_names_are_defined() -> None:
+    named = re.findall(r"`(\w+)`\s+in\s+`([\w/]+\.py)`", ARCHITECTURE.read_text("utf-8"))
+    assert named
+    for name, path in named:
+        assert re.search(rf"^(class |def |async def )?{name}\b", (SOURCE / path).read_text("utf-8"), re.MULTILINE)
+
+
+def test_the_architecture_has_every_layer_and_only_names_from_the_code() -> None:
+    names = set(_FIELD.findall(ARCHITECTURE.read_text("utf-8")))
+    assert {file.parent.name for file in SOURCE.glob("*/__init__.py")} <= names
+    code = b"".join(file.read_bytes() for file in SOURCE.rglob("*.py"))
+    assert not [name for name in names if name.encode() not in code]
 
 
 @pytest.mark.parametrize("layer", ["frontends", "api", "client", "node", "core", "platform"])
