@@ -13,7 +13,7 @@ from pathlib import Path, PureWindowsPath
 
 
 def usual_data_folder(name: str) -> Path:
-    """Return the system's place for a program's data. It may raise `RuntimeError` for a user without a home folder."""
+    """Return the system's standard folder for a program's data. May raise `RuntimeError` if `~` is undefined."""
     import platformdirs
 
     return platformdirs.user_data_path(name, appauthor=False)  # or Windows would get the name twice

@@ -1,7 +1,7 @@
 """The control channel as a Unix socket, whose file is for its owner only (mode 0600).
 
-On file systems without sockets, such as exFAT, the path is a stand-in: a small file that says where the socket is.
-That lies in a folder of its own among the machine's temporary files, which only the user can enter.
+On file systems without sockets, such as exFAT, the path is a redirect file ("stand-in") that contains the socket's real
+path. The socket is then in a temporary folder that only the user can enter.
 """
 
 from __future__ import annotations

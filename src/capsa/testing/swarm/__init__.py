@@ -1,15 +1,17 @@
-"""The swarm: runs of whole networks, drawn from seeds, and checked against invariants.
+"""Swarm testing: simulated runs of whole networks, generated from seeds and checked against invariants.
 
-Begin with `life`. What must hold in every run of files, and where it is checked (`members`, `snapshots` and
-`years` list their own):
+A seed determines a plan of actions and faults. A run executes the plan on a simulated cluster, heals all faults, and
+compares the outcome with a model. A parameter called `home` is the name of a simulated computer.
 
-- `owners`, `ledger`: no read returns wrong bytes. At every device of an owner, what was acknowledged reads back, and
-  what was removed stays removed.
-- `promises`: at acknowledgement the copies are on the disks, beyond any power failure. Each device's heads only grow.
-- `checking`: nothing that is claimed or retained is dropped, and copies that count exist, before and after healing.
-  Forks are reported. Each index equals a rebuilt one.
-- `leaving`: when a node is gone for good, the others make up for its copies (at the end of a fifth of the runs).
-- `life`, `checking`, `ciphers`: no plaintext is on a wire or a disk, and no key and nonce encrypt two plaintexts.
+Begin with `life`. These modules check the invariants of the default workload; each subpackage lists its own:
+
+- `owners`, `ledger`: no read returns wrong bytes. On every device of an owner, acknowledged files can be read, and
+  removed files stay removed.
+- `promises`: acknowledged copies are durably on the disks. The sequence numbers of a device's catalog heads only grow.
+- `checking`: no claimed or retained block is dropped, and counted copies exist, before and after healing. Forks are
+  reported. Each index equals a rebuilt index.
+- `leaving`: when a node is lost permanently, the others replace its copies (at the end of a fifth of the runs).
+- `life`, `checking`, `ciphers`: no plaintext is sent or stored, and no key and nonce encrypt two plaintexts.
 - `checking`, `accounts`, `campaign`: memory and tasks are bounded, every call ends, and a seed gives the same events
   each time.
 """

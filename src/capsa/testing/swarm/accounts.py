@@ -1,4 +1,4 @@
-"""Run something in a simulated world, and tell what became of it."""
+"""Execute one simulation run, and collect its statistics and any invariant violation."""
 
 from __future__ import annotations
 
@@ -17,20 +17,24 @@ from capsa.testing.world.world import World, simulate
 
 
 class Account(Struct, frozen=True):
-    """The result of a seed. `invariant` and `found` describe a violation; they are empty if there was none.
-
-    `schedule` is the hash of all events, `cpu_seconds` the time that it took.
-    """
+    """The result of simulating one seed."""
 
     seed: int
     schedule: str
+    """A hash of all events, which is the same whenever the seed is replayed."""
     cpu_seconds: float
     homes: int
+    """The number of simulated computers."""
     deeds: dict[str, int]
+    """The number of planned actions of each kind."""
     troubles: dict[str, int]
+    """The number of faults or actions of each kind that took effect."""
     sometimes: dict[str, int]
+    """How often each rare event occurred."""
     invariant: str = ""
+    """The invariant that was violated; empty if the run passed."""
     found: str = ""
+    """The description of the violation; empty if the run passed."""
 
 
 def account_for(
@@ -39,7 +43,10 @@ def account_for(
     deeds: Iterable[str],
     main: Callable[[World, Reached, Counter[str]], Coroutine[Any, Any, None]],
 ) -> Account:
-    """Run `main` in a new world; it notes what it reached, and which troubles there were."""
+    """Run `main` in a new simulated world, and return the result. Any exception is reported as a violation.
+
+    `main` receives the world, a counter for rare events, and a counter for the faults and actions that took effect.
+    """
     reached, troubles, begun = Reached(), Counter[str](), time.process_time()
     invariant = found = schedule = ""
     world: World | None = None

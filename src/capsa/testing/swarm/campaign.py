@@ -20,13 +20,13 @@ from capsa.testing.swarm.violations import Invariant
 from capsa.testing.swarm.workloads import FILES, WORKLOADS
 
 TWICE_ONE_IN: Final = 50
-"""One in so many seeds is run twice."""
+"""Seeds that are multiples of this number are run twice, to check that the simulation is deterministic."""
 MEMORY_MAX: Final = 256 * 1024 * 1024
 """Resident bytes by which a whole network in one process may grow."""
 
 
 def run_seed(seed: int, workload: str = FILES) -> Account:
-    """Live a seed; one in fifty twice, and both lives must be the same."""
+    """Simulate one seed and check its memory use. Every fiftieth seed runs twice, and must give the same events."""
     draw, live = WORKLOADS[workload].draw, WORKLOADS[workload].live
     before, account = peak_memory(), live(draw(seed))
     if not account.invariant and seed % TWICE_ONE_IN == 0:
@@ -41,9 +41,9 @@ def run_seed(seed: int, workload: str = FILES) -> Account:
 
 
 def run_seeds(seeds: Sequence[int], jobs: int, workload: str = FILES) -> Iterator[Account]:
-    """Yield the accounts of seeds, in order.
+    """Simulate seeds in parallel worker processes, and yield their results in order.
 
-    In processes of their own, in which sets of bytes are walked in the same order each time (`PYTHONHASHSEED`).
+    The workers have a fixed `PYTHONHASHSEED`, so that they iterate over sets in the same order each time.
     """
     with (
         mock.patch.dict(os.environ, PYTHONHASHSEED="0"),

@@ -26,17 +26,17 @@ from capsa.testing.world.members import SimulatedClient
 from capsa.testing.world.sources import START
 
 HEALING_SECONDS: Final = 900.0
-"""In the world's time: all copies must be back within these."""
+"""The simulated time within which all copies must be restored after the faults have ended."""
 KNOWING_SECONDS: Final = 120.0
-"""In the world's time: a home must know within these which copies are lost or offline."""
+"""The simulated time within which an owner's node must notice that copies are lost or offline."""
 TASKS_MAX: Final = 60
-"""Tasks of an idle node with sessions to eight others."""
+"""The maximum number of asyncio tasks of an idle node with eight peers."""
 _POLL_SECONDS: Final = 5.0
 _IDLE_LOOKS: Final = 12
 _NEWCOMER: Final = "anew"
 _ASKED_MAX: Final = 1024
 _ASKING_SECONDS: Final = 5.0
-"""In the world's time: nodes with slow disks answer within these."""
+"""The simulated time within which even a node with a slow disk answers a query."""
 _PROVEN_MAX: Final = 32
 
 
@@ -48,10 +48,10 @@ class InvariantChecker:
         self._owners = owners
         self._reached = reached
 
-    # --- amid the troubles
+    # --- while faults are active
 
     async def nothing_dropped(self) -> None:
-        """Check that as many nodes confirm the promised blocks as were promised, except absent and excused ones."""
+        """Check that each block still has its acknowledged copies. Offline and faulty nodes count as holders."""
         cluster, now = self._cluster, START + asyncio.get_running_loop().time()
         binned = () if cluster.hurried else cluster.promises.binned(now + _ASKING_SECONDS, TROUBLED.bin)
         promises = [*binned, *cluster.promises.kept(now)]
@@ -66,9 +66,9 @@ class InvariantChecker:
                     violated(Invariant.NOTHING_DROPPED, told_of)
 
     async def counts_are_true(self) -> None:
-        """Check that the copies which a home counts as present are there, some time after the last trouble.
+        """Check that no owner's node counts more online copies than exist, some time after the last fault.
 
-        After `KNOWING_SECONDS`, a home has noticed silent nodes, and asked returned ones which blocks they have.
+        After `KNOWING_SECONDS`, it has noticed offline nodes, and has asked returned nodes which blocks they have.
         """
         await asyncio.sleep(KNOWING_SECONDS)
         cluster = self._cluster
@@ -87,7 +87,7 @@ class InvariantChecker:
                     violated(Invariant.COPIES_COUNTED, counted)
 
     async def proofs_hold(self) -> None:
-        """Check that a home with its own copy does not believe a liar's proof."""
+        """Check that a node with its own copy of a block rejects a Byzantine node's false proof of storage."""
         cluster = self._cluster
         liars = {
             bytes(cluster.circle.members[name].device.node): cluster.host(name)
@@ -109,7 +109,7 @@ class InvariantChecker:
                 violated(Invariant.COPIES_EXIST, f"{home} believes a liar that has none of {len(false)} blocks")
 
     async def _short(self, wanted: Mapping[BlockId, int], excused: Collection[str]) -> str:
-        """Return a promise that too few nodes confirm, if any; absent and excused ones count as confirming."""
+        """Describe the blocks that too few nodes confirm; empty if none. Offline and excused nodes count as holders."""
         vouched: Counter[BlockId] = Counter()
         silent = set(excused)
         for name in self._cluster.homes:
@@ -191,11 +191,13 @@ class InvariantChecker:
                 await asyncio.sleep(_POLL_SECONDS)
 
     async def _left_to_do(self, at_last: bool) -> str:
-        """Return an unfinished task of some node, if any.
+        """Describe a node's unfinished replication, repair or garbage collection; empty if there is none.
 
-        `at_last`, a home that lost its store may still miss copies of an interrupted put, which is released days later.
-        And a home whose record of a release was damaged may miss copies that others dropped rightly. No node
-        can replace a damaged block of a put that was killed before it sent any.
+        With `at_last`, three cases are tolerated:
+
+        - A node that lost its store may still lack copies of an interrupted put, which is released days later.
+        - A node whose record of a release was damaged may lack blocks that the others have rightly dropped.
+        - No node can replace a damaged block of a put that was killed before it sent any copy.
         """
         for name in self._cluster.homes:
             status, maintenance = await self._cluster.circle.run(name, _asked)
@@ -245,7 +247,7 @@ class InvariantChecker:
     # --- on the disks
 
     async def disks(self) -> None:
-        """Check the disks of stopped nodes: all copies are there, nothing is readable, and the index is right."""
+        """Check the disks of the stopped nodes: all copies exist, there is no plaintext, and the index is correct."""
         cluster = self._cluster
         for name in cluster.homes:
             for file, data in cluster.host(name).disk.contents().items():

@@ -1,4 +1,4 @@
-"""Watch every encryption of a run: a key and a nonce may meet only one plaintext, with one set of associated data.
+"""Detect nonce reuse in a run: a key and a nonce may encrypt only one plaintext with one set of associated data.
 
 The ciphers stay the real ones.
 """
@@ -33,7 +33,7 @@ class _Watch:
     def __init__(self) -> None:
         self._used: dict[bytes, bytes] = {}
         self.trying = False
-        """While a block is made again only to compare it."""
+        """Whether checking is suspended, because a block is being encrypted again only for a comparison."""
 
     def note(self, key: bytes, nonce: Buffer, data: Buffer, aad: Buffer | None) -> None:
         if self.trying:
@@ -44,7 +44,7 @@ class _Watch:
 
 
 class _Watched:
-    """An AEAD whose encryptions are watched."""
+    """A wrapper around an AEAD cipher that checks each encryption for nonce reuse."""
 
     def __init__(self, watch: _Watch, make: Callable[[bytes], Aead], key: bytes) -> None:
         self._watch = watch

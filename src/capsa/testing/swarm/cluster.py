@@ -1,4 +1,4 @@
-"""The network of a plan in a simulated world: its nodes, which of them are excused, and how all is healed."""
+"""The simulated cluster of the default workload: its nodes, the damage that they suffered, and how it is healed."""
 
 from __future__ import annotations
 
@@ -36,20 +36,20 @@ TROUBLED: Final = replace(
     TIMING, replicate=5.0, tick=4.0, sync=15.0, announce=20.0, collect=15.0, bin=30.0, mend=10.0, scrub=600.0
 )
 UPLINK_PERIOD: Final = 8 * 1024
-"""Bytes of a measurement, so that homes with slow lines soon have others pass on their blocks."""
+"""The bytes per measurement of upload speed. It is small, so that slow nodes soon let peers forward their blocks."""
 BATCH_RATES: Final = (256, 512, 1024)
-"""Bytes a second for each block of a batch, home by home: after one block, they ask for three, two and one at once."""
+"""The `batch_rate` settings that nodes get in rotation, so that they request three, two or one block at a time."""
 HEALED: Final = replace(TROUBLED, scrub=10.0, mend=5.0)
-"""Settings with which damage is found soon."""
+"""The node timing after the faults have ended, with frequent scrubbing so that damage is found soon."""
 _GOOD: Final = Link(0.01)
 
 
 TransportWrapper = Callable[[Transport], Transport]
-"""Makes a transport of a simulated one, with the same addresses."""
+"""A function that wraps a simulated transport in another transport with the same addresses."""
 
 
 class Cluster:
-    """The homes of a plan."""
+    """The simulated nodes of one run, with a record of the faults that each has suffered."""
 
     def __init__(self, world: World, plan: Plan, reached: Reached, wrap: TransportWrapper | None = None) -> None:
         self.world = world
@@ -70,49 +70,49 @@ class Cluster:
             self.add(member)
         self._excused = set(self._lies)
         self.sick = set[str]()
-        """Homes whose disks had trouble."""
+        """The nodes whose disks have had a fault."""
         self.robbed = set[str]()
-        """Homes that lost all their blocks."""
+        """The nodes that have lost their whole block store."""
         self._effaced = Counter[bytes]()
         self._beguiled: dict[str, SimDisk] = {}
         self.unsure = set(self._lies)
-        """Homes that report blocks which they lack or which are damaged: others cannot know."""
+        """The nodes that may report blocks which are missing or damaged, without others being able to tell."""
         self.deafened = set[str]()
-        """Homes where the record of a release was damaged."""
+        """The nodes on whose disks a release record was corrupted."""
         self.hurried = False
-        """Whether a clock was ahead, and believed: blocks may have left a bin early."""
+        """Whether a node has trusted a clock that was ahead, so that blocks may have left its bin early."""
         self.platters = Platters()
         self.promises = Promises(self.circle.network, self._hosts, self._excused, self.platters)
         self.circle.observer = self.promises
 
     @property
     def homes(self) -> tuple[str, ...]:
-        """Return all homes, in the order in which they joined."""
+        """The names of all nodes, in the order in which they joined."""
         return tuple(self.circle.members)
 
     def found(self, block: BlockId) -> int:
-        """Count the disks with each block, including copies that no node knows of."""
+        """Count the nodes that have a block on disk, or that may wrongly report having it."""
         return len({*self.platters.holders(block, self._hosts()), *self.unsure})
 
     @property
     def excused(self) -> Collection[str]:
-        """Return the homes whose copies may be missing: liars, and those with lying disks."""
+        """The nodes whose copies may be missing without a violation: Byzantine nodes, and nodes with faulty disks."""
         return self._excused
 
     def owner_of(self, home: str) -> str:
-        """Return the first home of a home's owner."""
+        """Return the name of a node's owner, which is the name of that owner's first node."""
         return dict(self.plan.devices).get(home, home)
 
     def host(self, name: str) -> Host:
-        """Return a home's machine."""
+        """Return the simulated machine of a node."""
         return self.circle.host(name)
 
     def add(self, member: Member) -> None:
-        """List a member, whose node wraps its transports as all others do."""
+        """Add a member to the cluster, applying the cluster's transport wrapper if there is one."""
         self.circle.add(_with_wrapper(self._wrap, member) if self._wrap else member)
 
     def start(self, name: str) -> None:
-        """Start a node; one whose disk does not let it go on ends, and is started again some day."""
+        """Start a node. If a disk error stops it, that is counted as a rare event and does not fail the run."""
 
         async def serve(host: Host) -> None:
             try:
@@ -125,7 +125,7 @@ class Cluster:
         self.host(name).start(serve)
 
     async def gather(self) -> None:
-        """Start all, and wait until they have met; then liars begin to lie."""
+        """Start all nodes, wait until they are connected, and then enable the Byzantine behaviours."""
         for name in self.homes:
             self.start(name)
         await self.circle.met()
@@ -133,7 +133,7 @@ class Cluster:
             self._lies[name].update(lies)
 
     def excuse(self, name: str) -> None:
-        """Excuse a home: its copies may be missing."""
+        """Allow a node's copies to be missing without violating an invariant."""
         self._excused.add(name)
         self.platters.forget(self.host(name))
 
@@ -149,7 +149,7 @@ class Cluster:
         disk.rot(file, offset, mask)
 
     def beguile(self, name: str) -> None:
-        """Note that a home's disk loses data that it claims to have written."""
+        """Record that a node's disk silently loses writes."""
         self._beguiled[name] = self.host(name).disk
         self.unsure.add(name)
 
@@ -162,11 +162,11 @@ class Cluster:
         return expected_copies(self.circle, promises, self.robbed, forgotten)
 
     def is_rare(self, block: BlockId) -> bool:
-        """Whether a single node that runs has it."""
+        """Whether exactly one running node has the block."""
         return len(self.platters.holders(block, [host for host in self._hosts() if host.running])) == 1
 
     def can_lose(self, name: str) -> bool:
-        """Whether others who keep their word have all that was promised and lies on this disk."""
+        """Whether every acknowledged record on a node's disk is also on the disk of another reliable node."""
         here = self.platters.records(self.host(name))
         others = [host for host in self._hosts() if host.name not in {name, *self._excused}]
         elsewhere = set[bytes]().union(*(self.platters.records(host) for host in others))
@@ -178,12 +178,12 @@ class Cluster:
         )
 
     def others_have_all(self, name: str) -> bool:
-        """Whether all that lies on this disk lies on another, too, promised or not: what a put left can be mended."""
+        """Whether every record on a node's disk, acknowledged or not, is also on another disk."""
         others = [self.platters.records(host) for host in self._hosts() if host.name != name]
         return self.platters.records(self.host(name)) <= set[bytes]().union(*others)
 
     async def heal(self) -> None:
-        """End all troubles; from now on nobody lies. Nodes that are sick or down are started anew, others go on."""
+        """End all faults and Byzantine behaviours, and restart the nodes that are down or had disk faults."""
         for lies in self._lies.values():
             lies.clear()
         self.world.network.heal()
@@ -214,7 +214,7 @@ def _with_wrapper(wrap: TransportWrapper, member: Member) -> Member:
 
 
 def _cure(host: Host) -> None:
-    """Repair a machine, except for what it has lost."""
+    """End a machine's disk and clock faults. Data that was lost stays lost."""
     host.disk.faults = Faults()
     host.disk.fail_syncs(0)
     host.disk.power_fails_at = host.disk.power_fails_syncing = None
@@ -223,6 +223,6 @@ def _cure(host: Host) -> None:
 
 
 def _has_failed(error: BaseException) -> bool:
-    """Whether a disk failed, though the error speaks of its lack of room: SQLite does not tell these apart."""
+    """Whether an out-of-space error was really caused by an I/O error. SQLite does not tell them apart."""
     cause = error.__cause__
     return cause is not None and ((isinstance(cause, OSError) and cause.errno == errno.EIO) or _has_failed(cause))

@@ -9,7 +9,7 @@ from capsa.testing.swarm.violations import Invariant, violated
 from capsa.testing.world.sources import SeededEntropy
 
 CANARY: Final = b"kanarie"
-"""Every key contains it, too."""
+"""A marker in the content and path of every test file. Finding it on a disk or in traffic reveals a plaintext leak."""
 _PIECE: Final = 64
 
 

@@ -21,9 +21,10 @@ from capsa.testing.world.members import Circle
 def expected_copies(
     circle: Circle, promises: Iterable[Promise], robbed: Collection[str], forgotten: Mapping[BlockId, int]
 ) -> Iterator[tuple[Promise, BlockId, int]]:
-    """Return the copies of each block of each promise; `robbed` are the homes that lost all their blocks.
+    """Yield each acknowledged claim and block, with the number of copies that must exist after healing.
 
-    `forgotten` says how many nodes may not know any more that they were to have a block.
+    `robbed` names the nodes that lost their whole store. `forgotten` gives, for each block, the number of nodes that
+    may no longer know that they should hold it.
     """
     members = {member.device.node: member for member in circle.members.values()}
     orders = Orders(Candidate(node, one.keys.owner, "", one.config.capacity) for node, one in members.items())

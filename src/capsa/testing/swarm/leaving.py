@@ -1,4 +1,4 @@
-"""The last phase of some lives: a node is gone for good, and the others make its copies again."""
+"""The last phase of some runs: a node is lost permanently, and the other nodes must replace its copies."""
 
 from __future__ import annotations
 
@@ -14,16 +14,17 @@ from capsa.testing.swarm.sometimes import Reached, Sometimes
 from capsa.testing.swarm.violations import Invariant, violated
 
 REPAIR_SECONDS: Final = 900.0
-"""Of the world's time: within these the copies are there."""
+"""The simulated time within which a lost node's copies must be replaced."""
 _AFTER: Final = replace(HEALED, repair_after=60.0, confirm=120.0)
 _POLL_SECONDS: Final = 5.0
 
 
 async def check_repair(cluster: Cluster, reached: Reached) -> None:
-    """Start all nodes but the one that leaves, and check that the others make up for it. All are stopped before."""
+    """Start all nodes of a stopped cluster except the lost node, and check that they replace its copies."""
     wanted: dict[BlockId, int] = {}
     for _, block, copies in cluster.expected_copies():
-        if copies > 1:  # else it is lost with its home, as its owner chose
+        # A block with a single copy is lost with its node, as its owner chose.
+        if copies > 1:
             wanted[block] = max(copies, wanted.get(block, 0))
     left = [name for name in cluster.homes if name != cluster.plan.leaves]
     for record in _only_in_caches(cluster, left):  # all its holders fail at once: no copy is left to repair from
@@ -52,7 +53,7 @@ def _only_in_caches(cluster: Cluster, left: list[str]) -> set[bytes]:
 
 
 def _missing(cluster: Cluster, wanted: dict[BlockId, int], left: list[str], takers: list[str]) -> str:
-    """Describe a block that lacks copies, if any does: as many are wanted as there were, or as there are takers."""
+    """Describe a block with too few copies; empty if none. No block needs more copies than there are storage nodes."""
     hosts = [cluster.host(name) for name in left]
     disks = [cluster.platters.records(host) for host in hosts]
     for block, copies in wanted.items():

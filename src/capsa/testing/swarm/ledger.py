@@ -1,7 +1,7 @@
-"""Track what owners were told of their files: what must be there, what may be, and what must not.
+"""The model of an owner's files: which versions must exist, which may exist, and which must not.
 
-After a command that fails or is killed, its effect is open. A removal names the versions that its device knows; whether
-it knows those of another device is open, too.
+The effect of a command that fails or is killed is undetermined. A removal covers the versions that its device knows,
+and it is undetermined whether these include another device's versions.
 """
 
 from __future__ import annotations
@@ -18,19 +18,19 @@ _SHOWN: Final = 16
 
 
 class PutStatus(Enum):
-    """The status of one put."""
+    """Whether the model expects a stored version to exist."""
 
     STORED = "stored"
     """Acknowledged, and not removed since: it must be there."""
     OPEN = "open"
-    """It may be there or not."""
+    """The version may or may not exist, for example because its command was killed."""
     REMOVED = "removed"
     """Its removal was acknowledged: it must not come back."""
 
 
 @dataclass(slots=True)
 class Put:
-    """One put of some bytes under a key, begun and ended at the world's time."""
+    """The model's record of one attempt to store a file. Times are in simulated seconds."""
 
     device: str
     content: bytes
@@ -42,15 +42,16 @@ class Put:
 
 @dataclass(slots=True)
 class Removal:
-    """A removal of a key that was begun."""
+    """The model's record of one attempt to remove a path."""
 
     device: str
     before: list[Put]
+    """The acknowledged puts of the same device, which a successful removal certainly covers."""
     ended: bool = False
 
 
 class Ledger:
-    """One owner's files, according to the commands' results."""
+    """A model of one owner's files, built from the results of commands, against which reads are checked."""
 
     def __init__(self) -> None:
         self._puts: dict[str, list[Put]] = defaultdict(list)
@@ -58,11 +59,11 @@ class Ledger:
 
     @property
     def keys(self) -> list[str]:
-        """Return all keys that were ever put, in order."""
+        """All paths that were ever stored, sorted."""
         return sorted(self._puts)
 
     def begin_put(self, device: str, key: str, content: bytes, now: float, retained_until: float = 0.0) -> Put:
-        """Note that a command begins to put something, retained until a time."""
+        """Record that a command starts to store a file."""
         put = Put(device, content, now, retained_until)
         self._puts[key].append(put)
         return put
@@ -76,7 +77,7 @@ class Ledger:
             put.status = PutStatus.STORED
 
     def begin_removal(self, device: str, key: str, contents: Container[bytes] | None = None) -> Removal:
-        """Note that a command begins to remove the versions under a key: all, or those with some `contents`."""
+        """Record that a command starts to remove a path's versions: all, or only those with the given contents."""
         puts = [put for put in self._puts[key] if contents is None or put.content in contents]
         known = [put for put in puts if put.status is PutStatus.STORED and put.device == device]
         for put in puts:
@@ -95,11 +96,11 @@ class Ledger:
             put.status = PutStatus.REMOVED
 
     def puts(self, key: str) -> Sequence[Put]:
-        """Return the puts of a key, in the order in which they began."""
+        """Return the puts of a path, in the order in which they began."""
         return self._puts.get(key, ())
 
     def check(self, key: str, found: Iterable[bytes], where: str) -> None:
-        """Raise a `ViolationError` unless a device that has heard of all may find these versions of a key."""
+        """Raise a `ViolationError` if the versions that a synchronised device finds at a path contradict the model."""
         puts, versions = self._puts[key], list(found)
         possible = {put.content for put in puts if put.status is not PutStatus.REMOVED}
         for content in versions:
@@ -112,7 +113,7 @@ class Ledger:
                 violated(Invariant.READS_BACK, f"{key} at {where} has lost {_show(put.content)} of {put.begun:.3f} s")
 
     def check_read(self, key: str, content: bytes | None, begun: float, device: str) -> None:
-        """Raise a `ViolationError` unless a read that began then may have found this (None: nothing) at a device."""
+        """Raise a `ViolationError` if a read returned wrong or stale data. `content` is None if it found no file."""
         puts = self._puts[key]
         if content is not None and content not in {put.content for put in puts}:
             violated(Invariant.RIGHT_BYTES, f"{key} at {device} is {_show(content)}, which nobody put there")

@@ -1,4 +1,4 @@
-"""One run: a network forms, its owners act as planned amid troubles, all is healed, and checked."""
+"""One run of the default workload: execute the planned actions and faults, heal the cluster, and check invariants."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from capsa.testing.world.world import World
 
 
 class Life:
-    """A plan, carried out in a world."""
+    """One simulation run of the default workload, which stores, reads and removes files during faults."""
 
     def __init__(
         self, world: World, plan: Plan, reached: Reached, troubles: Counter[str], wrap: TransportWrapper | None
@@ -70,7 +70,7 @@ async def _until(when: float) -> None:
 
 
 def live(plan: Plan, wrap: TransportWrapper | None = None) -> Account:
-    """Live a plan from its beginning to its end. Nodes use their transports through `wrap`, if it is given."""
+    """Simulate a plan of the default workload, and return the result. `wrap` is applied to each node's transports."""
 
     async def main(world: World, reached: Reached, troubles: Counter[str]) -> None:
         await Life(world, plan, reached, troubles, wrap).live()

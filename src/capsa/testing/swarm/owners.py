@@ -1,4 +1,4 @@
-"""Run the owners' commands, one for each deed, and note their results."""
+"""Execute the file operations of the default workload, and record their results in the model."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ _FOLDER_FILES: Final = 4
 
 
 class Owners:
-    """All owners of a cluster, each with a ledger."""
+    """Runs the owners' commands on a cluster, and keeps a model of each owner's files."""
 
     def __init__(self, cluster: Cluster, reached: Reached) -> None:
         self._cluster = cluster
@@ -36,7 +36,7 @@ class Owners:
         """The content of acknowledged puts, by cap."""
 
     async def do(self, deed: Deed) -> None:
-        """Do one thing; what fails is noted, and not done again."""
+        """Execute one planned file operation. A failed operation is not retried."""
         home = deed.home
         match deed.does:
             case Does.PUT:
@@ -107,7 +107,8 @@ class Owners:
     async def _get(self, client: SimulatedClient, home: str, key: str) -> None:
         begun = asyncio.get_running_loop().time()
         contents = await client.files.catalog.contents()
-        contents.check_whole("The read is not judged")  # a command ends with 6
+        # A real command would exit with status 6 here.
+        contents.check_whole("The read is not judged")
         view = await contents.look_up(key)
         found = None if view.current is None else await client.get(view.current.cap)
         self._ledger(home).check_read(key, found, begun, home)

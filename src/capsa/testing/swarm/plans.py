@@ -1,8 +1,7 @@
-"""Draw a plan from a seed: the members of a network, what they do, and what goes wrong.
+"""Generate the plan of the default workload from a seed: the nodes, their actions, and the faults.
 
-Each seed first draws the kinds of deeds and troubles that it has at all: a run with few kinds explores them more deeply
-than one with all ("Swarm testing", Groce et al., ISSTA 2012). A plan can be shrunk and run again, since its parts do
-not depend on each other.
+Each seed first selects a subset of the kinds of actions and faults, because a run with few kinds explores them more
+deeply ("Swarm testing", Groce et al., ISSTA 2012). The steps do not depend on each other, so a plan can be shrunk.
 """
 
 from __future__ import annotations
@@ -21,7 +20,7 @@ T = TypeVar("T")
 
 NAMES: Final = ("ann", "ben", "cat", "dan", "eve", "fay", "gus", "hal", "ida")
 SECONDS: Final = 60.0
-"""Duration of deeds and troubles, before all is healed."""
+"""The simulated time during which actions and faults start, before the cluster is healed."""
 
 _SIZES: Final = (3, 3, 3, 3, 4, 4, 4, 5, 5, 6, 9)
 _PATHS: Final = ("kanarie", "kanarie 2", "folder/kanarie", "folder/kanarie 2", "folder/deep/kanarie")
@@ -29,7 +28,7 @@ _CONTENT_SIZES: Final = (0, 1, 100, 500, 1_000, 3_000, 9_000, 30_000)
 
 
 class Does(StrEnum):
-    """A kind of deed."""
+    """The kinds of file operations in the default workload."""
 
     PUT = "put"
     FOLDER = "put a folder"
@@ -40,7 +39,7 @@ class Does(StrEnum):
 
 
 class Befalls(StrEnum):
-    """A kind of trouble."""
+    """The kinds of faults that the default workload injects."""
 
     CRASH = "power cut"
     CRASH_AT_STEP = "power cut at a step of the disk"
@@ -64,17 +63,15 @@ class Befalls(StrEnum):
 
 
 class Deed(Struct, frozen=True):
-    """Something that an owner does at a home, `at` seconds after the beginning.
-
-    `content` names the bytes by a number: the same number is the same bytes. A command with `killed_after` seconds is
-    killed then, if it still runs.
-    """
+    """One planned file operation on one computer."""
 
     at: float
+    """The start time, in simulated seconds since the run began."""
     home: str
     does: Does
     key: str
     content: int
+    """The seed of the file's content. The same seed gives the same bytes."""
     size: int
     copies: int | None = None
     private: bool = False
@@ -82,45 +79,48 @@ class Deed(Struct, frozen=True):
     wait: bool = True
     retain: int = 0
     killed_after: float | None = None
+    """The seconds after which the command is killed if it still runs; None to let it finish."""
 
 
 class Trouble(Struct, frozen=True):
-    """Something that goes wrong; `chance` is the seed of its details."""
+    """One planned fault on one computer."""
 
     at: float
     befalls: Befalls
     home: str
     chance: int
+    """The random seed for the fault's details."""
 
 
 class Plan(Struct, frozen=True):
-    """A whole run: `homes` in the order of their joining.
-
-    `devices` maps further devices to the first home of their owner. `bare` homes store nothing for others, `holders`
-    put nothing; `liars` lie until the end of the troubles. If `recovers`, the first owner recovers on a new device at
-    the end. The home that `leaves`, if any does, is gone for good after that.
-    """
+    """The cluster, the actions and the faults of one run of the default workload."""
 
     seed: int
     copies: int
     homes: tuple[str, ...]
+    """The names of the computers, in the order in which they join."""
     devices: tuple[tuple[str, str], ...]
+    """Pairs of an additional computer and the first computer of the same owner."""
     bare: tuple[str, ...]
+    """The computers that store no blocks for others."""
     liars: tuple[tuple[str, tuple[Lie, ...]], ...]
+    """The Byzantine nodes, each with the ways in which it misbehaves until the faults end."""
     deeds: tuple[Deed, ...]
     troubles: tuple[Trouble, ...]
     recovers: bool
+    """Whether the first owner recovers all files on a new computer at the end."""
     leaves: str = ""
+    """The computer that is lost permanently at the end; empty if there is none."""
 
     @property
     def writers(self) -> tuple[str, ...]:
-        """Return the homes at which something is put or removed."""
+        """The computers on which the plan stores or removes files."""
         writing = {deed.home for deed in self.deeds if deed.does in (Does.PUT, Does.FOLDER, Does.REMOVE)}
         return tuple(name for name in self.homes if name in writing)
 
 
 def draw(seed: int) -> Plan:
-    """Return the plan of a seed."""
+    """Generate the default workload's plan for a seed."""
     chance = dice(seed, "plan")
     size = chance.choice(_SIZES)
     homes = NAMES[:size]
@@ -146,7 +146,7 @@ def draw(seed: int) -> Plan:
 
 
 def _some(kinds: Sequence[T], chance: random.Random) -> list[T]:
-    """Return some of them, at least one."""
+    """Return a random sample of one to six items."""
     return chance.sample(list(kinds), chance.randint(1, min(len(kinds), 6)))
 
 

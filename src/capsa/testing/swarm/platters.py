@@ -41,12 +41,15 @@ class _Segment:
 
 
 class Platters:
-    """The records on the disks of many hosts. Segments only grow, so reading continues where it ended."""
+    """Reads which blocks and claim parts are durably stored on simulated disks.
+
+    Segments only grow, so each scan continues where the last one ended.
+    """
 
     def __init__(self) -> None:
         self._known: dict[str, tuple[SimDisk, dict[str, _Segment]]] = {}
         self.payloads: dict[bytes, bytes] = {}
-        """Of all records that `records` ever found, by their ids."""
+        """The payload of every record that was ever found on a disk, by the record's id."""
         self.buckets: dict[str, SimBucket] = {}
         """The buckets of the hosts that keep their segments in one."""
         self._objects: dict[bytes, set[bytes]] = {}
@@ -91,11 +94,11 @@ class Platters:
         self.forget(host)
 
     def forget(self, host: Host) -> None:
-        """Read everything of a host anew: bytes have changed where they lay."""
+        """Discard the cached scan of a host's disk, because its bytes have changed in place."""
         self._known.pop(host.name, None)
 
     def holders(self, record: bytes, hosts: Iterable[Host]) -> list[str]:
-        """Return the hosts with an intact record."""
+        """Return the names of the hosts that have an intact copy of a record."""
         return [host.name for host in hosts if record in self.records(host)]
 
 
@@ -123,7 +126,7 @@ def record_at(disk: SimDisk, name: str, offset: int) -> FoundRecord | None:
 
 
 def _read_on(segment: _Segment, content: Content) -> dict[bytes, bytes]:
-    """Note the records behind those that were read, and return their payloads."""
+    """Continue scanning a segment, record the ids of its new intact records, and return their payloads by id."""
     try:
         header = decode_segment_header(content.read(0, SEGMENT_HEADER_SIZE))
     except CapsaError:
@@ -131,7 +134,8 @@ def _read_on(segment: _Segment, content: Content) -> dict[bytes, bytes]:
     whole, payloads = True, dict[bytes, bytes]()
     for found in scan(_Synced(content), header, segment.end):
         whole = whole and found.intact
-        if whole:  # what is torn is cut when the node starts again, and others are written in its place
+        # A torn tail is truncated and overwritten when the node restarts, so it must be scanned again.
+        if whole:
             segment.end = found.end
         if found.intact and found.header.kind in _KINDS:
             payloads[found.header.id] = found.payload

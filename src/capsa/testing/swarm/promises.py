@@ -1,4 +1,4 @@
-"""Compare what nodes promised to their owners' commands with the disks.
+"""Check the copies that nodes have acknowledged to commands against the contents of the simulated disks.
 
 A claim is a promise from the moment its copies are acknowledged until its release is signed, or its retention is over,
 whichever is later.
@@ -39,28 +39,29 @@ _SHOWN: Final = 8
 
 @dataclass(slots=True)
 class Promise:
-    """Blocks of one claim, in one part, and their acknowledged copies."""
+    """A node's acknowledgement that the blocks of one claim, in one claim part, have a number of durable copies."""
 
     home: NodeId
     claim: ClaimId
     part: bytes
     blocks: tuple[BlockId, ...]
     copies: int
-    """Including the home's, as `wanted`."""
+    """The number of acknowledged copies. Like `wanted`, it includes the local copy."""
     wanted: int
     retain_until: int
     holders: tuple[frozenset[str], ...]
     """For the part and for each block, the hosts that had it when it was acknowledged."""
 
     def was_on(self, hosts: Collection[str]) -> bool:
-        """Whether these hosts together had all of it then."""
+        """Whether the hosts together had the claim part and all its blocks at the time of the acknowledgement."""
         return not any(holders.isdisjoint(hosts) for holders in self.holders)
 
 
 class Promises:
-    """Observes all commands of a network. `excused` are hosts whose copies may be missing.
+    """Observes the messages between commands and nodes, and checks acknowledged copies and catalog heads.
 
-    Homes in `restored` were taken back to an earlier state: their heads may go back, and fork.
+    `excused` names the hosts whose copies may be missing. `restored` names the hosts that were rolled back, whose
+    catalog heads may therefore go back or fork.
     """
 
     def __init__(
@@ -81,30 +82,30 @@ class Promises:
         self._released: dict[ClaimId, float] = {}
         self._ended: set[ClaimId] = set()
         self.batches = set[bytes]()
-        """What the claims of snapshots begin with."""
+        """The id prefixes of the claims that were made for snapshots."""
         self.folders_count = False
-        """Whether backups keep no local copy: then a snapshot's claims count the file in the folder as the home's."""
+        """Whether a snapshot's source file counts as its local copy, as it does for backups without a local copy."""
         self.forked = set[NodeId]()
-        """Devices that may have two chains of heads, which all homes are shown."""
+        """The devices whose catalog may have forked, so that any node may see their sequence numbers go back."""
         self.ended_at = 0.0
-        """When a home last received a release, in the loop's time."""
+        """The event loop time at which a node last accepted a release from a command."""
         self._given = defaultdict[str, set[BlockId]](set)
         self._sequences: dict[str, int] = {}
         self._heads: dict[tuple[NodeId, int], bytes] = {}
         self._newest: dict[tuple[str, NodeId], int] = {}
 
     def kept(self, now: float) -> Iterator[Promise]:
-        """Return the promises that hold at Unix time `now`."""
+        """Yield the acknowledged claims that are unreleased or still retained at the Unix time `now`."""
         for promise in self._promises.values():
             if promise.claim not in self._released or promise.retain_until > now:
                 yield promise
 
     def claimed(self) -> list[Promise]:
-        """Return those whose release was never signed."""
+        """Return the acknowledged claims for which no release was ever signed."""
         return [promise for promise in self._promises.values() if promise.claim not in self._released]
 
     def of(self, claim: ClaimId) -> list[Promise]:
-        """Return those of a claim, one for each of its parts."""
+        """Return the acknowledgements of a claim, one for each claim part."""
         return [promise for promise in self._promises.values() if promise.claim == claim]
 
     def binned(self, now: float, seconds: float) -> Iterator[Promise]:
@@ -114,11 +115,11 @@ class Promises:
                 yield promise
 
     def is_released(self, claim: ClaimId) -> bool:
-        """Whether a release of it was ever signed."""
+        """Whether a release of the claim was ever signed."""
         return claim in self._released
 
     def is_ended(self, claim: ClaimId) -> bool:
-        """Whether a home has taken a release of it."""
+        """Whether the owner's node has accepted a release of the claim."""
         return claim in self._ended
 
     def newest_of(self, device: NodeId) -> int:
@@ -131,13 +132,13 @@ class Promises:
         return {block for promise in self._promises.values() for block in promise.blocks}
 
     def unpromised(self, home: str) -> set[BlockId]:
-        """Return the blocks that commands gave to a home, and were killed before they had a promise for them."""
+        """Return the blocks that commands sent to a node, but whose claims were never acknowledged."""
         return self._given[home] - self.blocks
 
     # What `capsa.testing.world.members.CommandObserver` asks for.
 
     def asked(self, home: str, message: Message) -> None:
-        """Take a command's request: its signed releases and heads count from now on."""
+        """Observe a command's request to its node. Releases and catalog heads in it count as signed from now on."""
         if isinstance(message, StoreBlocks):
             self._given[home].update(map(BlockId, message.ids))
         elif isinstance(message, EndClaims):
@@ -153,7 +154,7 @@ class Promises:
                 violated(Invariant.HEADS_GROW, f"{home} signed two heads with the number {head.sequence}")
 
     def answered(self, home: str, message: Message, answer: Message) -> None:
-        """Take the answer of the home's node."""
+        """Observe a node's answer to a command, and check the copies and catalog heads that it reports."""
         match message, answer:
             case Commit() | Adopt(), Committed():
                 if isinstance(message, Adopt):
@@ -188,7 +189,7 @@ class Promises:
         return ReleaseNote.parse(release, self._network).claims
 
     def _check_pages(self, home: str, written: Collection[bytes]) -> None:
-        """Check that a head is marked complete exactly when all its new pages have their copies."""
+        """Check that the new pages of a catalog head that is marked complete have all their copies."""
         complete = {claim for (claim, _), promise in self._promises.items() if promise.copies >= promise.wanted}
         if short := set(written) - complete:
             violated(Invariant.COPIES_EXIST, f"{home} calls a head complete of which {len(short)} pages are short")

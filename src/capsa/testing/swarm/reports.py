@@ -1,4 +1,4 @@
-"""Format plans, accounts of seeds and summaries of campaigns for people."""
+"""Format plans, the results of single seeds, and the summaries of many seeds as text."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from capsa.testing.swarm.summary import Summary
 
 
 def format_plan(plan: Plan) -> Iterator[str]:
-    """Return a line for the network, and one for each deed and trouble."""
+    """Yield a line that describes the cluster, and a line for each action and fault."""
     homes = ", ".join(_home(plan, name) for name in plan.homes)
     yield f"{homes}; {plan.copies} copies besides the home's{', then a new device' * plan.recovers}"
     if plan.leaves:
@@ -49,7 +49,7 @@ def format_account(account: Account) -> str:
 
 
 def format_summary(summary: Summary) -> Iterator[str]:
-    """Return the lines about a campaign."""
+    """Yield the lines of a report on many seeds: totals, event counts and failed seeds."""
     seeds = max(1, summary.seeds)
     yield (
         f"{summary.seeds} seeds, {len(summary.failed)} of them with a violation; "

@@ -1,7 +1,7 @@
-"""Shrink a failing plan: leave out everything without which it still fails in the same way.
+"""Shrink a failing plan to the actions and faults that are needed to reproduce its failure.
 
-Delta debugging ("Simplifying and isolating failure-inducing input", Zeller and Hildebrandt, 2002) over deeds and
-troubles, which do not depend on each other.
+This is delta debugging ("Simplifying and isolating failure-inducing input", Zeller and Hildebrandt, 2002). It works
+because the steps of a plan do not depend on each other.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ def _once(plan: Plan, fails: Callable[[Plan], bool]) -> Plan:
 
 
 def fewest(all_of: Sequence[T], fails: Callable[[Sequence[T]], bool]) -> Sequence[T]:
-    """Return a part that fails still: ever smaller pieces are left out."""
+    """Return a small subsequence that still fails, found by removing ever smaller slices."""
     size = len(all_of)
     while size:
         start = 0

@@ -1,4 +1,4 @@
-"""Rare events that a campaign must include, or it has proven little.
+"""Coverage of rare events ("sometimes assertions"): each must occur at least once in a long series of seeds.
 
 Many are recognised by the nodes' log messages.
 """
@@ -16,7 +16,7 @@ from capsa.testing.world.lying.lies import Lie
 
 
 class Sometimes(StrEnum):
-    """Rare events."""
+    """The rare events that a long series of seeds must reach, to show that the simulation exercises them."""
 
     TORN_TAIL = "a torn tail was cut"
     LAST_COPY = "a last copy was served"
@@ -61,7 +61,7 @@ class Reached:
         self.counts[event] += 1
 
     def lie(self, lie: Lie) -> None:
-        """Count a lie."""
+        """Count one misbehaviour of a Byzantine node."""
         self.counts[f"lie: {lie}"] += 1
 
 
@@ -77,7 +77,7 @@ class _Listener(logging.Handler):
 
 @contextmanager
 def listening(reached: Reached) -> Iterator[None]:
-    """Read all logs within this context, and print none."""
+    """Count the rare events that capsa's log messages reveal within this context, and suppress the log's output."""
     logger, listener = logging.getLogger("capsa"), _Listener(reached)
     level, propagates = logger.level, logger.propagate
     logger.setLevel(logging.INFO)

@@ -10,14 +10,15 @@ from typing import Final
 from capsa.testing.swarm.accounts import Account
 
 SEEDS_TELLING: Final = 1000
-"""Shorter campaigns may miss rare events."""
+"""The number of seeds from which a campaign must reach every rare event. Shorter campaigns may miss some."""
 
 
 @dataclass(slots=True)
 class Summary:
-    """The result of a campaign. `must_happen` is what a long one has to include, or it proves little."""
+    """The combined statistics and failures of many simulated seeds."""
 
     must_happen: Collection[str] = ()
+    """The events that a long campaign must reach at least once in order to pass."""
     seeds: int = 0
     cpu_seconds: float = 0.0
     homes: int = 0
@@ -27,7 +28,7 @@ class Summary:
     failed: list[Account] = field(default_factory=list)
 
     def add(self, account: Account) -> None:
-        """Add the account of a seed."""
+        """Add the result of one seed to the totals."""
         self.seeds += 1
         self.cpu_seconds += account.cpu_seconds
         self.homes += account.homes

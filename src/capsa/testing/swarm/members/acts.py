@@ -1,4 +1,4 @@
-"""Carry out the acts of a plan on machines and on the network. Each returns whether it could."""
+"""The actions and faults of the membership workload. Each returns whether it took effect."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ _Do: TypeAlias = Callable[[Act, random.Random], Awaitable[bool]]
 
 
 class Acts:
-    """Does what a plan says."""
+    """Executes the planned actions and faults of the membership workload."""
 
     def __init__(self, cast: Cast, files: Files, judge: Judge) -> None:
         self._cast = cast
@@ -64,7 +64,7 @@ class Acts:
         }
 
     async def do(self, act: Act) -> bool:
-        """Do one thing; whether it could be done."""
+        """Execute one action, and return whether it took effect."""
         known = self._cast.homes
         if act.home not in known or act.other not in known or act.home in self._cast.gone:
             return False
@@ -116,7 +116,7 @@ class Acts:
         return True
 
     async def _invite_again(self, act: Act, chance: random.Random) -> bool:
-        """Invite an owner, revoked or not, who takes a new home for the same keys."""
+        """Invite an existing or revoked owner, who joins on a new computer with the same keys."""
         cast = self._cast
         invitation = cast.circle.invite(by=act.home)
         cast.inviters[cast.owner(act.other)].add(cast.owner(act.home))
@@ -143,7 +143,7 @@ class Acts:
         return await self._revoking.device(act.home, chance.choice(others) if others else act.other)
 
     def _entitled(self, act: Act, chance: random.Random) -> str:
-        """Return a home of the founder, or of who invited, or now and then of somebody who may not revoke at all."""
+        """Choose the node that signs a revocation: the founder's, the inviter's, or sometimes an unauthorised node."""
         cast, roll = self._cast, chance.random()
         inviters = [home for home in cast.homes if cast.owner(home) in cast.inviters[cast.owner(act.other)]]
         founders = cast.homes_of(cast.leader)
@@ -195,14 +195,14 @@ class Acts:
         return True
 
     async def _clock(self, act: Act, chance: random.Random) -> bool:
-        """Change one clock at a time: if most were wrong, no node could know."""
+        """Set one clock a day off, and correct all others. If most clocks were wrong, no node could detect it."""
         for host in self._cast.hosts():
             host.clock.offset = 0.0
         self._cast.host(act.home).clock.offset = chance.choice((-_DAY, _DAY))
         return True
 
     async def _move(self, act: Act, chance: random.Random) -> bool:
-        """Let a node listen elsewhere: the first addresses that it tells are dead, and so is all that others knew."""
+        """Restart a node on a new port, so that its known address is dead. It advertises two dead addresses first."""
         live = f"sim://{act.home}:{next(self._ports)}"
         dead = (f"sim://{act.home}:{PEER_PORT}", "sim://nowhere:1")
         self._cast.circle.change(act.home, listen=(live,), advertise=(*dead, live))
@@ -221,7 +221,7 @@ class Acts:
         return True
 
     async def _replay(self, act: Act, chance: random.Random) -> bool:
-        """Send what was true once to all that a node is connected with."""
+        """Replay outdated gossip records to all peers of a node."""
         old = self._judge.archive
         peers = self._cast.window.peers(act.home)
         if not old or peers is None or not self._cast.runs(act.home):

@@ -1,4 +1,4 @@
-"""The homes of a plan of memberships: who they belong to, who invited whom, and what became of their machines."""
+"""The simulated cluster of the membership workload: its computers, their owners, and who invited whom."""
 
 from __future__ import annotations
 
@@ -27,15 +27,17 @@ _FLAWLESS: Final = frozenset[str]()
 
 
 class NewSecret(Struct, frozen=True):
-    """A secret that a member's `home` gave the network, and the devices that it knew to be revoked then."""
+    """A record of one rotation of the network secret."""
 
     secret: bytes
     revoked: frozenset[NodeId]
+    """The devices known to be revoked at the rotation, which must never learn the secret."""
     home: str
+    """The computer that rotated the secret."""
 
 
 class Cast:
-    """All who take part, with their machines."""
+    """The simulated computers of a membership run, and the true state of their membership."""
 
     def __init__(self, world: World, plan: MembersPlan) -> None:
         self.world = world
@@ -46,22 +48,24 @@ class Cast:
         self.inviters: defaultdict[OwnerId, set[OwnerId]] = defaultdict(set)
         """Who invited each owner, whatever the statements say."""
         self.gone = set[str]()
-        """Homes whose machines never run again."""
+        """The computers that are switched off permanently."""
         self.revoked = set[str]()
-        """Homes whose owner or device was revoked by somebody who may do so."""
+        """The computers whose owner or device was revoked by an authorised member."""
         self.leaving = set[str]()
-        """Homes whose owners have them leave the network just now."""
+        """The computers that are in the process of leaving the network."""
         self.left = set[str]()
         self.secrets = list[NewSecret]()
         self.restored = set[str]()
-        """Homes that were taken back to an earlier state."""
+        """The computers whose disks were rolled back to an earlier state."""
         self.outsiders: dict[OwnerId, str] = {}
-        """Owners who must not become members anywhere, with the home that must know why."""
+        """The owners who presented a used invite and must never be admitted, each with the node that must refuse
+        them.
+        """
         self.backups: dict[str, SimDisk] = {}
         self.published: list[tuple[str, Signed]] = []
-        """What commands were told to be published, with the home where they ran."""
+        """The membership statements whose publication was acknowledged, each with the computer that published it."""
         self.locks: defaultdict[str, asyncio.Lock] = defaultdict(asyncio.Lock)
-        """Hold a home's while its machine is stopped and started."""
+        """A lock for each computer, which is held while it is stopped and restarted."""
         self._away = set[str]()
         self.platters = Platters()
         self.promises = Promises(self.circle.network, self.hosts, _FLAWLESS, self.platters, restored=self.restored)
@@ -76,25 +80,25 @@ class Cast:
 
     @property
     def homes(self) -> tuple[str, ...]:
-        """Return all homes that there ever were."""
+        """The names of all computers, including lost and revoked ones."""
         return tuple(self.circle.members)
 
     def owner(self, home: str) -> OwnerId:
-        """Return the owner of a home."""
+        """Return the id of a computer's owner."""
         return self.circle.members[home].keys.owner
 
     def device(self, home: str) -> NodeId:
-        """Return the device of a home."""
+        """Return a computer's node id."""
         return self.circle.members[home].device.node
 
     def homes_of(self, owner: OwnerId) -> list[str]:
-        """Return the homes of an owner."""
+        """Return the names of an owner's computers."""
         return [home for home in self.homes if self.owner(home) == owner]
 
     # --- machines
 
     def host(self, home: str) -> Host:
-        """Return a home's machine."""
+        """Return the simulated machine with this name."""
         return self.circle.host(home)
 
     def hosts(self) -> list[Host]:
@@ -102,11 +106,11 @@ class Cast:
         return [self.host(home) for home in self.homes]
 
     def runs(self, home: str) -> bool:
-        """Whether a home's node runs."""
+        """Whether a computer's node is running."""
         return home in self.circle.members and self.host(home).running
 
     def enter(self, member: Member, *, via: str) -> None:
-        """Start a new home, on the side of the network of the one that it dials first."""
+        """Add and start a new node, on the same side of any partition as its bootstrap node `via`."""
         self.circle.add(self.window.watched(member))
         self.circle.change(member.name, timing=QUICK)
         if self._away:
@@ -116,25 +120,26 @@ class Cast:
         self.circle.start(member.name)
 
     def fall_apart(self, away: Collection[str]) -> None:
-        """Cut all wires between these homes and the others."""
+        """Partition the network between the given computers and all others."""
         self.world.network.heal()
         self._away = set(away)
         self.world.network.partition(self._away, [home for home in self.homes if home not in self._away])
 
     def meet_again(self) -> None:
-        """Make all wires whole."""
+        """Heal the network partition."""
         self._away = set()
         self.world.network.heal()
 
     def can_lose(self, homes: Iterable[str]) -> bool:
-        """Whether the disks of others have all that was promised to these others and lies on these homes' disks."""
+        """Whether the remaining owners would keep all their acknowledged data if the given computers were lost."""
         lost = {*homes, *self.gone, *self.revoked, *self.leaving}
         return not self._missing_without(lost, {self.owner(home) for home in self.homes if home not in lost})
 
     def only_on(self, home: str) -> int:
-        """Return how many records of its owner and of the other members are on no disk but this home's.
+        """Count the members' acknowledged records that no other computer has.
 
-        Disks of revoked homes count while its node takes them for members: a revocation may have reached no one.
+        A revoked computer's copies count while this node still regards it as a member, because the revocation may not
+        have reached anybody.
         """
         out, peers = {home, *self.gone, *self.revoked}, self.window.peers(home)
         members = peers.members.roster.nodes if peers else {}
@@ -144,7 +149,7 @@ class Cast:
         return len(self._missing_without(out - unheard, {self.owner(home), *owners}))
 
     def _missing_without(self, lost: Collection[str], owners: Collection[OwnerId]) -> set[bytes]:
-        """Return what was promised to these owners and is on no disk but those of the `lost` homes."""
+        """Return the owners' acknowledged records that no computer outside `lost` has."""
         devices = {self.device(home) for home in self.homes if self.owner(home) in owners}
         promises = (promise for promise in self.promises.claimed() if promise.home in devices)
         wanted = {record for promise in promises for record in (promise.part, *promise.blocks)}

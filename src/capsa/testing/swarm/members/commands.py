@@ -1,4 +1,4 @@
-"""Run commands that change how a home belongs to the network, by the same functions as the command line."""
+"""Run the commands that change a computer's membership, through the same functions as the command line."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ _SIZE: Final = 3_000
 _PATIENCE_SECONDS: Final = 60.0
 _ABSENCE: Final = "3w"
 _FOR_EVER: Final = 0.25
-"""How often an absence never ends."""
+"""The probability that a computer never returns from an announced absence."""
 
 
 class Commands:
@@ -93,7 +93,7 @@ class Commands:
         return left
 
     async def stay(self) -> None:
-        """Call off what did not end: a computer that was about to leave takes copies for others again."""
+        """Cancel all unfinished departures, so that these computers accept copies from others again."""
 
         async def work(connection: CommandContext) -> None:
             await undo_leaving(connection)
@@ -104,7 +104,7 @@ class Commands:
         self._cast.leaving.clear()
 
     async def _run(self, home: str, work: Callable[[CommandContext], Awaitable[None]]) -> bool:
-        """Run a command at a home with its owner's keys; whether it came to its end."""
+        """Run a command on a computer with its owner's keys, and return whether it completed."""
         cast = self._cast
         member = cast.circle.members[home]
         done = False

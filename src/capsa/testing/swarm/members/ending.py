@@ -1,4 +1,4 @@
-"""The end of a run: all wires are whole and all machines run that can, and what must hold then is checked."""
+"""The final checks of a membership run, after the network has healed."""
 
 from __future__ import annotations
 
@@ -17,18 +17,18 @@ from capsa.testing.swarm.violations import Invariant, violated
 from capsa.testing.world.members import PEER_PORT
 
 AGREEING_SECONDS: Final = 180.0
-"""In the world's time: within these all members know the same, and have found each other."""
+"""The simulated time within which all members must connect and agree on the membership."""
 REPAIR_SECONDS: Final = 900.0
 TASKS_MAX: Final = 60
-"""Tasks of an idle node with sessions to nine others."""
+"""The maximum number of asyncio tasks of an idle node with nine peers."""
 _TRYING_SECONDS: Final = 15.0
 _SIZE: Final = 5_000
 _BESIDE_ABSENT: Final = 2
-"""Copies that there are at least besides one on a node that announced to come back."""
+"""The minimum number of copies on other nodes while a holder's announced absence lasts."""
 
 
 class Ending:
-    """Heals, lets the revoked try once more, and checks."""
+    """Checks at the end of a run that members agree, that revoked nodes stay excluded, and that files are intact."""
 
     def __init__(self, cast: Cast, files: Files, judge: Judge) -> None:
         self._cast = cast
@@ -93,7 +93,7 @@ class Ending:
             cast.circle.start(home)
 
     async def _let_try(self) -> None:
-        """Let all who are out try with everything they know at each member: some have a valid invite still."""
+        """Let every excluded node try to connect to every member. Some of these nodes still have a valid invite."""
         cast = self._cast
         _, inside = self._judge.truth()
         outside = sorted({*cast.homes} - {*inside} - cast.gone)
@@ -136,7 +136,7 @@ class Ending:
         return ""
 
     def _never_left(self, promise: Promise, inside: Collection[str], disks: Collection[Container[bytes]]) -> bool:
-        """Whether a claim went with its home, which is revoked or was restored from a backup, before members had it."""
+        """Whether a claim was lost because its node was revoked or rolled back before other members had copies."""
         stayed = [home for home in inside if home not in self._cast.restored]
         if promise.home in map(self._cast.device, stayed) or promise.was_on(stayed):
             return False

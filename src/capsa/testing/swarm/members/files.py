@@ -1,4 +1,4 @@
-"""What each owner stored, and must find again."""
+"""Store test files during a membership run, and check that their owners can read them at the end."""
 
 from __future__ import annotations
 
@@ -20,15 +20,16 @@ _OPTIONS: Final = PutOptions(wait=False)
 
 
 class File(Struct, frozen=True):
-    """A file that was acknowledged at a home, where this was the number of the newest head then."""
+    """A test file whose put was acknowledged."""
 
     home: str
     data: bytes
     sequence: int
+    """The sequence number of the writing computer's newest catalog head after the put."""
 
 
 class Files:
-    """The files of all owners, by key."""
+    """The model of all owners' acknowledged files."""
 
     def __init__(self, cast: Cast) -> None:
         self._cast = cast
@@ -36,7 +37,7 @@ class Files:
         self.stored: defaultdict[OwnerId, dict[str, File]] = defaultdict(dict)
 
     async def put(self, home: str, size: int) -> bool:
-        """Store a new file at a home; whether it was acknowledged."""
+        """Store a new file from a computer, and return whether the put was acknowledged."""
         cast, number = self._cast, next(self._numbers)
         if not cast.runs(home):
             return False
@@ -54,9 +55,10 @@ class Files:
         return done
 
     async def check(self, home: str, seen_by_all: dict[str, int]) -> None:
-        """Check that a home reads all files of its owner, as far as others could know of them.
+        """Check that a computer can read all of its owner's files that it can know of.
 
-        `seen_by_all` has, for each home that is no member's any more, the newest of its heads that all others had.
+        `seen_by_all` maps each excluded or rolled-back computer to its newest catalog head that all others received.
+        Later files of such a computer may be missing.
         """
         files = self.stored[self._cast.owner(home)]
 

@@ -1,4 +1,4 @@
-"""Look into all nodes at once, while a plan runs and after it."""
+"""The oracle of the membership workload, which inspects the internal state of all nodes during and after a run."""
 
 from __future__ import annotations
 
@@ -20,11 +20,11 @@ from capsa.testing.swarm.violations import Invariant, violated
 
 _LOOK_SECONDS: Final = 2.0
 _ENDING_SECONDS: Final = 5.0
-"""Within which a node ends its sessions with those whose revocation it knows."""
+"""The time within which a node must close its sessions with a peer after it learns of the peer's revocation."""
 
 
 class Judge:
-    """Sees what every node knows, and compares it with what the others know."""
+    """Checks the membership invariants by inspecting and comparing the internal state of all nodes."""
 
     def __init__(self, cast: Cast) -> None:
         self._cast = cast
@@ -33,27 +33,27 @@ class Judge:
         self._newest: dict[tuple[int, NodeId], int] = {}
         self._nodes: list[WatchedNode] = []
         self._before: dict[int, tuple[Collection[bytes], Collection[Session]]] = {}
-        """Of each process, when last looked at: the old secrets that it held, and its sessions."""
+        """For each node process, the outdated secrets and the sessions that it had at the previous check."""
         self.were_in = set[str]()
-        """Homes that knew at some time that they are a member's."""
+        """The nodes that have at some time known themselves to be admitted."""
         self.seen_by_all: dict[str, int] = {}
-        """The newest head of each home that all others had at some time."""
+        """For each node, the sequence number of its newest catalog head that all other members have had."""
 
     @property
     def archive(self) -> list[bytes]:
         """Return all records, heads and statements that a node ever had."""
         return list(self._values)
 
-    # --- amid the acts
+    # --- during the actions
 
     async def watch(self) -> None:
-        """Look at all nodes again and again, until cancelled."""
+        """Check the invariants on all nodes periodically, until cancelled."""
         while True:
             await asyncio.sleep(_LOOK_SECONDS)
             self.look()
 
     def look(self) -> None:
-        """Check what must hold at each moment."""
+        """Check, on all running nodes, the invariants that must hold at every moment."""
         here = [(home, peers) for home in self._cast.homes if (peers := self._inside(home)) is not None]
         for home, peers in here:
             if peers.members.admitted:
@@ -65,7 +65,7 @@ class Judge:
         self._note_heads(here)
 
     def _inside(self, home: str) -> PeerStack | None:
-        """Return what a home's running node knows."""
+        """Return a node's internal state about its peers; None if the node is not running."""
         return self._cast.window.peers(home) if self._cast.runs(home) else None
 
     def _check_sessions(self, home: str, roster: Roster) -> None:
@@ -94,7 +94,7 @@ class Judge:
         self._before[node] = now_older, sessions
 
     def _number(self, home: str) -> int:
-        """Return the number of a home's present process."""
+        """Return a number that identifies a node's current process, and changes when the node restarts."""
         node = self._cast.window.node(home)
         if node not in self._nodes:
             self._nodes.append(node)
@@ -118,7 +118,7 @@ class Judge:
                 violated(Invariant.NO_STRANGER, f"{home} takes one for a member whom {knower} had to refuse")
 
     def _note_heads(self, here: Iterable[tuple[str, PeerStack]]) -> None:
-        """Note up to which head all members know each home's."""
+        """Record, for each node, its newest catalog head that all other members know."""
         known: list[tuple[str, dict[NodeId, int]]] = []
         for home, peers in here:
             if home in self._cast.revoked or not peers.members.admitted:
@@ -136,9 +136,9 @@ class Judge:
     # --- healed
 
     def truth(self) -> tuple[Roster, list[str]]:
-        """Return who the members are by all that members know together, and their homes that run.
+        """Return the roster that follows from all members' statements together, and the members' running nodes.
 
-        What revoked ones say among themselves reaches nobody, and so does not count.
+        Statements that only revoked nodes have cannot reach any member, so they do not count.
         """
         cast = self._cast
         everyone = {home: peers for home in cast.homes if (peers := self._inside(home)) is not None}
@@ -149,7 +149,8 @@ class Judge:
                 known |= {digest(one): one for one in everyone[home].members.gossip.statements()}
             roster = Roster.evaluate(cast.circle.network, known.values())
             now = [home for home in everyone if home in self.were_in and roster.owner_of(cast.device(home))]
-            if not now:  # then one that is out has revoked the last of the others, who cannot know
+            # An excluded node has revoked the last of the other members, who cannot know of that.
+            if not now:
                 now = [home for home in inside if home not in cast.left]
             if now == inside:
                 break
@@ -157,7 +158,7 @@ class Judge:
         return roster, inside
 
     def disagreement(self) -> str:
-        """Return what some members see differently, or do not see; empty if there is nothing."""
+        """Describe how a node's view of the membership differs from the true state; empty if all nodes agree."""
         for home in self._cast.homes:
             if home not in self._cast.gone and self._inside(home) is None:
                 return f"{home} does not run"
@@ -199,7 +200,7 @@ class Judge:
                     violated(Invariant.REVOKED_OUT, f"{home} is out, and has a newer secret of the network")
 
     def check_published(self) -> None:
-        """Check that what a command was told to be published is known, and that the founder's word counts."""
+        """Check that no published membership statement was lost, and that the founder's revocations took effect."""
         cast, (roster, inside) = self._cast, self.truth()
         known = {digest(one) for one in roster.statements}
         for home, statement in cast.published:

@@ -1,4 +1,4 @@
-"""One run: members come and go as planned, all is healed, and checked."""
+"""One run of the membership workload: execute the planned actions, heal the cluster, and check invariants."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ _FIRST_FILE: Final = 3_000
 
 
 class MembersLife:
-    """A plan, carried out in a world."""
+    """One simulation run of the membership workload."""
 
     def __init__(self, world: World, plan: MembersPlan, done: Counter[str]) -> None:
         self._world = world
@@ -59,7 +59,7 @@ class MembersLife:
 
 
 def live_members(plan: MembersPlan) -> Account:
-    """Live a plan of memberships from its beginning to its end."""
+    """Simulate a plan of the membership workload, and return the result."""
 
     async def main(world: World, reached: Reached, troubles: Counter[str]) -> None:
         await MembersLife(world, plan, troubles).live()

@@ -1,7 +1,7 @@
-"""Draw from a seed who is invited, who is revoked and by whom, and what goes wrong meanwhile.
+"""Generate the plan of a membership run from a seed: invites, revocations and faults.
 
-Acts do not depend on each other: one that cannot be done, such as the revocation of somebody who never joined, is left
-out. So a plan can be shrunk.
+An impossible action, such as revoking somebody who never joined, is skipped. Any subset of a plan is therefore valid,
+which allows shrinking.
 """
 
 from __future__ import annotations
@@ -16,16 +16,16 @@ from msgspec import Struct
 from capsa.testing.world.sources import dice
 
 FOUNDERS: Final = ("ann", "ben", "cat", "dan", "eve", "fay")
-"""Who may be there from the beginning: the first founds the network."""
+"""The names of the possible initial members. The first one founds the network."""
 SECONDS: Final = 100.0
-"""Duration of all acts, before all is healed."""
+"""The simulated time during which actions start, before the faults are healed."""
 _KINDS_MIN: Final = 4
 _ACTS: Final = (6, 16)
 _HOMES_MAX: Final = 8
 
 
 class Does(StrEnum):
-    """A kind of act."""
+    """The kinds of actions and faults in the membership workload."""
 
     PUT = "store a file"
     INVITE = "invite somebody"
@@ -52,42 +52,49 @@ class Does(StrEnum):
 
 
 _COMMANDS: Final = (Does.ROTATE, Does.AWAY, Does.LEAVE)
-"""Drawn on their own, after all others."""
+"""The kinds of actions that are generated from a separate random stream, after all others."""
 _COMMANDS_MAX: Final = 4
 _WITHOUT_COMMANDS: Final = 5
-"""One life in so many has none of them: some bugs show only where the copies of few nodes are made elsewhere."""
+"""Seeds that are multiples of this number get no actions from `_COMMANDS`.
+
+Some bugs only show if few nodes have their copies replaced.
+"""
 _NEWCOMERS: Final = {Does.INVITE, Does.LEAK, Does.DEVICE, Does.INVITE_AGAIN}
 
 
 class Act(Struct, frozen=True):
-    """Something that happens `at` seconds after the beginning at `home`, maybe to the owner or device of `other`.
-
-    `new` names the home that comes into being, if one does; `chance` is the seed of the details.
-    """
+    """One planned action or fault of the membership workload."""
 
     at: float
+    """The start time, in simulated seconds since the run began."""
     does: Does
     home: str
+    """The computer that performs the action, or suffers the fault."""
     other: str
+    """A second computer that is involved, such as the subject of a revocation."""
     new: str
+    """The name of the computer that the action creates; empty if it creates none."""
     chance: int
+    """The random seed for the action's details."""
 
 
 class MembersPlan(Struct, frozen=True):
-    """A whole run. `first` founds the network and has invited those in `homes`; `copies` exclude the home's."""
+    """The cluster and the actions of one membership run."""
 
     seed: int
     copies: int
+    """The number of remote copies of each file."""
     homes: tuple[str, ...]
+    """The initial computers. The first one founds the network, and has invited the others."""
     acts: tuple[Act, ...]
 
     def has(self, *kinds: Does) -> bool:
-        """Whether all of these kinds of acts are planned."""
+        """Whether the plan includes all of the given kinds of actions."""
         return set(kinds) <= {act.does for act in self.acts}
 
 
 def draw_members(seed: int) -> MembersPlan:
-    """Return the plan of a seed."""
+    """Generate the membership workload's plan for a seed."""
     chance = dice(seed, "plan of members")
     homes = FOUNDERS[: chance.choice((4, 4, 5, 5, 6))]
     acts = _acts(chance, homes)

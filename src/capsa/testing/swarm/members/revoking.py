@@ -1,6 +1,6 @@
-"""Revoke owners and devices as `capsa revoke` does, and check at once what that says of all others.
+"""Revoke owners and devices as `capsa revoke` does, and check that exactly the intended members are removed.
 
-Who may not revoke somebody says so nevertheless, as a member with another program could: that must have no effect.
+An unauthorised revocation is published too, as a modified program could do. It must have no effect.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from capsa.testing.world.members import SimulatedClient
 from capsa.testing.world.sources import START
 
 _LATER: Final = 10
-"""Seconds by which a forbidden revocation is newer than it may be."""
+"""The number of seconds by which an unauthorised revocation is dated into the future."""
 
 
 class Revoking:
@@ -31,7 +31,7 @@ class Revoking:
         self._cast = cast
 
     async def owner(self, home: str, other: str, *, with_invitees: bool = False) -> bool:
-        """Let the owner of one home revoke that of another; whether that was published."""
+        """Let one computer's owner revoke another computer's owner. Return whether the revocation was published."""
         cast = self._cast
         subject, revoker = cast.owner(other), cast.owner(home)
         homes = cast.homes_of(subject)
@@ -54,7 +54,7 @@ class Revoking:
         return not isinstance(await cast.circle.attempt(home, work), CapsaError)
 
     async def device(self, home: str, other: str) -> bool:
-        """Let the owner of one home revoke the device of another, which may not even be its own."""
+        """Let a computer's owner revoke another device, even somebody else's. Return whether that was published."""
         cast = self._cast
         device = cast.device(other)
         if home == other or not cast.runs(home) or not cast.can_lose([other]):
@@ -96,7 +96,7 @@ class Revoking:
             self._cast.published += [(home, statement) for statement in statements]
 
     def _invited_by(self, subject: OwnerId) -> set[OwnerId]:
-        """Return an owner with those who have nobody else to thank for being here."""
+        """Return an owner, and all owners who were invited only through that owner, directly or indirectly."""
         fallen, inviters = {subject}, dict(self._cast.inviters)
         inviters.pop(self._cast.leader, None)  # the founder needs no invite, but may have got one
         while more := {owner for owner, by in inviters.items() if by and by <= fallen} - fallen:

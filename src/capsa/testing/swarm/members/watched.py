@@ -1,4 +1,4 @@
-"""Nodes into which the judge can look: what each knows, and all sessions that it ever had."""
+"""Instrumented nodes that expose their internal state and their sessions to the oracle."""
 
 from __future__ import annotations
 
@@ -19,31 +19,31 @@ from capsa.testing.world.members import Member
 
 
 class WatchedNode(Node):
-    """A real node that shows its inside."""
+    """A real node that exposes its internal state for invariant checks."""
 
     def __init__(self, config: NodeConfig, **world: Any) -> None:
         super().__init__(config, **world)
         self._open: list[Session] = []
         self.let_in_wrongly = list[str]()
-        """Addresses of nodes that opened a session as members', and were known to be none."""
+        """The addresses of peers that were given a member's session although this node knew them not to be members."""
 
     @property
     def peers(self) -> PeerStack | None:
-        """Return what it knows of others; None before it has begun."""
+        """The node's internal state about its peers; None before the node has started."""
         return None if self._observer is None else self._observer._peers
 
     def missing(self, blocks: Sequence[BlockId]) -> list[BlockId]:
-        """Return those blocks that its index does not have now; all before it has begun."""
+        """Return the given blocks that are not in the node's index; all of them before the node has started."""
         return [*blocks] if self.peers is None else self.peers.members._storage.segments._writing_index.missing(blocks)
 
     def left_on_targets(self) -> set[bytes]:
-        """Return the blocks for which it relies on a target."""
+        """Return the blocks that the node relies on a backup target to store."""
         table = None if self.peers is None else self.peers.members._storage.tier.places._connection
         rows = () if table is None else table.execute("SELECT block FROM places WHERE target != ?", (NOWHERE,))
         return {row[0] for row in rows}
 
     def sessions(self) -> Iterator[Session]:
-        """Yield each open session with a node that this one takes for a member's, also those it counts no more."""
+        """Yield each open session whose peer was admitted as a member, even if the session pool no longer lists it."""
         self._open = [session for session in self._open if not session.closed]
         for session in self._open:
             if session._peer is not None and session.peer.admitted:
@@ -63,13 +63,13 @@ class WatchedNode(Node):
 
 
 class Window:
-    """The newest process of each home."""
+    """A registry that gives access to the most recently started `WatchedNode` of each computer."""
 
     def __init__(self) -> None:
         self._nodes: dict[str, WatchedNode] = {}
 
     def watched(self, member: Member) -> Member:
-        """Return the same member, whose node can be looked into."""
+        """Return a copy of a member whose node is created as a `WatchedNode`, and registered here."""
 
         def make_node(config: NodeConfig, **world: Any) -> Node:
             self._nodes[member.name] = node = WatchedNode(config, **world)
@@ -78,16 +78,16 @@ class Window:
         return replace(member, make_node=make_node)
 
     def node(self, home: str) -> WatchedNode:
-        """Return a home's node, which must have been started once."""
+        """Return a computer's most recent node, which must have been started."""
         return self._nodes[home]
 
     def peers(self, home: str) -> PeerStack | None:
-        """Return what a home's node knows of others; None if it never got so far."""
+        """Return a node's internal state about its peers; None if the node has never started."""
         return self._nodes[home].peers if home in self._nodes else None
 
 
 async def until(is_so: Callable[[], bool], *, within: float, every: float = 1.0) -> bool:
-    """Wait until something is so, at most `within` seconds of the world's time; whether it is."""
+    """Poll a condition for at most `within` simulated seconds, and return whether it became true."""
     give_up = asyncio.get_running_loop().time() + within
     while not is_so():
         if asyncio.get_running_loop().time() >= give_up:

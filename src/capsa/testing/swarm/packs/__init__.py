@@ -1,13 +1,14 @@
-"""The workload of packs: an owner's devices store related files in them, and rewrite those that are mostly dead.
+"""The packs workload: an owner's devices store related files in packs, and compact packs that are mostly unused.
 
-They also rename, remove, restore and share files, make and forget snapshots, and empty bins. Commands die at any of
-their messages; indexes of pieces are deleted, garbled or outdated; machines have the troubles of `snapshots`.
+They also rename, remove, restore and share files, make and forget snapshots, and empty bins. Commands are killed at
+arbitrary messages, deduplication indexes are deleted, corrupted or outdated, and machines suffer the faults of the
+`snapshots` workload.
 
-What must hold, and where it is checked:
+These modules check the invariants:
 
 - `book`, after each command: a version, in the catalog or in a snapshot, can be read from the packs that its own claim
-  lists. It keeps its id and its place in the history, and has no fewer copies after a rewrite.
-- `acts`: a file that was removed a moment ago comes back from the bin.
-- `life`, in the end, with empty bins: each device finds and reads all versions, snapshots and shared caps that no
-  command has ended. Nothing else stays claimed.
+  lists. It keeps its id and its place in the history, and has no fewer copies after compaction.
+- `acts`: a file that was removed a moment ago can be restored from the bin.
+- `life`, at the end, with empty bins: each device finds and reads all versions, snapshots and shared caps that no
+  command has removed. Nothing else stays claimed.
 """

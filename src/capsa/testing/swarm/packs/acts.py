@@ -1,4 +1,4 @@
-"""Carry out the acts of a plan of packs, each as one command."""
+"""The actions of the packs workload, each of which runs as one command."""
 
 from __future__ import annotations
 
@@ -31,11 +31,11 @@ from capsa.testing.world.members import SHAPE, SimulatedClient
 _PATHS: Final = tuple(f"{folder}/kanarie {number}" for folder in "abc" for number in range(6))
 _SIZES: Final = (100, 200, 400, 500, 500, 700, 2_500, 6_000)
 _BINNED_SECONDS: Final = 20.0
-"""Half the time that anything stays in a bin here."""
+"""How long a removed file must be restorable: half of the bin's retention time in this workload."""
 
 
 def _related(chance: random.Random) -> bytes:
-    """Return the beginning of one of a few texts, often with an insertion."""
+    """Return file content that partly deduplicates: a prefix of one of four texts, often with an insertion."""
     text = content(chance.randrange(4), max(_SIZES)).hex().encode()[: chance.choice(_SIZES)]
     place = chance.randrange(len(text))
     return text[:place] + (CANARY + chance.randbytes(5)) * chance.randrange(2) + text[place:]
@@ -47,7 +47,7 @@ def _now() -> float:
 
 @contextmanager
 def _ending(keys: Iterable[str], *times: MutableMapping[str, float]) -> Iterator[None]:
-    """Note that versions of these keys may be ended until the context is left."""
+    """On exit, record in each mapping the current time as the last moment at which the paths may have lost versions."""
     try:
         yield
     finally:
@@ -56,7 +56,7 @@ def _ending(keys: Iterable[str], *times: MutableMapping[str, float]) -> Iterator
 
 
 class Acts:
-    """Does what a plan says."""
+    """Executes the planned actions of the packs workload."""
 
     def __init__(self, cast: Cast, book: Book) -> None:
         self._cast = cast
@@ -76,7 +76,7 @@ class Acts:
         }
 
     async def do(self, act: Act) -> object:
-        """Do one thing, and check what its home knows then; return True if it changed something, or what ended it."""
+        """Execute one action, and check the catalog. Return whether it changed something, or the command's failure."""
         cast, deed = self._cast, Deed(act.does)
         async with AsyncExitStack() as turn:
             if deed in (Deed.SNAPSHOT, Deed.FORGET, Deed.COMPACT):

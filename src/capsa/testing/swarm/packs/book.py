@@ -1,4 +1,4 @@
-"""What commands have promised, and whether the claims of versions keep all that these need."""
+"""The model of the packs workload, which checks that each version's claim covers all blocks that the version needs."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ from capsa.testing.world.members import SHAPE, SimulatedClient
 
 
 class Share(Struct, frozen=True):
-    """A cap that was handed out, and all keys that its version has had since."""
+    """A cap that was shared, and all paths that its version has had since."""
 
     cap: Cap
     digest: bytes
@@ -42,25 +42,27 @@ class _Claimed(Struct, frozen=True):
 
 
 class Book:
-    """Times are those of the loop."""
+    """A model of the versions, snapshots and shared caps that must stay readable. Times are event loop times."""
 
     def __init__(self, cast: Cast) -> None:
         self._cast = cast
         self._places: dict[object, object] = {}
         self._checked: set[tuple[ClaimId, Cap]] = set()
         self.stored: dict[str, tuple[str, float]] = {}
-        """By the id of a version: its key, and when the command began that stored it."""
+        """For each version id, the version's path and the start time of the command that stored it."""
         self.ended: defaultdict[str, float] = defaultdict(float)
-        """By key: when a command last ended that may have taken versions from it."""
+        """For each path, the end time of the last command that may have removed, moved or replaced its versions."""
         self.removed: defaultdict[str, float] = defaultdict(float)
-        """The same, for removals alone."""
+        """For each path, the end time of the last command that tried to remove it."""
         self.shares: list[Share] = []
         self.snapshots: dict[str, bool] = {}
-        """By name: whether it must be there, since it was made, and no command began to forget it."""
+        """For each snapshot name, whether it must exist: it was made, and no command has begun to forget it."""
         self.emptied = 0.0
 
     async def check(self, client: SimulatedClient) -> list[tuple[VersionEntry, StoredSnapshot | None]]:
-        """Check all versions that a home knows, and return them, each with the snapshot that shows it."""
+        """Check and return all versions that a device knows, each with its snapshot, or None if it is in the
+        catalog.
+        """
         contents, found = await client.files.catalog.contents(), list[tuple[VersionEntry, StoredSnapshot | None]]()
         async for view in contents.scan_all():
             if len({one.id for one in view.versions}) < len(view.versions):

@@ -1,4 +1,4 @@
-"""One run: devices store, remove and rewrite packed files as planned, all is healed, and checked."""
+"""One run of the packs workload: execute the planned actions, heal the cluster, and check invariants."""
 
 from __future__ import annotations
 
@@ -31,11 +31,11 @@ from capsa.testing.world.world import World
 
 _SETTLING_SECONDS: Final = 20.0
 _STALE_SECONDS: Final = 65.0
-"""After so long, the claims of a command that died, and those that were replaced, are released."""
+"""The time after which replaced claims, and the claims of killed commands, are released."""
 
 
 class PacksLife:
-    """A plan, carried out in a world."""
+    """One simulation run of the packs workload."""
 
     def __init__(self, world: World, plan: SnapshotsPlan, done: Counter[str]) -> None:
         self._done = done
@@ -75,7 +75,7 @@ class PacksLife:
             self._done[act.does] += 1
 
     async def _tidy(self, home: str, client: SimulatedClient) -> None:
-        """Do what each put and each snapshot begins with."""
+        """Release stale claims and finish interrupted snapshot deletions, as each put and snapshot does first."""
         await client.files.catalog.release_stale()
         await self._cast.snapshots(home, client).forget([])
 
@@ -121,7 +121,7 @@ async def _reconcile(client: SimulatedClient) -> None:
 
 
 def live_packs(plan: SnapshotsPlan) -> Account:
-    """Live a plan of packs from its beginning to its end."""
+    """Simulate a plan of the packs workload, and return the result."""
 
     async def main(world: World, reached: Reached, done: Counter[str]) -> None:
         await PacksLife(world, plan, done).live()

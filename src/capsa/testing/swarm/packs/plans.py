@@ -10,11 +10,11 @@ from capsa.testing.world.sources import dice
 
 _SECONDS: Final = 30.0
 _STEPS_MAX: Final = 200
-"""A rewrite with a snapshot that follows takes as many."""
+"""The latest message at which a command is killed: about the length of a compaction followed by a snapshot."""
 
 
 class Deed(StrEnum):
-    """A kind of act, besides the troubles."""
+    """The kinds of actions in the packs workload, apart from machine and network faults."""
 
     PUT = "store files"
     RETAIN = "store files again, and retain them"
@@ -33,7 +33,7 @@ TROUBLES: Final = (Does.AWAY, Does.POWER, Does.HALVES, Does.HEAL, Does.FULL, Doe
 
 
 def draw_packs(seed: int) -> SnapshotsPlan:
-    """Return the plan of a seed. The first device does most, and many acts begin while a rewrite is under way."""
+    """Generate the packs workload's plan for a seed. The first device acts most, often during a compaction."""
     chance = dice(seed, "plan of packs")
     devices, others = DEVICES[: chance.choice((1, 2, 2, 3))], OTHERS[:2]
     troubles = chance.sample(TROUBLES, chance.randint(0, 3))

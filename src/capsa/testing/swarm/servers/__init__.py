@@ -1,4 +1,4 @@
-"""The workload of servers: a cluster of one owner, whose nodes all store, overwrite and remove the same few keys.
+"""The servers workload: all nodes of one owner store, overwrite and remove the same few paths.
 
 Meanwhile nodes lose their power or their network, stay away until their copies are replaced, and have wrong clocks.
 

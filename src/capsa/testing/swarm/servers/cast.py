@@ -48,12 +48,12 @@ class Answers(Struct, frozen=True):
 
     listed: tuple[File, ...]
     described: tuple[File, ...]
-    """The same files, each asked for by its key."""
+    """The listed files, as `info` describes each of them."""
     browsed: tuple[File, ...]
-    """The same files, as the web UI lists them."""
+    """The files as the web UI lists them."""
     safety: Safety
     grades: tuple[int, ...]
-    """How many files have each grade."""
+    """The number of files at each level of replication health."""
     underreplicated: int
     short: tuple[ShortLine, ...]
     """The missing copies, as `top` shows them."""
@@ -61,7 +61,7 @@ class Answers(Struct, frozen=True):
     """The nodes that `status` lists as offline holders."""
     conflicts: int
     lacking: tuple[str, ...]
-    """The files that `verify` names."""
+    """The files that `verify` reports as lacking copies."""
     is_verified: bool
     must_wait: bool
     silent: frozenset[str]

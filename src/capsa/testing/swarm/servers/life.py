@@ -1,4 +1,4 @@
-"""One run: the acts of a plan happen one after the other, the nodes are compared, and all is healed."""
+"""One run of the servers workload: execute the actions in sequence, compare the nodes, and heal the cluster."""
 
 from __future__ import annotations
 
@@ -32,14 +32,14 @@ _CLOCK_ERROR_SECONDS: Final = 120.0
 
 
 class ServersLife:
-    """A plan, carried out in a world."""
+    """One simulation run of the servers workload."""
 
     def __init__(self, world: World, plan: ServersPlan, scratch: Path, done: Counter[str]) -> None:
         self._plan = plan
         self._done = done
         self._servers = Servers(world, plan.homes, plan.copies, scratch, repairs_soon=plan.repairs_soon)
         self._seen = set[bytes]()
-        """The ids of the versions that a later writer of their key has seen, or whose conflict was acknowledged."""
+        """The ids of the versions that a later writer of their path has seen, or whose conflict was acknowledged."""
 
     async def live(self) -> None:
         """Run everything; raise a `ViolationError` if an invariant does not hold."""
@@ -131,7 +131,7 @@ def _differences(one: Answers, other: Answers) -> str:
 
 
 def live_servers(plan: ServersPlan) -> Account:
-    """Live a plan of servers from its beginning to its end."""
+    """Simulate a plan of the servers workload, and return the result."""
     with scratch_folder() as scratch:
 
         async def main(world: World, reached: Reached, done: Counter[str]) -> None:

@@ -14,7 +14,7 @@ _PATHS: Final = ("a", "a", "b")
 
 
 class Does(StrEnum):
-    """A kind of act."""
+    """The kinds of actions and faults in the servers workload."""
 
     PUT = "store a version"
     REMOVE = "remove a key"
@@ -26,7 +26,7 @@ class Does(StrEnum):
 
 
 class Act(Struct, frozen=True):
-    """Something that happens at a node, after the act before it has ended."""
+    """One planned action or fault on a node, which starts when the previous action has ended."""
 
     does: Does
     home: str
@@ -34,18 +34,19 @@ class Act(Struct, frozen=True):
 
 
 class ServersPlan(Struct, frozen=True):
-    """A whole run; each file wants so many `copies` besides that of its writer."""
+    """The cluster and the actions of one run of the servers workload."""
 
     seed: int
     homes: tuple[str, ...]
     copies: int
+    """The number of remote copies of each file."""
     acts: tuple[Act, ...]
     repairs_soon: bool
     """Whether absent nodes count as lost before the nodes are compared, or never."""
 
 
 def draw_servers(seed: int) -> ServersPlan:
-    """Return the plan of a seed."""
+    """Generate the servers workload's plan for a seed."""
     chance = dice(seed, "plan of servers")
     homes = ("n1", "n2", "n3", "n4")[: chance.choice((3, 3, 4))]
     weights = {**dict.fromkeys(Does, 1), Does.PUT: 7, Does.POWER: 4, Does.NETWORK: 3}
@@ -55,7 +56,7 @@ def draw_servers(seed: int) -> ServersPlan:
 
 
 def describe_servers(plan: ServersPlan) -> Iterator[str]:
-    """Yield a line for the cluster, and one for each act."""
+    """Yield a line that describes the cluster, and a line for each action."""
     yield f"{', '.join(plan.homes)}; {plan.copies} copies besides the writer's{'; repairs soon' * plan.repairs_soon}"
     for act in plan.acts:
         yield f"{act.home} {act.does}{f' ({act.key})' * (act.does in (Does.PUT, Does.REMOVE))}"

@@ -1,13 +1,13 @@
-"""The workload of snapshots: an owner's devices make and forget them at once, amid the troubles of machines.
+"""The snapshots workload: an owner's devices make and forget snapshots concurrently, while faults are injected.
 
-Up to three devices store, replace, remove and restore files in overlapping folders. Commands die at any of their
-messages; a device is off for longer than anything stays in a bin, or is taken for gone and comes back; stores are
-lost, homes restored from old backups, disks full, and clocks a week off.
+Up to three devices store, replace, remove and restore files in overlapping folders. Commands are killed at arbitrary
+messages. A device stays offline for longer than bins keep data, or is presumed lost and returns. Stores are lost, data
+directories are rolled back, disks fill up, and clocks are a week off.
 
-What must hold, and where it is checked:
+These modules check the invariants:
 
-- `book`, every second: the claims of a whole snapshot are not released before it is forgotten.
-- `book`, after each snapshot: it shows what its home had stored, and the earlier ones show what they showed.
-- `life`, in the end: each device finds every snapshot but the forgotten ones, and reads back what it shows. Nothing
-  stays claimed for forgotten snapshots, or for those whose commands died.
+- `book`, every second: the claims of a complete snapshot are not released before it is forgotten.
+- `book`, after each snapshot: it contains the files that its device had stored, and earlier snapshots are unchanged.
+- `life`, at the end: each device finds and reads every snapshot that was not forgotten. Nothing stays claimed for
+  forgotten snapshots, or for snapshots whose commands were killed.
 """

@@ -1,4 +1,4 @@
-"""Carry out the acts of a plan. Each returns whether it could."""
+"""The actions and faults of the snapshots workload. Each returns whether it took effect."""
 
 from __future__ import annotations
 
@@ -25,14 +25,14 @@ from capsa.testing.world.members import SimulatedClient
 _SIZES: Final = (100, 700, 3_000, 9_000)
 _WEEK: Final = 7 * 86400.0
 _AWAY_SECONDS: Final = 70.0
-"""Longer than anything stays in a bin here."""
+"""How long a device stays offline, which is longer than bins keep data in this workload."""
 _KEPT: Final = 2
 
 _Do: TypeAlias = Callable[[Act, random.Random], Awaitable[bool]]
 
 
 class Acts:
-    """Does what a plan says."""
+    """Executes the planned actions and faults of the snapshots workload."""
 
     def __init__(self, cast: Cast, book: Book) -> None:
         self._cast = cast
@@ -61,7 +61,7 @@ class Acts:
         }
 
     async def do(self, act: Act) -> bool:
-        """Do one thing; whether it could be done."""
+        """Execute one action, and return whether it took effect."""
         return await self._do[Does(act.does)](act, random.Random(act.chance))
 
     # --- files
@@ -112,7 +112,7 @@ class Acts:
         return await self.make(act.home, chance.choice(PREFIXES), steps=act.steps)
 
     async def make(self, home: str, prefix: str = "", *, steps: int = 0) -> bool:
-        """Make a snapshot with a new name; whether it is whole."""
+        """Make a snapshot with a new name, and return whether that succeeded."""
         cast, book, name = self._cast, self._book, f"s{next(self._numbers)}"
 
         async def work(client: SimulatedClient) -> None:
@@ -121,7 +121,8 @@ class Acts:
             marks = await read_snapshots(client.link, await client.files.catalog.contents(), SnapshotState.RELEASED)
             knows = any(mark.device == client.files.recorder.owner.device for mark in marks)
             if knows:
-                book.released.add(home)  # it claims anew what its snapshots show, and releases what kept that
+                # The device claims its snapshots' files again, and releases the old claims.
+                book.released.add(home)
             made = await cast.snapshots(home, client).make(prefix, name)
             await book.renew(home, client)
             await book.note(home, client, made, begun, sure=home not in cast.restored and not cast.was_apart)
@@ -166,7 +167,7 @@ class Acts:
         return done
 
     async def tidy(self, home: str) -> bool:
-        """Finish what others began to forget, and what makers left; whether the command came to its end."""
+        """Clean up after interrupted snapshot commands, and return whether the cleanup completed."""
         cast = self._cast
 
         async def work(client: SimulatedClient) -> bool:
@@ -183,7 +184,7 @@ class Acts:
         return await self._rest(act.home, _AWAY_SECONDS)
 
     async def _taken_for_gone(self, act: Act, chance: random.Random) -> bool:
-        """Let another device forget most snapshots of one that nobody hears, and release what they showed."""
+        """Isolate a device, while another device presumes it lost, forgets most of its snapshots and releases them."""
         cast, others = self._cast, [home for home in self._cast.plan.devices if home != act.home]
         if not others:
             return False
@@ -226,7 +227,7 @@ class Acts:
         return True
 
     async def _clock(self, act: Act, chance: random.Random) -> bool:
-        """Change one clock at a time: if most were wrong, no node could know."""
+        """Set one clock a week off, and correct all others. If most clocks were wrong, no node could detect it."""
         for host in self._cast.hosts():
             host.clock.offset = 0.0
         self._cast.host(act.home).clock.offset = chance.choice((-_WEEK, _WEEK))

@@ -1,4 +1,4 @@
-"""What each snapshot showed when it was made, and whether anybody has forgotten it since."""
+"""The model of the snapshots workload: the files of each snapshot, and whether it has been forgotten."""
 
 from __future__ import annotations
 
@@ -23,42 +23,42 @@ _NAME_SIZE: Final = 8
 
 
 class Shown(Struct):
-    """A snapshot that a command made: what it shows, and the claims that keep it."""
+    """The model's record of a snapshot: its files, and the claims that keep them."""
 
     home: str
     files: Mapping[str, bytes]
-    """The root block of each version, by key."""
+    """The root block of each file version, by path."""
     whole: bool
     claims: frozenset[ClaimId]
     unsure: bool = False
-    """The home that made it was taken back to before that: perhaps no other one had heard of it."""
+    """Whether the snapshot may be missing, because its device was rolled back before others need have learned of it."""
 
 
 class Book(Struct):
-    """All snapshots of an owner by their names, which are never used twice."""
+    """A model of an owner's files and snapshots. Snapshots are identified by names that are never reused."""
 
     ledger: Ledger = field(default_factory=Ledger)
     contents: dict[bytes, bytes] = field(default_factory=dict)
     """All bytes that were ever stored, by their digests."""
     shown: dict[str, Shown] = field(default_factory=dict)
     begun: set[str] = field(default_factory=set)
-    """Snapshots whose commands may have come to their end or not."""
+    """The names of all snapshots that a command has started to make, whether or not it completed."""
     forgotten: set[str] = field(default_factory=set)
-    """Those that somebody began to forget."""
+    """The names of the snapshots that a command has started to forget."""
     surely_forgotten: set[str] = field(default_factory=set)
     released: set[str] = field(default_factory=set)
-    """Homes that others took for gone since they made a snapshot."""
+    """The devices that were presumed lost since their last snapshot, so that their claims may have been released."""
     gone_until: dict[str, float] = field(default_factory=dict)
-    """Until when another device took each for gone, on the loop's clock."""
+    """For each device, the event loop time until which another device presumed it lost."""
     batches: set[bytes] = field(default_factory=set)
 
     def know(self, data: bytes) -> bytes:
-        """Remember some bytes, and return them."""
+        """Record a file's content under its digest, and return the content."""
         self.contents[blake3(data).digest()] = data
         return data
 
     def doubt(self, home: str) -> None:
-        """Note that a home was taken back to an earlier state: perhaps no other one had heard what it did since."""
+        """Record that a device was rolled back, so that its snapshots and its deletions of snapshots may be lost."""
         self.surely_forgotten.clear()
         for one in self.shown.values():
             one.unsure |= one.home == home
@@ -69,7 +69,7 @@ class Book(Struct):
         return {name: one for name, one in self.shown.items() if name not in self.forgotten}
 
     async def note(self, home: str, client: SimulatedClient, made: StoredSnapshot, begun: float, *, sure: bool) -> None:
-        """Note a new snapshot, and check that it shows what its home had stored by then."""
+        """Record a new snapshot, and check that it contains the files that its device had stored by then."""
         entries, claims = await read_listing(client, made)
         self.shown[made.name] = Shown(home, _roots(entries), made.record.lacking == 0, claims)
         if made.record.files != sum(not entry.is_folder_metadata for entry in entries):
@@ -82,7 +82,7 @@ class Book(Struct):
                     self.ledger.check_read(key, found.get(key), begun, home)
 
     async def renew(self, home: str, client: SimulatedClient) -> None:
-        """Note which claims keep the earlier snapshots of a home now: it may have claimed them anew."""
+        """Update the recorded claims of a device's earlier snapshots, and check that their files are unchanged."""
         for one in await read_snapshots(client.link, await client.files.catalog.contents()):
             if (known := self.shown.get(one.name)) is not None and known.home == home:
                 entries, known.claims = await read_listing(client, one)
@@ -96,7 +96,7 @@ class Book(Struct):
         return sum(cast.promises.is_released(claim) for one in own for claim in one.claims)
 
     def check_claims(self, cast: Cast) -> None:
-        """Check that nobody released what keeps a snapshot."""
+        """Check that no claim of a complete snapshot was released before the snapshot was forgotten."""
         for name, one in self.kept.items():
             if one.home in self.released or not one.whole:
                 continue

@@ -1,4 +1,4 @@
-"""The machines of a plan of snapshots, and what commands were told there."""
+"""The simulated cluster of the snapshots and packs workloads."""
 
 from __future__ import annotations
 
@@ -35,22 +35,22 @@ _QUICK: Final = replace(
 
 
 class MemoryNotes:
-    """What a home noted for its next snapshot."""
+    """An in-memory replacement for the small state files that a device keeps between snapshots."""
 
     def __init__(self) -> None:
         self._kept: dict[str, bytes] = {}
 
     def read(self, name: str) -> bytes:
-        """Return what was noted last."""
+        """Return the data last written under a name; empty if there is none."""
         return self._kept.get(name, b"")
 
     def write(self, name: str, data: bytes) -> None:
-        """Note something."""
+        """Store data under a name, replacing any earlier data."""
         self._kept[name] = data
 
 
 class Cast(Machines):
-    """All homes: those of the owner whose snapshots are made, and other members'."""
+    """The simulated computers of a run: the devices of the owner who makes snapshots, and other members' nodes."""
 
     def __init__(self, world: World, plan: SnapshotsPlan) -> None:
         first, *more = plan.devices
@@ -61,24 +61,26 @@ class Cast(Machines):
         for name in self.homes:
             self.circle.change(name, timing=_QUICK)
         self.restored = set[str]()
-        """Homes that were taken back to an earlier state, or lost their blocks."""
+        """The computers that were rolled back to an earlier state, or have lost their block store."""
         self.was_apart = False
-        """Whether devices stored files without hearing of each other: then the last one need not be the current one."""
+        """Whether the owner's devices may have been partitioned, so that the last write need not be the current
+        version.
+        """
         self.backups: dict[str, SimDisk] = {}
         self.notes: defaultdict[str, MemoryNotes] = defaultdict(MemoryNotes)
         self.turns: defaultdict[str, asyncio.Lock] = defaultdict(asyncio.Lock)
-        """One command at a time makes or forgets snapshots at a home."""
+        """A lock for each computer, so that only one of its commands at a time makes or forgets snapshots."""
         self.platters = Platters()
         self.promises = Promises(self.circle.network, self.hosts, self.restored, self.platters, restored=self.restored)
         self.observer = self.promises
 
     def fall_apart(self, away: Collection[str]) -> None:
-        """Cut all wires between these homes and the others."""
+        """Partition the network between the given computers and all others."""
         self.was_apart |= len(self.plan.devices) > 1
         self.world.network.partition(away, [home for home in self.homes if home not in away])
 
     async def heal(self) -> None:
-        """End all troubles, and wait until all nodes have met."""
+        """End all network and clock faults, start the stopped nodes, and wait until all nodes are connected."""
         self.world.network.heal()
         for host in self.hosts():
             host.clock.offset = 0.0
@@ -87,11 +89,11 @@ class Cast(Machines):
         await self.circle.met()
 
     def can_lose(self, home: str) -> bool:
-        """Whether others have all that lies on this home's disk, promised or not."""
+        """Whether every record on a computer's disk, acknowledged or not, is also on another disk."""
         others = [self.platters.records(host) for host in self.hosts() if host.name != home]
         return self.platters.records(self.host(home)) <= set[bytes]().union(*others)
 
     def snapshots(self, home: str, client: SimulatedClient, gone: Collection[str] = ()) -> SnapshotService:
-        """Return what makes and forgets snapshots at a home that takes some devices for `gone`."""
+        """Return a computer's snapshot service, which treats the devices named in `gone` as lost."""
         nodes = {self.circle.members[name].device.node for name in gone}
         return SnapshotService(client.files, self.notes[home], is_gone=nodes.__contains__, shape=SHAPE)

@@ -1,4 +1,4 @@
-"""One run: devices store, remove, make and forget snapshots as planned, all is healed, and checked."""
+"""One run of the snapshots workload: execute the planned actions, heal the cluster, and check invariants."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ _TRIES: Final = 5
 
 
 class SnapshotsLife:
-    """A plan, carried out in a world."""
+    """One simulation run of the snapshots workload."""
 
     def __init__(self, world: World, plan: SnapshotsPlan, done: Counter[str]) -> None:
         self._world = world
@@ -67,7 +67,7 @@ class SnapshotsLife:
             self._done[act.does] += 1
 
     async def _check(self) -> None:
-        """Make one more snapshot everywhere, as each night does, and check all that there are."""
+        """Make further snapshots on every device, and check that all snapshots are readable and replicated."""
         for home in self._plan.devices * 2:  # the second time, all know what the others did the first time
             for _ in range(_TRIES):
                 if await self._acts.make(home) and await self._acts.tidy(home):
@@ -106,10 +106,11 @@ class SnapshotsLife:
         return await read_snapshots(client.link, await client.files.catalog.contents())
 
     async def _leaks(self, client: SimulatedClient) -> None:
-        """Check that nothing is claimed for snapshots that nobody sees."""
+        """Check that no claims remain for forgotten or unfinished snapshots."""
         cast = self._cast
         if cast.restored:
-            return  # what such a home had claimed, it may not know
+            # A node that lost its state may not know what it had claimed.
+            return
         live = set[bytes]()
         for one in await self._snapshots(client):
             live |= (await read_listing(client, one))[1]
@@ -130,7 +131,7 @@ class SnapshotsLife:
 
 
 def live_snapshots(plan: SnapshotsPlan) -> Account:
-    """Live a plan of snapshots from its beginning to its end, with a catalog of many small pages."""
+    """Simulate a plan of the snapshots workload, with very small catalog pages, and return the result."""
 
     async def main(world: World, reached: Reached, troubles: Counter[str]) -> None:
         await SnapshotsLife(world, plan, troubles).live()

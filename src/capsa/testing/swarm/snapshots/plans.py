@@ -1,6 +1,6 @@
-"""Draw from a seed what an owner's devices do to files and snapshots, and what goes wrong meanwhile.
+"""Generate the plan of a snapshots run from a seed: operations on files and snapshots, and faults.
 
-Acts do not depend on each other: one that cannot be done is left out. So a plan can be shrunk.
+An impossible action is skipped. Any subset of a plan is therefore valid, which allows shrinking.
 """
 
 from __future__ import annotations
@@ -16,20 +16,20 @@ from msgspec import Struct
 from capsa.testing.world.sources import dice
 
 DEVICES: Final = ("ann", "ann2", "ann3")
-"""Homes of one owner."""
+"""The names of the computers of the owner who makes snapshots."""
 OTHERS: Final = ("ben", "cat", "dan")
 SECONDS: Final = 120.0
-"""Duration of all acts, before all is healed."""
+"""The simulated time during which actions start, before the faults are healed."""
 PREFIXES: Final = ("", "", "a", "b")
 _KINDS_MIN: Final = 3
 _ACTS: Final = (8, 24)
 _KILLED_ONE_IN: Final = 4
 _STEPS_MAX: Final = 80
-"""A snapshot of some files takes fifty."""
+"""The latest message at which a command is killed. A snapshot of a few files takes about fifty messages."""
 
 
 def _keys(folder: str, *, ending: bool) -> Iterator[str]:
-    """Yield keys that end a page of a listing, or others: so that small listings have several pages, too."""
+    """Yield paths that do, or do not, end a page of a snapshot's listing, so that small listings have several pages."""
     names = (f"{folder}/kanarie {number}" for number in count())
     return (name for name in names if (crc32(name.encode()) % 128 == 0) is ending)
 
@@ -40,7 +40,7 @@ PATHS: Final = tuple(
 
 
 class Does(StrEnum):
-    """A kind of act."""
+    """The kinds of actions and faults in the snapshots workload."""
 
     PUT = "store files"
     REMOVE = "remove files"
@@ -64,33 +64,35 @@ TROUBLES: Final = tuple(does for does in Does if does not in tuple(Does)[:6])
 
 
 class Act(Struct, frozen=True):
-    """Something that happens `at` seconds after the beginning; `chance` is the seed of the details.
-
-    A command with `steps` is killed as it sends its node that many messages, or as it gets the last answer.
-    """
+    """One planned action or fault of the snapshots or packs workload."""
 
     at: float
+    """The start time, in simulated seconds since the run began."""
     does: StrEnum
     home: str
     chance: int
+    """The random seed for the action's details."""
     steps: int = 0
+    """The number of messages to or from its node at which the command is killed; 0 to let it finish."""
 
 
 class SnapshotsPlan(Struct, frozen=True):
-    """A whole run: `devices` are homes of one owner, `others` those of other members."""
+    """The cluster and the actions of one run of the snapshots or packs workload."""
 
     seed: int
     devices: tuple[str, ...]
+    """The computers of the owner under test."""
     others: tuple[str, ...]
+    """The computers of other members, which hold copies."""
     acts: tuple[Act, ...]
 
     def has(self, *kinds: StrEnum) -> bool:
-        """Whether all of these kinds of acts are planned."""
+        """Whether the plan includes all of the given kinds of actions."""
         return set(kinds) <= {act.does for act in self.acts}
 
 
 def draw_snapshots(seed: int) -> SnapshotsPlan:
-    """Return the plan of a seed."""
+    """Generate the snapshots workload's plan for a seed."""
     chance = dice(seed, "plan of snapshots")
     devices = DEVICES[: chance.choice((1, 2, 2, 2, 3))]
     others = OTHERS[: 3 if len(devices) == 1 else 2]

@@ -1,4 +1,4 @@
-"""The end of a life with targets: the faults end, the owner follows the advice, and no false alarm may remain."""
+"""The final checks of a run with targets: the faults end, the owner follows the advice, and no alarm may remain."""
 
 from __future__ import annotations
 
@@ -57,7 +57,7 @@ _UNVERIFIED: Final = "fails to verify"
 
 
 class Ending:
-    """Heals what can be healed, and checks what the commands say then."""
+    """Ends all faults, follows the commands' advice, and checks that they then report no problem."""
 
     def __init__(
         self, cast: Cast, shelf: Shelf, recoveries: Recoveries, statements: Statements, owner: Owner, troubles: Troubles
@@ -249,7 +249,9 @@ class Ending:
         return next((f"cannot update {one.name}: {one.failure}" for one in done.targets if one.state != "current"), "")
 
     async def _alarm(self, home: str) -> str:
-        """Describe a command that does not say that all is well, if there is one."""
+        """Describe the first problem that `verify`, a drill, the status or a listing reports; empty if there is
+        none.
+        """
         checks: tuple[Callable[[str], Awaitable[str]], ...] = (
             self._checks_alarm,
             self._status_alarm,

@@ -1,4 +1,4 @@
-"""One run: the acts of a plan with targets follow each other, and a status is checked after each."""
+"""One run with backup targets: execute the actions in sequence, and check the health status after each."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ from capsa.testing.world.world import World
 R = TypeVar("R")
 
 _MORNING_SECONDS: Final = 9 * 3600.0
-"""When a life begins. Folders are dated to midnight, and a backup skips only those older than a minute."""
+"""The time of day at which a run starts. Folders are dated to midnight, and must be a minute old to be skipped."""
 _UNSEEN: Final = frozenset(
     {
         Does.UNPLUG,
@@ -45,11 +45,11 @@ _UNSEEN: Final = frozenset(
         Does.WEAR,
     }
 )
-"""The acts that a computer learns of only by its next command. A status right after them would only cost time."""
+"""The faults that a computer only notices at its next command, so that no status is checked right after them."""
 
 
 class TargetsLife:
-    """A plan with targets, carried out in a world."""
+    """One simulation run in which an owner backs up to disks, buckets or remotes."""
 
     def __init__(self, world: World, plan: YearsPlan, scratch: Path, reached: Reached, done: Counter[str]) -> None:
         self._done = done
@@ -103,7 +103,7 @@ class TargetsLife:
         await self._ending.check()
 
     async def _do(self, act: Act) -> None:
-        """Do one thing, and check the status of the computer at that desk."""
+        """Execute one action, and then check the health status that its computer reports."""
         cast, chance, medium = self._cast, random.Random(act.chance), self._shelf.media[act.medium]
         await asyncio.sleep(1)
         cast.world.trace.note("act", act.place, act.does)
@@ -122,7 +122,7 @@ class TargetsLife:
 
 
 def live_with_targets(plan: YearsPlan) -> Account:
-    """Live a plan with targets from its beginning to its end."""
+    """Simulate a plan with backup targets, and return the result."""
     # A command asks for its task's progress four times a second, which makes the waits for a remote expensive.
     patience = mock.patch("capsa.node.control.targets._ANSWER_SECONDS", 5.0) if REMOTE in plan.media else nullcontext()
     with (

@@ -1,4 +1,4 @@
-"""The owner's media: what is on them, how they are damaged, and which computer has met that damage."""
+"""Simulated backup media: their files, their damage, and which computers have encountered that damage."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ from capsa.testing.world.sources import dice
 
 _SHARED_MOUNT: Final = "/media/disk"
 _LAG_SECONDS: Final = (2.0, 10.0, 40.0)
-"""The longest delay of a remote is one of these. Among running nodes, whose waits cost CPU time, it is the first."""
+"""The choices for a remote's maximum visibility delay. Runs with daemons use the shortest, to save CPU time."""
 
 
 class Harm(StrEnum):
@@ -53,22 +53,22 @@ class Medium:
         self.objects: dict[str, bytes] = {}
         self.damage = list[Damage]()
         self.wear = list[Damage]()
-        """Damage that parity can correct. Every copy has it, and it excuses nothing."""
+        """Damage that parity can correct. Every copy of the medium has it, and it must not cause any data loss."""
         self.ids = set[str]()
-        """The ids of all targets that were ever on it."""
+        """The ids of all targets that were ever on this medium."""
         self.quota = float("inf")
         self.is_down = False
         """Whether all requests fail, as during an outage of a bucket's service."""
         self.unaware = set[str]()
-        """The computers that have made no request since it was emptied."""
+        """The computers that have not accessed this medium since it was emptied."""
         self.service = SimService(random.Random(0))
         """How it delays changes, if it is a remote."""
         self.writes_left = math.inf
-        """After how many further puts it goes down. An upload to a remote takes two, so it may be left truncated."""
+        """The number of puts until an outage begins. An upload to a remote takes two, so it may be left truncated."""
 
     @property
     def is_bucket(self) -> bool:
-        """Whether all computers reach it over the network, which includes a remote."""
+        """Whether this medium is a bucket or a remote, which all computers reach over the network."""
         return self.name in (BUCKET, REMOTE)
 
     @property
@@ -97,16 +97,16 @@ class Medium:
         return other
 
     def as_known_to(self, home: str) -> Medium:
-        """Return a copy without the damage that no read of a computer has met."""
+        """Return a copy of this medium with only the damage that a computer has encountered."""
         return self.copy([one for one in self.damage if home in one.met_by])
 
     def hides_damage_from(self, home: str) -> bool:
-        """Whether it has damage that no read of a computer has met."""
+        """Whether this medium has damage that a computer has not encountered yet."""
         return home in self.unaware or any(home not in one.met_by for one in self.damage)
 
 
 class _Attachment(SimDrive):
-    """A medium as one computer uses it."""
+    """One computer's connection to a medium, which applies the medium's damage and outages to each request."""
 
     def __init__(self, cast: Cast, medium: Medium, home: str) -> None:
         super().__init__()
@@ -182,7 +182,7 @@ class Shelf:
             remote.service = SimService(chance := dice(cast.plan.seed, "remote of years"))
             remote.service.misbehave(_LAG_SECONDS[0] if cast.plan.friends else chance.choice(_LAG_SECONDS))
         self.clones: dict[str, Medium] = {}
-        """The other one of a disk and its clone, by the name that both have."""
+        """For each cloned disk, by name, whichever of the original and the clone is not in use."""
         self.will_be_pulled = set[str]()
         """The computers whose disks will be unplugged at one of their next requests."""
 

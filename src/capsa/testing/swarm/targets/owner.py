@@ -1,4 +1,4 @@
-"""The owner's commands. Each act returns whether it took effect, and has what the command said checked."""
+"""The owner's commands in a run with targets. Each action checks its output, and returns whether it took effect."""
 
 from __future__ import annotations
 
@@ -66,7 +66,7 @@ class Owner:
         """The computers that have updated each target, by its id."""
 
     def folder(self, home: str) -> Folder:
-        """Return the folder of a computer. All computers that stand at one desk store theirs under one path."""
+        """Return a computer's source folder. A replacement computer uses the same stored path as its predecessor."""
         if home not in self._folders:
             key = f"kanarie {desk_of(home)}"
             self._folders[home] = Folder(self._cast.scratch / home / key, key, self._cast.plan.features)
@@ -75,7 +75,7 @@ class Owner:
     # --- targets
 
     async def swap(self, how: Command, medium: Medium, chance: random.Random) -> bool:
-        """Unplug all other disks, and do as `add`. Disks that take turns often have the same mount point."""
+        """Unplug all disks, plug in this one, and add it as a target if needed. It often gets the same mount point."""
         self._shelf.pull_all(how.home)
         place = self._shelf.plug(medium, how.home, at_shared_mount=chance.random() < 0.5)
         return await self._add_unless_known(how.home, medium, place)
@@ -241,7 +241,7 @@ class Owner:
     # --- after the loss of a computer
 
     async def recover(self, desk: str, medium: Medium) -> bool:
-        """Run `recover --from` at a desk: on a new computer, unless one stands there."""
+        """Run `recover --from` on the computer in a slot of the plan, or on a new computer if the slot is empty."""
         cast = self._cast
         if (home := cast.at(desk)) is None:
             cast.recovering.add(home := cast.add_computer(desk))
@@ -262,7 +262,7 @@ class Owner:
         return isinstance(done, RecoveredHome)
 
     async def replace(self, how: Command, medium: Medium, chance: random.Random) -> bool:
-        """Have a computer replace the one that stood at its desk before."""
+        """Declare a computer the replacement of its lost predecessor; return whether that succeeded."""
         cast = self._cast
         lost = [
             one for one in cast.computers if one in cast.lost - cast.recovering and desk_of(one) == desk_of(how.home)
@@ -276,7 +276,7 @@ class Owner:
         return True
 
     async def restore(self, how: Command, medium: Medium, chance: random.Random) -> bool:
-        """Restore the folder of a computer's desk to its usual place."""
+        """Restore a computer's source folder to its usual location; return whether that succeeded."""
         folder = self.folder(how.home)
         work = partial(restore_folder, what=folder.key, target=folder.path.parent, options=RestoreArguments())
         done = await self._cast.command(how, work)

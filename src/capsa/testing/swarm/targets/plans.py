@@ -1,7 +1,7 @@
-"""Draw from a seed what an owner does with targets, and what happens to them.
+"""Generate from a seed the plan of a run with backup targets: the owner's commands, and faults of the media.
 
-A plan begins with a backup to the first target, and continues with a few episodes. As in all plans of `years`, an act
-that cannot be done is left out, so a plan can be shrunk.
+A plan begins with a backup to the first target, and continues with a few episodes (short sequences of related actions).
+An impossible action is skipped, so a plan can be shrunk.
 """
 
 from __future__ import annotations
@@ -24,8 +24,10 @@ _CYCLE: Final = 12
 _ALONE: Final = frozenset({2, 4, 9, 11})
 """The remainders of the seeds, divided by `_CYCLE`, whose owner has no members and no daemon."""
 _AMONG_FRIENDS: Final = frozenset({3, 7})
-"""The remainders of the seeds with both friends and targets. In every other cycle, their plans are drawn by
-`draw_years`, which carries a drive through all the troubles of a network."""
+"""The values of `seed % _CYCLE` whose runs have both other members and targets.
+
+In every other cycle, `draw_years` generates their plans, which combine a drive with all faults of a network.
+"""
 _MEDIA: Final[tuple[tuple[str, ...], ...]] = (
     ("usb",),
     ("usb",),
@@ -52,20 +54,20 @@ _STEPS_MAX: Final = 80
 _READS: Final = (Does.RESTORE_ALL, Does.RESTORE_ALL, Does.VERIFY, Does.DRILL, Does.BACKUP_AGAIN, Does.SYNC)
 """The commands that may meet damage."""
 _OPTIONAL: Final = frozenset({*_READS, Does.BACKUP, Does.FORGET, Does.DAYS, Does.SWAP, Does.RESTORE, Does.ENLARGE})
-"""The acts of an episode that are sometimes left out."""
+"""The kinds of actions that are sometimes omitted from an episode."""
 
 _Step = tuple[Does, str, str]
-"""What is done, at which desk, and with which medium."""
+"""A planned step: the kind of action, the computer's slot, and the name of the medium."""
 
 
 def is_about_targets(seed: int) -> bool:
-    """Whether the plan of a seed is drawn here."""
+    """Whether a seed of the `years` workload gets a plan that focuses on backup targets."""
     cycle, remainder = divmod(seed, _CYCLE)
     return remainder in _ALONE or (remainder in _AMONG_FRIENDS and cycle % 2 == 0)
 
 
 def draw_with_targets(seed: int) -> YearsPlan:
-    """Return the plan of a seed."""
+    """Generate a plan with backup targets for a seed."""
     chance = dice(seed, "targets of years")
     friends = () if seed % _CYCLE in _ALONE else FRIENDS[:1]
     desks, media = DESKS[: chance.choice((1, 1, 2))], chance.choice(_MEDIA)
@@ -88,7 +90,7 @@ def draw_with_targets(seed: int) -> YearsPlan:
 
 
 def _with_wear(plan: YearsPlan) -> YearsPlan:
-    """Let disks wear after some updates. This has its own random stream, so that the other acts stay as they are."""
+    """Add correctable disk damage after some updates. A separate random stream keeps the other actions unchanged."""
     chance, acts = dice(plan.seed, "wear of disks"), list[Act]()
     for act in plan.acts:
         acts.append(act)
@@ -113,7 +115,7 @@ def _act(chance: random.Random, does: Does, desk: str, medium: str) -> Act:
 
 
 def _beginning(chance: random.Random, plan: YearsPlan) -> Iterator[_Step]:
-    """Yield the first backup at each desk. Without members, the second computer is set up from the target."""
+    """Yield the steps of each computer's first backup. Without members, a second computer recovers from the target."""
     first, medium = plan.desks[0], plan.media[0]
     start = (Does.ADD, Does.BACKUP) if chance.random() < 0.7 else (Does.BACKUP, Does.ADD, Does.SYNC)
     yield from _at(first, medium, start)
@@ -122,7 +124,7 @@ def _beginning(chance: random.Random, plan: YearsPlan) -> Iterator[_Step]:
 
 
 def _episode(chance: random.Random, plan: YearsPlan) -> list[_Step]:
-    """Return some acts that take effect in this order."""
+    """Return a random scenario: a short sequence of related steps, such as damaging a disk and reading from it."""
     desk, read = chance.choice(plan.desks), chance.choice(_READS)
     one, other = chance.sample(plan.media, 2) if len(plan.media) > 1 else plan.media * 2
     replacing = (Does.REPLACE,) if chance.random() < 0.5 else ()
