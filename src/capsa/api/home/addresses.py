@@ -1,4 +1,4 @@
-"""Parse the addresses that `up` is given, as people write them: to listen on, to dial, to advertise, and for HTTP."""
+"""Parse and normalise the network addresses and URLs in the options of `capsa up` and in the settings."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from capsa.net.transports.table import SCHEMES, find_unusable, parse_url
 from capsa.net.transports.urls import WILDCARDS
 
 NOWHERE: Final = "none"
-"""In place of addresses: listen nowhere, advertise nothing."""
+"""The word that users give instead of addresses, to turn off listening or advertising."""
 
 _TCP: Final = "tcp"
 _ALL: Final = "*"
@@ -30,7 +30,7 @@ _OFF_WORDS: Final = (*_NEGATIONS, "disable", "disabled", "null", "nil", "0", "-"
 _ON_WORDS: Final = ("on", "yes", "true", "enable", "enabled", "1", "auto", "default")
 """The values with which people try to turn on a setting. They are never taken for the name of a public ntfy topic."""
 _PORT_LIKE: Final = 1000
-"""From here on the last part of an IPv6 address may be a port that was put behind one."""
+"""The smallest number that is suspected of being a port when it ends an IPv6 address without brackets."""
 HTTP_PORT: Final = 4748
 _ALERT_URL: Final = re.compile(r"[!-~]{1,2000}")
 _TOPIC: Final = re.compile(r"[-_A-Za-z0-9]{1,64}")
@@ -40,9 +40,10 @@ OFF: Final = "off"
 
 
 def listen_addresses(urls: Sequence[str], what: str, schemes: Collection[str] | None = None) -> tuple[str, ...]:
-    """Return the URLs to listen on, none for `none`; `what` names the option or setting in a `UsageError`.
+    """Validate the addresses to listen on, and return them as full URLs. The word `none` gives an empty result.
 
-    `schemes` are those of the plug-ins that may be named; by default, of the installed ones.
+    `what` names the option or setting in a `UsageError`. `schemes` lists the allowed URL schemes of transport plug-ins,
+    and defaults to the installed plug-ins.
     """
     return _checked([_spelt_out(url, what, listening=True) for url in _alone(urls, what)], what, schemes)
 
@@ -61,7 +62,10 @@ def peer_addresses(urls: Sequence[str], what: str, schemes: Collection[str] | No
 
 
 def advertised_addresses(urls: Sequence[str], what: str, schemes: Collection[str] | None = None) -> tuple[str, ...]:
-    """Return the URLs to tell others in place of those listened on, none for `none`; `UsageError`."""
+    """Validate the addresses to announce to other nodes, and return them as full URLs.
+
+    The word `none` gives an empty result. Raises `UsageError`.
+    """
     return peer_addresses(_alone(urls, what), what, schemes)
 
 
@@ -117,9 +121,10 @@ def _alone(urls: Sequence[str], what: str) -> Sequence[str]:
 
 
 def _spelt_out(text: str, what: str, *, listening: bool = False) -> str:
-    """Return the URL that an address stands for: without a scheme it is TCP, without a port it has the usual one.
+    """Expand an abbreviated address to a full URL. The defaults are TCP and the scheme's standard port.
 
-    `listening` at a port alone is on all interfaces. What is no address stays as it is. Raises `UsageError`.
+    If `listening` is true, a bare port means all interfaces. Text that is not an address is returned unchanged. Raises
+    `UsageError` for an ambiguous or incomplete address.
     """
     start, colon, rest = text.strip().partition(":")
     if colon and start.lower() in SCHEMES and not rest.startswith("//"):
@@ -183,23 +188,24 @@ def _checked(urls: Sequence[str], what: str, schemes: Collection[str] | None) ->
 
 
 class HttpAddress(Struct, frozen=True):
-    """Where to answer HTTP: a host, a port (0: any free one), and whether the answers are encrypted by TLS."""
+    """The address on which an HTTP server listens."""
 
     host: str = "127.0.0.1"
     port: int = HTTP_PORT
+    """The TCP port; 0 selects any free port."""
     tls: bool = False
 
     def url(self, port: int) -> str:
-        """Return the address for people and programs on this computer, now that the port is known."""
+        """Return the URL at which local clients reach the server, given the port that it actually bound."""
         host = {"0.0.0.0": "127.0.0.1", "::": "::1"}.get(self.host, self.host)
         return f"{'https' if self.tls else 'http'}://{f'[{host}]' if ':' in host else host}:{port}"
 
 
 def parse_http(text: str, what: str, usual_port: int = HTTP_PORT) -> HttpAddress | None:
-    """Return the address that an option or a setting gives, None for `off`; `what` names it in a `UsageError`.
+    """Parse the listening address of an HTTP server; return None for `off`.
 
-    Beyond this computer, bytes must be encrypted: with `https://`, or by a web server in front, for which `http://` has
-    to be written out.
+    An address that other computers can reach needs an explicit scheme, so that it is not left unencrypted by accident:
+    `https://`, or `http://` if a reverse proxy adds TLS. `what` names the option or setting in a `UsageError`.
     """
     typed, example = text.strip(), f"Write it like 127.0.0.1:{usual_port}, or {OFF}."
     if typed.lower() in (OFF, "none", "no"):
@@ -245,6 +251,6 @@ def _is_here(host: str) -> bool:
 
 
 def check_http(text: str, what: str, usual_port: int = HTTP_PORT) -> str:
-    """Return an address as it was given; `UsageError` as `parse_http`."""
+    """Validate the listening address of an HTTP server, and return the stripped text. Raises `UsageError`."""
     parse_http(text, what, usual_port)
     return text.strip()

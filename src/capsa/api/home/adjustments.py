@@ -1,4 +1,4 @@
-"""Change a running node without a restart: its space for others, the limit of its upload, and a pause."""
+"""Change a running node's capacity, upload limit and pause without restarting the node."""
 
 from __future__ import annotations
 
@@ -20,10 +20,14 @@ async def adjust_node(
     pause_on_metered: bool | None = None,
     pause_on_battery: int | None = None,
 ) -> None:
-    """Change the bytes kept for others, the bytes sent a second (0: any), or the pause of copying (0: none).
+    """Change the running node's capacity, upload limit or pause. An argument of None changes nothing.
 
-    The pause outlasts a restart; the others do only if they are written to the settings. Raises `UsageError` for a
-    value out of range, and `UnknownKindError` if the node is too old; nothing is changed then.
+    `capacity` is the space for other members, in bytes. `limit_upload` is in bytes per second, and 0 removes the limit.
+    `pause_seconds` pauses copying, and 0 resumes it. The pause survives a restart; the other values do so only if the
+    caller also writes them to the settings.
+
+    Raises `UsageError` for a value out of range, and `UnknownKindError` if the node is too old. Nothing is changed
+    then.
     """
     if capacity is not None and not 0 <= capacity <= SIZE_MAX:
         raise UsageError("This amount of space for others is out of range.", "Give 0, or a size that a disk can have.")

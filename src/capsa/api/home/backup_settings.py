@@ -103,7 +103,11 @@ KEEP_SETTINGS: Final = {
 
 
 def check_names(names: Iterable[str], known: Collection[str], problem: str, listing: str, more: str = "") -> None:
-    """Raise `UsageError` for the first unknown name; the hint is a known one that is near, else a `listing` of all."""
+    """Raise `UsageError` for the first unknown setting name.
+
+    The hint suggests a similar known name, or else lists all known names. `problem` begins the message, `listing`
+    introduces that list, and `more` is appended to the hint.
+    """
     for name in names:
         if name not in known:
             near = difflib.get_close_matches(name, known, 1)
@@ -112,7 +116,7 @@ def check_names(names: Iterable[str], known: Collection[str], problem: str, list
 
 
 def parse_command(value: object, path: Path) -> tuple[str, ...]:
-    """Return the words of `on_problem`; `UsageError` if it is no list of words."""
+    """Parse the `on_problem` setting into a program and its arguments. Raises `UsageError`."""
     if isinstance(value, list) and not value:
         return ()
     words = _texts(value)
@@ -125,7 +129,7 @@ def parse_command(value: object, path: Path) -> tuple[str, ...]:
 
 
 def parse_folders(value: object, path: Path) -> tuple[BackupSettings, ...]:
-    """Return the folders of the `[[keep]]` tables; `UsageError` if one is invalid, or two keys overlap."""
+    """Parse the `[[keep]]` tables into backup jobs; `UsageError` if a table is invalid or stored paths overlap."""
     if not isinstance(value, list) or not all(isinstance(table, dict) for table in value):
         raise UsageError(
             f"keep in {path} is not a list of folders.", 'Write [[keep]], and below it folder = "~/Photos".'
@@ -182,7 +186,7 @@ def folder_table(folder: FolderRecord, more: Mapping[str, object] | None = None)
 
 
 def forget_table(rules: KeepRules) -> dict[str, object]:
-    """Return the `[forget]` table of some rules."""
+    """Convert keep rules to the `[forget]` table of `capsa.toml`."""
     numbers = {name: "unlimited" if number == KEEP_ALL else number for name, number in asdict(rules).items() if number}
     return {f"keep_{name}": _duration(rules.within) if name == "within" else one for name, one in numbers.items()}
 
@@ -257,7 +261,7 @@ def _every(table: Mapping[str, object], path: Path) -> int:
 
 
 def _at(table: Mapping[str, object], path: Path) -> int | None:
-    """Return minutes after midnight."""
+    """Parse the time of a daily backup into minutes after midnight; None if the table sets no time."""
     at = table.get("at")
     if isinstance(at, time):  # written without quotes
         return at.hour * 60 + at.minute
@@ -273,7 +277,7 @@ def _parse(parse: Callable[[str], T], name: str, table: Mapping[str, object], pa
 
 
 def _texts(value: object) -> tuple[str, ...] | None:
-    """Return a list of texts, which may be passed to a program; None if it is none."""
+    """Convert a list of strings without NUL characters to a tuple; return None for any other value."""
     if not isinstance(value, list):
         return None
     texts = tuple(text for text in value if isinstance(text, str) and "\0" not in text)

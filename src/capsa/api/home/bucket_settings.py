@@ -18,7 +18,7 @@ from capsa.stores.bucket.base import Credentials
 CREDENTIALS_SIZE_MAX: Final = 64 * 1024
 _AUTHORITIES_SIZE_MAX: Final = 4 * 1024 * 1024
 _PREFIX_SIZE_MAX: Final = 900
-"""Bytes: S3 allows 1,024 for a whole name."""
+"""The maximum length of a bucket prefix, in bytes. S3 allows 1,024 bytes for a whole object key."""
 _STORE: Final = re.compile(r"(?i:s3)://(\w[\w.-]{0,254})(/.*)?", re.ASCII)
 _ENDPOINT: Final = re.compile(
     r"((?i:https?))://(([\w.-]{1,253}|\[[\da-fA-F:.]+\])(?::(\d{1,5}))?(?:/[\w.~-]+)*)/*", re.ASCII
@@ -26,7 +26,7 @@ _ENDPOINT: Final = re.compile(
 
 
 def check_store(text: str) -> str:
-    """Return `s3://BUCKET/PREFIX` in one spelling; raises `UsageError`."""
+    """Validate and normalise an `s3://BUCKET/PREFIX` address. Raises `UsageError`."""
     if not (match := _STORE.fullmatch(text.strip())):
         raise UsageError(
             "The store is not an address like s3://BUCKET/PREFIX.",
@@ -42,7 +42,7 @@ def check_store(text: str) -> str:
 
 
 def check_endpoint(text: str) -> str:
-    """Return the URL of a service in one spelling; empty stands for Amazon's. Raises `UsageError`."""
+    """Validate and normalise an S3 endpoint URL. An empty string means Amazon S3. Raises `UsageError`."""
     if not text:
         return ""
     if not (match := _ENDPOINT.fullmatch(text.strip())) or not _is_host(match[3]) or not 0 < int(match[4] or 1) < 2**16:
@@ -54,7 +54,7 @@ def check_endpoint(text: str) -> str:
 
 
 def _is_host(host: str) -> bool:
-    """Whether it is a name, or else a valid IP address: obstore does not check."""
+    """Whether the text is a valid host name or IP address, which the obstore library does not check."""
     if re.fullmatch(r"([\w-]+\.)*[A-Za-z_][\w-]*\.?", host):
         return True
     try:
@@ -88,7 +88,7 @@ def read_authorities(path: str | None) -> bytes:
 
 
 def read_credentials(path: str) -> Credentials:
-    """Return those in a file, or without a path those of the environment; raises `UsageError`."""
+    """Read S3 credentials from a file, or from the environment if the path is empty. Raises `UsageError`."""
     if path:
         return parse_credentials(_read(path, SUBJECT, CREDENTIALS_SIZE_MAX + 1))
     key_id, secret = (os.environ.get(name, "").strip() for name in ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"))

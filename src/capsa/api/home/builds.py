@@ -15,7 +15,7 @@ from capsa.platform.terminal import without_window
 from capsa.version import __version__
 
 COMMIT_FILE: Final = "commit.txt"
-"""Within the package: what `hatch_build.py` writes into wheels, as `git describe` says it."""
+"""The file in the package to which `hatch_build.py` writes the output of `git describe` when it builds a wheel."""
 _CHANGED: Final = "+"
 _DESCRIBE: Final = ("describe", "--always", "--abbrev=10", "--exclude=*", f"--dirty={_CHANGED}")
 _GIT_SECONDS: Final = 5.0
@@ -23,20 +23,21 @@ _SIZE_MAX: Final = 100
 
 
 class Build(Struct, frozen=True):
-    """A build; `source` is a digest of the package's files, where no commit is known."""
+    """The version of a capsa installation, and the source code from which it was built."""
 
     version: str
     commit: str = ""
     changed: bool = False
-    """Whether files were changed since that commit."""
+    """Whether the build includes uncommitted changes."""
     source: str = ""
+    """A digest of the package's files, which identifies the build if its commit is unknown."""
 
     def __str__(self) -> str:
         return f"{self.version} ({self.origin})"
 
     @property
     def origin(self) -> str:
-        """Return what tells it from other builds of its version."""
+        """Describe the commit or source digest, which distinguishes builds of the same version."""
         if not self.commit:
             return f"source {self.source}"
         return f"commit {self.commit}{', changed' if self.changed else ''}"
@@ -49,7 +50,7 @@ def this_build() -> Build:
 
 
 def build_of(package: Path) -> Build:
-    """Return the build of a package's folder: by the file in a wheel, by git in a clone, or by its source."""
+    """Identify the build in a package folder, from a wheel's commit file, else from git, else by hashing the source."""
     described = _written(package / COMMIT_FILE) or _described(package.parents[1])
     if described:
         return Build(__version__, described.removesuffix(_CHANGED), described.endswith(_CHANGED))
@@ -64,10 +65,11 @@ def _written(file: Path) -> str:
 
 
 def _described(clone: Path) -> str:
-    """Ask git about a clone; nothing without git, or for a folder that is none."""
+    """Return the output of `git describe`; an empty string if git fails or the folder is not a clone."""
     if not (clone / ".git").exists():
         return ""
-    # Within a hook of git, variables name another repository. Without locks, it disturbs no other git.
+    # Inside a git hook, the GIT_ variables refer to another repository. Optional locks are turned off so that
+    # concurrent git commands are not disturbed.
     ours = {name: value for name, value in os.environ.items() if not name.startswith("GIT_")}
     try:
         done: subprocess.CompletedProcess[bytes] = subprocess.run(

@@ -1,4 +1,4 @@
-"""The way to a home: through its running node, or as its node for as long as it takes."""
+"""Connect a command to the data directory's running node, or run a temporary node for the command."""
 
 from __future__ import annotations
 
@@ -42,45 +42,54 @@ if TYPE_CHECKING:
     from capsa.core.members.roster import Roster
 
 SETTLE_SECONDS: Final = 5.0
-"""How long a program that runs without a node looks for members first."""
+"""How long a command that runs its own temporary node waits to reach other members before it proceeds."""
 _ADMISSION_POLL_SECONDS: Final = 0.1
 
 Unlock: TypeAlias = Callable[[DataDirectory, ControlClient], Awaitable[OwnerKeys]]
-"""Opens a home's keystore, by way of its node where that keeps the keys open; `LockedError` if it cannot."""
+"""A function that unlocks the owner's keys, or gets them from the node if it has them. It raises `LockedError`."""
 
 
 @dataclass(frozen=True, slots=True)
 class CommandContext:
-    """A home, the line to its node, what that node said of itself, and the owner's keys if they were opened."""
+    """The state that API operations share: the data directory, the connection to its node, keys and caches."""
 
     home: DataDirectory
     link: ControlClient
+    """The connection to the node's control socket."""
     facts: Greeted
+    """The node's description of itself, from the greeting on the control connection."""
     workers: ThreadWorkers
     opened: OwnerKeys | None = field(default=None, repr=False)
+    """The owner's keys; None if they were not unlocked."""
     clock: SystemClock = field(default_factory=SystemClock)
     entropy: SystemEntropy = field(default_factory=SystemEntropy)
     file_workers: ThreadWorkers = field(default_factory=ThreadWorkers)
-    """Those of open files: `workers` may wait for one of them, as when it is stored under another key."""
+    """A separate thread pool for reading open stored files.
+
+    A job in the main pool may wait for such a read, for example when an open file is stored under another path.
+    """
     room: ReadAheadBudget = field(default_factory=ReadAheadBudget)
-    """What open files may hold in memory."""
+    """The memory budget that all open files share for read-ahead."""
     catalog: CatalogCache = field(default_factory=CatalogCache, repr=False)
     commits: CommitQueue = field(default_factory=CommitQueue, repr=False)
     snapshots: dict[frozenset[object], list[StoredSnapshot]] = field(default_factory=dict, repr=False)
-    """Those of the catalog that was read last, by the roots of its trees. They hold keys, as the `catalog` does."""
+    """A cache of the snapshots in the most recently read catalog, indexed by the roots of the catalog's trees.
+
+    Like the catalog cache, it contains decryption keys.
+    """
     view: CatalogView | None = field(default=None, repr=False)
     """The files to read in place of the current catalog: those of a snapshot, or of another member's folder."""
     covered: tuple[str, ...] = ()
-    """The folders that the snapshots of the `view` show, unless they show everything."""
+    """The stored folders to which the snapshots being viewed are limited; empty if they cover all files."""
 
     @property
     def keys(self) -> OwnerKeys:
-        """Return the owner's keys, which `connect_home` was asked to open."""
+        """Return the owner's unlocked keys. `connect_home` must have been called with `unlock`."""
         assert self.opened is not None
         return self.opened
 
     def owner(self) -> Owner:
-        """Return the owner whose catalog this home writes."""
+        """Return the owner's keys, identity and replication settings, as needed to read and write the catalog."""
         facts = self.facts
         return Owner(self.keys, self.home.network, self.home.node, facts.copies, facts.raised_by, facts.lowered)
 
@@ -89,7 +98,10 @@ class CommandContext:
         return await self.catalog.read(self.link, self.owner(), await ask_heads(self.link))
 
     async def roster(self) -> Roster:
-        """Read who the members are. A node of capsa 0.1.0 cannot tell: then it is what the home's own papers say."""
+        """Read the network's membership from the node.
+
+        A node of capsa 0.1.0 cannot report it, so the statements saved in the data directory are used instead.
+        """
         from capsa.client.members import read_roster, roster_of  # here, since most commands need none
 
         try:
@@ -98,11 +110,11 @@ class CommandContext:
             return roster_of(self.home.network, self.home.credentials().statements)
 
     async def shown(self) -> CatalogView:
-        """Return the files to read: the `view`, by default the catalog as it is now."""
+        """Return the catalog view that reads use: the selected snapshot or shared folder, else the current catalog."""
         return self.view or await self.contents()
 
     def files(self) -> FileWriter:
-        """Return what puts files, and writes the catalog."""
+        """Create a writer that stores files and commits them to the catalog."""
         from capsa.client.puts.file_writer import FileWriter  # here, since most commands only read
 
         owner, pages = self.owner(), self.catalog.pages
@@ -111,7 +123,10 @@ class CommandContext:
         )
 
     def reader(self, *, listed: bool = False, workers: ThreadWorkers | None = None) -> FileReader:
-        """Return what reads files by their caps. A missing block of a file that is `listed` in the catalog is lost."""
+        """Create a reader that fetches files by their caps (read capabilities).
+
+        Set `listed` for files from the catalog, so that a missing block is reported as data loss.
+        """
         from capsa.client.gets.blocks import RequiredBlocks
         from capsa.client.gets.reader import FileReader
 
@@ -127,16 +142,20 @@ async def connect_home(
     on_lost: Callable[[], None] = lambda: None,
     on_silent: OnSilent = lambda _: None,
 ) -> AsyncIterator[CommandContext]:
-    """Connect to the home's node; without a running one, be a node that does not listen for as long.
+    """Connect to the data directory's node. If none runs, run a temporary node for the duration of the context.
 
-    `unlock` opens the owner's keys. `settle` is how many seconds a node of our own may take to be admitted and to meet
-    a member. `on_lost` is called when the line to the node is lost, before waiting for it; `on_silent` when a node that
-    runs does not answer for some seconds, with what is raised if it never does. Raises `HomeError`, and what
-    `unlock` raises. Other programs that joined this node are served until they pause, unless this one fails; then one
-    of them is the node.
+    A temporary node does not listen on the network. It serves other local commands that connect to it until they are
+    idle; if this command fails, one of them takes over as the node.
 
-    A home whose disk cannot be written can be read, as far as its files lie there: see `capsa.api.home.read_only`.
-    A program that changes the catalog also enters `capsa.api.publications.renewal.renewing`.
+    - `unlock` unlocks the owner's keys.
+    - `settle` is the number of seconds to wait for a temporary node to be admitted and to reach a member.
+    - `on_lost` is called when the connection to the node breaks, before the wait for a new connection.
+    - `on_silent` is called when a running node has not answered for some seconds, with the error that will be raised if
+      it never does.
+
+    Raises `HomeError`, and any error of `unlock`. On a read-only disk, only locally stored files can be read: see
+    `capsa.api.home.read_only`. A program that changes the catalog also enters
+    `capsa.api.publications.renewal.renewing`.
     """
     home = DataDirectory.open(root)
     with ExitStack() as copied, closing(ThreadWorkers()) as workers:
@@ -169,15 +188,15 @@ async def connect_home(
 
 
 def is_read_only(home: DataDirectory) -> bool:
-    """Whether the disk that a home lies on takes no changes."""
+    """Whether the data directory is on a read-only file system."""
     return disk_space(home.root).read_only
 
 
 @asynccontextmanager
 async def watch_node(root: Path, on_silent: OnSilent = lambda _: None) -> AsyncIterator[CommandContext]:
-    """Connect to the home's running node, and never become one: `RefusedError` if none runs.
+    """Connect to the running node without ever starting a temporary node. Raises `RefusedError` if none runs.
 
-    A question that it does not answer fails at once, as `LostConnectionError`, and may be asked again.
+    If the connection breaks, a request fails at once with `LostConnectionError`, and may be repeated.
     """
     home = DataDirectory.open(root)
     joined = await join_serving(home, on_silent)
@@ -188,7 +207,7 @@ async def watch_node(root: Path, on_silent: OnSilent = lambda _: None) -> AsyncI
 
 
 async def _join_patiently(home: DataDirectory) -> tuple[Session, Greeted]:
-    """Join our own node once it serves, or the one that holds the home's lock."""
+    """Retry connecting until a node answers: this process's temporary node, or the process that holds the lock."""
     async for _ in attempts(START_SECONDS):
         if (joined := await join_node(home)) is not None:
             return joined
@@ -196,7 +215,9 @@ async def _join_patiently(home: DataDirectory) -> tuple[Session, Greeted]:
 
 
 async def _settled(link: ControlClient, facts: Greeted, settle: float) -> Greeted:
-    """Return what the node says once it has met the others, or after so many seconds."""
+    """Poll the node until it has reached the other members or `settle` seconds have passed; return its last
+    greeting.
+    """
     if settle and not facts.settled:
         async for _ in attempts(settle, _ADMISSION_POLL_SECONDS):
             if (facts := await link.ask(Greet(), Greeted)).settled:
@@ -207,10 +228,10 @@ async def _settled(link: ControlClient, facts: Greeted, settle: float) -> Greete
 async def _serve_until(
     home: DataDirectory, workers: ThreadWorkers, done: asyncio.Event, *, read_only: bool = False
 ) -> None:
-    """Run the home's node until `done`, and until the programs that joined it ask nothing for a moment.
+    """Run a temporary node until the `done` event is set and all commands connected to the node are idle.
 
-    Before it ends, the node does the maintenance that is due.
-    While another program is the node, wait for its end, and take over: that one may be killed at any moment.
+    The node does any due maintenance before it stops. While another process runs the node, keep trying to take over,
+    because that process may be killed at any moment.
     """
     while not done.is_set():
         try:

@@ -1,6 +1,6 @@
-"""Make homes: a new owner founds a network or joins one; an owner comes back with the recovery words and a card.
+"""Create data directories: by founding a network, by joining with an invite, or by recovering an identity.
 
-`join` blocks; `join_network` is the same for a face with an event loop. `capsa.api.recovery` builds on `recovering`.
+`join` blocks, and `join_network` is its async equivalent. `capsa.api.recovery` builds on `recovering`.
 """
 
 from __future__ import annotations
@@ -62,11 +62,11 @@ _SECRET_SIZE: Final = 32
 _NONCE_SIZE: Final = 16
 _ADMISSION_SECONDS: Final = 4.0
 _AFTER_REFUSAL_SECONDS: Final = 1.0
-"""Another member may still admit a newcomer that one has refused."""
+"""How long a join keeps waiting after one member's refusal, since another member may still admit the newcomer."""
 _STANDING_SECONDS: Final = 15.0
-"""Within which a member that is up says whether the owner is one, too: dialling alone may take ten."""
+"""How long a recovery waits for a member to confirm the owner's membership. Dialling alone may take ten seconds."""
 _STANDING_AFTER_REFUSAL_SECONDS: Final = 2.0
-"""Another member may know what one that refuses does not know yet."""
+"""How long a recovery keeps waiting after one member's refusal, since another may have newer membership records."""
 _NAMED_MAX: Final = 10
 _COUNT_SECONDS: Final = 20.0
 _POLL_SECONDS: Final = 0.05
@@ -86,23 +86,30 @@ def create_home(
     passphrase: str | None = None,
     copies: int = 3,
 ) -> NewHome:
-    """Make a home for a new owner, in a new network that keeps so many copies on other nodes.
+    """Found a new network, and create the data directory of its first member.
 
-    `name` is what others see, by default the user's name. Without a `passphrase` the owner's keys lie in the home as
-    they are. Keep the `phrase` of the result: nothing else brings the files back when the home is lost.
+    `copies` is the number of remote copies that the network keeps of each file. `name` is shown to other members, and
+    defaults to the user name. Without a passphrase, the owner's keys are stored unencrypted.
+
+    Keep the recovery words in the result's `phrase`: nothing else can recover the files if the data directory is lost.
     """
     return _hand_over(found_network(home_folder(home), name=name, passphrase=passphrase, copies=copies))
 
 
 def found_network(root: Path, *, name: str, passphrase: str | None, copies: int) -> NewHome:
-    """Do what `create_home` does, for a frontend: the recovery words count as not shown until `note_words_shown`."""
+    """Found a network and create its first data directory, on behalf of a frontend.
+
+    Unlike with `create_home`, the caller must call `note_words_shown` after it has displayed the recovery words.
+    """
     check_is_free(root)
     new = _Newcomer.make(name, passphrase)
     return new.result(_found(new, {root: new}, copies)[0])
 
 
 def found_with_computers(roots: Mapping[str, Path], *, name: str, copies: int) -> None:
-    """Found a network whose one owner has these computers, by name. None of them knows of the others yet.
+    """Found a network with a single owner, and create a data directory for each of the owner's computers.
+
+    `roots` maps computer names to folders. The computers do not know of each other yet.
 
     The keys have no passphrase, and the recovery words count as shown.
     """
@@ -126,9 +133,10 @@ def _found(founder: _Newcomer, computers: Mapping[Path, _Newcomer], copies: int)
 def join(
     invite: str, home: str | os.PathLike[str] | None = None, *, name: str = "", passphrase: str | None = None
 ) -> NewHome:
-    """Make a home for a new owner, in the network of an invite; as `create_home`.
+    """Join a network with an invite, and create the new member's data directory.
 
-    If no member answers now, the result is not `admitted` yet, and joining completes when the home's node runs.
+    The other arguments mean the same as for `create_home`. If no member answers now, `admitted` is false in the result,
+    and the node completes the join when it runs.
     """
     root = home_folder(home)
     check_is_free(root)
@@ -141,29 +149,32 @@ def _hand_over(new: NewHome) -> NewHome:
 
 
 def run_in_thread(work: Coroutine[Any, Any, T]) -> T:
-    """Run it in a thread of its own: the caller may have an event loop already."""
+    """Run a coroutine to completion in a separate thread, since the calling thread may already have an event loop."""
     with ThreadPoolExecutor(1) as threads:
         return threads.submit(asyncio.run, work).result()
 
 
 @dataclass(frozen=True, slots=True, repr=False)
 class _Newcomer:
-    """An owner, new or known, and the keys of a new home; without a `passphrase` the owner's keys lie in the open."""
+    """The identity and key material from which a new data directory is created."""
 
     entropy: bytes
+    """The secret from which the owner's keys and recovery words are derived."""
     device_seed: bytes
     name: str
     computer: str
     created: int
     passphrase: str | None
+    """The passphrase that encrypts the keystore; None to store the keys unencrypted."""
     has_words: bool
+    """Whether the owner already has the recovery words."""
 
     @classmethod
     def make(cls, name: str, passphrase: str | None, *, entropy: bytes | None = None) -> _Newcomer:
-        """Draw the keys; `entropy` is that of an owner who comes back.
+        """Generate a device key, and a new owner secret unless an existing owner's is passed as `entropy`.
 
-        A `name` is used for both the owner and the computer; without one, they are named after the user and the host.
-        Raises `UsageError` on a name or a passphrase that is unfit.
+        `name` is used for both the owner and the computer; if it is empty, they are named after the user and the host.
+        Raises `UsageError` for an invalid name or passphrase.
         """
         if name == statements.CHAIN_NAME:
             raise UsageError("This name cannot be used.", "Choose another one.")
@@ -183,12 +194,12 @@ class _Newcomer:
         return DeviceKey(self.device_seed)
 
     def certificate(self, network: NetworkId) -> bytes:
-        """Sign that the device is the owner's."""
+        """Return the encoded statement in which the owner certifies this device."""
         signed = statements.certify(self.owner.signing, self.device, network, created=self.created, name=self.computer)
         return encode_signed(signed)
 
     def lay_out(self, root: Path, network: NetworkId, secret: bytes, credentials: Credentials) -> DataDirectory:
-        """Make the home."""
+        """Create the data directory, encrypting the keystore if there is a passphrase."""
         sealed = None
         if self.passphrase is not None:
             salt = SystemEntropy().take(SALT_SIZE)
@@ -198,7 +209,7 @@ class _Newcomer:
         return DataDirectory.create(root, contents)
 
     def result(self, home: DataDirectory, *, admitted: bool = True) -> NewHome:
-        """Return a home that was made, with the recovery words."""
+        """Describe the newly created data directory for the caller, including the recovery words."""
         return NewHome(*_ids(home), phrase_of(self.entropy), admitted)
 
 
@@ -207,7 +218,7 @@ def _short_host_name() -> str:
 
 
 def _system_name(look_up: Callable[[], str]) -> str:
-    """Return a name that the system gives; nothing if it has none, as for a user in a container, or an unfit one."""
+    """Look up a user or host name; return an empty string if it is invalid or missing, as in some containers."""
     with suppress(KeyError, OSError, UnicodeError, UsageError):
         return statements.check_name(look_up().encode().decode()[: statements.NAME_LENGTH_MAX])
     return ""
@@ -218,7 +229,7 @@ def _ids(home: DataDirectory) -> tuple[str, str, str, str]:
 
 
 def check_is_free(root: Path) -> None:
-    """Raise `RefusedError` if a home is there already."""
+    """Raise `RefusedError` if the folder already contains a data directory."""
     if DataDirectory.exists(root):
         raise RefusedError(
             f"There is already a data directory in {root}.", at_terminal("Choose another folder with --home.")
@@ -235,9 +246,10 @@ def read_invite(text: str) -> Invite:
 
 
 async def join_network(root: Path, invite: Invite, *, name: str, passphrase: str | None) -> NewHome:
-    """Do what `join` does, for a frontend, as `found_network`.
+    """Create a new member's data directory from an invite, and ask the network for admission.
 
-    Raises `RefusedError` if no member will admit the new owner: then no home is left.
+    The caller must call `note_words_shown` after it has displayed the recovery words. If the invite is rejected, the
+    data directory is removed and `RefusedError` is raised.
     """
     new = _Newcomer.make(name, passphrase)
     joined = statements.join(invite.one_time, new.owner.signing, invite.network, created=new.created, name=new.name)
@@ -259,9 +271,9 @@ async def join_network(root: Path, invite: Invite, *, name: str, passphrase: str
 
 
 async def _seek_admission(link: ControlClient, seconds: float, after_refusal: float) -> Greeted:
-    """Return what the node says once a member knows the owner as one, too, or none did within `seconds`.
+    """Poll the local node until a member has admitted it or the time is up; return the node's last greeting.
 
-    When one refuses, others still have `after_refusal` seconds.
+    After the first refusal, the wait continues for at most `after_refusal` seconds.
     """
     loop = asyncio.get_running_loop()
     give_up, refused = loop.time() + seconds, False
@@ -273,7 +285,10 @@ async def _seek_admission(link: ControlClient, seconds: float, after_refusal: fl
 
 
 def is_home_of(root: Path, owner: OwnerKeys, card: ContactCard) -> bool:
-    """Whether this owner's home in this network is there already; `RefusedError` if there is another."""
+    """Whether the folder already has a data directory of this owner and network.
+
+    Raises `RefusedError` if it has a data directory of another owner or network.
+    """
     if not DataDirectory.exists(root):
         return False
     home = DataDirectory.open(root)
@@ -285,7 +300,7 @@ def is_home_of(root: Path, owner: OwnerKeys, card: ContactCard) -> bool:
 
 
 class SourceReport(Struct, frozen=True):
-    """What a `RecoverySource` has given."""
+    """The outcome of reading a recovery source, such as a backup disk or a bucket."""
 
     notes: Sequence[Hint] = ()
     """Sentences on how old the data is, on what is missing, and on what was skipped."""
@@ -297,7 +312,7 @@ class RecoverySource(Protocol):
     """A store to recover from, so that no member need answer."""
 
     async def read_into(self, connection: CommandContext) -> SourceReport:
-        """Have the home's node take in what the source has."""
+        """Have the local node import the source's data."""
         ...
 
 
@@ -311,10 +326,13 @@ async def recovering(
     passphrase: str | None,
     source: RecoverySource | None = None,
 ) -> AsyncIterator[tuple[CommandContext, RecoveredHome]]:
-    """Make a home for the owner of this entropy, or use the one that is there; yield it when the members were asked.
+    """Recover an owner's identity and catalogs into a new or existing data directory.
 
-    Raises `UnreachableError` if no member answers and there is no other `source`, `RefusedError` if those that answer
-    know no such owner: then no home is left that was not there before.
+    Yields the connection and the result once the members have been asked. `entropy` is the secret in the recovery
+    words.
+
+    Raises `UnreachableError` if no member answers and no source is given, and `RefusedError` if the members that answer
+    do not know the owner. In both cases, a newly created data directory is removed.
     """
     new, before = _Newcomer.make(name, passphrase, entropy=entropy), _content(root)
     fresh = not is_home_of(root, new.owner, card)
@@ -323,7 +341,8 @@ async def recovering(
             (encode_signed(card.founding_statement), new.certificate(card.network)), _addresses(card)
         )
         new.lay_out(root, card.network, card.secret, credentials)
-    note_words_shown(root)  # an existing home learns that the owner has typed them
+    # The owner has just typed the recovery words, which an existing data directory should record too.
+    note_words_shown(root)
     owner, met = new.owner, False
 
     async def unlock(home: DataDirectory, link: ControlClient) -> OwnerKeys:
@@ -345,7 +364,8 @@ async def recovering(
                     "No member of the network answers at the addresses on this card.",
                     join_advice(_ASK_FOR_CARD, "" if fresh else _IF_REVOKED, FROM_DISK_HINT),
                 )
-            met = True  # from now on the home is good for something
+            # From here on the data directory is usable, so it is kept even after an error.
+            met = True
             roster = await connection.roster()
             warnings = (
                 *report.notes,
@@ -399,7 +419,10 @@ def _name_missing(missing: Missing) -> list[str]:
 
 
 async def _count_once(connection: CommandContext) -> None:
-    """Count the files while the keys are open, if that is quick: without a count, locked keys give no green verdict."""
+    """Count the stored files while the keys are unlocked, giving up if that takes long.
+
+    Without a count, the health status cannot be green while the keys are locked.
+    """
     with suppress(CapsaError, TimeoutError):
         async with asyncio.timeout(_COUNT_SECONDS):
             async for _ in attempts(None, _POLL_SECONDS):
@@ -459,7 +482,10 @@ def _content(root: Path) -> set[Path] | None:
 
 
 def _remove_what_is_new(root: Path, before: set[Path] | None) -> None:
-    """Leave no home that can never become a member's: remove what was not there before (None: not even `root`)."""
+    """Undo a failed join or recovery by deleting the entries that it added to the folder.
+
+    `before` lists the folder's earlier entries. None means that the folder did not exist, so it is deleted too.
+    """
     if before is None:
         shutil.rmtree(root)
         return

@@ -1,22 +1,29 @@
-"""A home: the folder that holds an installation's keys, settings and store.
+"""The data directory, which holds one computer's keys, settings and block store.
 
-    home.json        format version, network, owner, node, name; written last, so that a home is whole or absent
-    keys/device      the device key's seed          keys/network   the network secret
-    keys/owner.json  the keystore: the owner's entropy, open or sealed under a passphrase
-    recovery.shown   whether the recovery words were shown; homes of earlier releases lack it
-    capsa.toml       remembered options of `up`     state.db       what cannot be rebuilt
-    papers           the statements and addresses that the home was made with
-    store/           segments and index             lock, control.sock
-    names/           the index of names: it may be deleted, as may pieces.db, the index of pieces in packs
-    spent            the index of catalog pages without files, which may be deleted, too
-    access.json      keys for programs; uploads/ has their unfinished uploads, s3.address and dav.address lead here
-    kept.json        when folders that the node keeps by itself were stored
+    home.json        format version, network, owner, node and name; written last, which makes creation atomic
+    keys/device      the seed of the device key
+    keys/network     the network secret
+    keys/owner.json  the keystore: the owner's entropy, optionally encrypted with a passphrase
+    recovery.shown   whether the recovery words were shown; earlier releases did not write it
+    capsa.toml       the settings, including the saved options of `capsa up`
+    state.db         the node's state that cannot be rebuilt
+    papers           the membership statements and addresses with which the directory was created
+    store/           the block store's segments and index
+    lock             locked by the process that runs the node
+    control.sock     the node's control socket
+    names/           the index of file names; may be deleted
+    pieces.db        the index of pieces in packs; may be deleted
+    spent            the index of catalog pages without files; may be deleted
+    access.json      the access keys for programs
+    uploads/         those programs' unfinished uploads
+    kept.json        when the scheduled backups ran
     invited.until    when the last invite that was made here expires
-    drill.json       what became of the last drills
+    drill.json       the results of the last drills
     checksums/       the checksums of the records of warnings
-    http.token       the secret of programs that use HTTP, and http.address, where the node answers
+    http.token       the token for the HTTP API
+    http.address     the address of the HTTP server; likewise s3.address and dav.address
 
-Everything secret has mode 0600 in folders of mode 0700.
+All secrets are in files of mode 0600, in folders of mode 0700.
 """
 
 from __future__ import annotations
@@ -71,17 +78,20 @@ WORDS_FILE: Final = "recovery.shown"
 SHOWN: Final = b"shown"
 NOT_SHOWN: Final = b"not shown"
 _UNFINISHED = {"keys", "store", "papers", "capsa.toml", WORDS_FILE, FOLDER_LOCK_FILE}
-"""What may lie in a folder that is to become a home: remains of an attempt, and settings written before."""
+"""The entries with which a folder still counts as unused: remains of an interrupted setup, and prepared settings."""
 _NO_LOCKS = (errno.ENOLCK, errno.ENOSYS, errno.ENOTSUP, errno.EOPNOTSUPP, errno.EINVAL)
-"""What network disks say that know no locks."""
+"""The error numbers with which network file systems report that they do not support locks."""
 _NUMBER_SIZE_MAX = 20
 _PATH_SIZE_MAX = min(480, PLAIN_PATH_LENGTH_MAX - 90)
-"""Bytes. SQLite opens nothing whose whole path, with the name of a database and what it adds, is longer than 512.
-On Windows, the longest names in a data directory must fit into a plain path, too."""
+"""The maximum length of a data directory's path, in bytes.
+
+SQLite limits a database's full path, including its suffixes, to 512 bytes. On Windows, the longest names in a data
+directory must also fit into an ordinary path.
+"""
 _READ: Final = ("home.json", "papers", "keys")
-"""What is only read once it is made: careful people take the permission to write it away."""
+"""The entries of a data directory that need only read permission. Careful users write-protect them."""
 _WRITTEN: Final = ("lock", "control.sock", "state.db", "state.db-wal", "state.db-shm", "store")
-"""Beside them in the home's folder, other things may lie."""
+"""The entries of a data directory that the node must be able to write. Unrelated files there are not checked."""
 _WORKING: Final = ("folders", "names", "requests", "snapshots", "snapshots/*lock", "thumbnails", "uploads", "watches")
 """Patterns of the folders and locks that commands create on first use. A node can run without access to them."""
 
@@ -95,7 +105,7 @@ class Credentials(msgspec.Struct, frozen=True, array_like=True):
 
 @dataclass(frozen=True, slots=True, repr=False)
 class HomeContents:
-    """What a home is made of; without a `sealed` keystore the owner's entropy lies there in the open."""
+    """The identity and secrets that are written to a new data directory."""
 
     network: NetworkId
     secret: bytes
@@ -104,12 +114,13 @@ class HomeContents:
     name: str
     credentials: Credentials
     sealed: SealedKeystore | None = None
+    """The passphrase-encrypted keystore; None to store the owner's entropy unencrypted."""
     has_words: bool = True
     """Whether the owner has the recovery words already."""
 
 
 class DataDirectory(Struct, frozen=True):
-    """An existing home; `device` and `secret` are read when asked for, the owner's keys only by commands."""
+    """An existing data directory. Secrets are read on demand, and only commands read the owner's keys."""
 
     root: Path
     network: NetworkId
@@ -117,12 +128,12 @@ class DataDirectory(Struct, frozen=True):
     node: NodeId
     name: str
     original: Path | None = None
-    """Of a temporary copy, the data directory that was copied. The keys are read there, and never copied."""
+    """The real data directory if this is a temporary copy, else None. Keys are read from there and never copied."""
 
     @classmethod
     def create(cls, root: Path, new: HomeContents) -> DataDirectory:
-        """Lay out a home in `root`; `RefusedError` if one is there already, `HomeError` if none can be there."""
-        # Imported here and below, since a command that only looks into a home needs no store.
+        """Create a data directory. Raises `RefusedError` if one exists, and `HomeError` if the folder is unusable."""
+        # Imported lazily here and below, since a command that only reads the directory needs no store.
         from capsa.stores.ownership import make_folder, write_file
 
         _check_path(root)
@@ -137,7 +148,8 @@ class DataDirectory(Struct, frozen=True):
         try:
             _make_root(root)
             _make_private(root)
-            with folder_locked(root):  # two who make one home must not mix their keys
+            # The lock keeps two concurrent setups from mixing their keys.
+            with folder_locked(root):
                 if cls.exists(root):
                     raise RefusedError(
                         f"There is already a data directory in {root}.",
@@ -164,7 +176,7 @@ class DataDirectory(Struct, frozen=True):
 
     @staticmethod
     def exists(root: Path) -> bool:
-        """Whether a home is in `root`, sound or not; `HomeError` if this user may not look."""
+        """Whether the folder has a data directory, even a damaged one. Raises `HomeError` if permission is denied."""
         try:
             return (root / "home.json").exists()
         except PermissionError as error:
@@ -172,7 +184,7 @@ class DataDirectory(Struct, frozen=True):
 
     @classmethod
     def open(cls, root: Path) -> DataDirectory:
-        """The home in `root`; `HomeError` if it is absent, damaged or of a newer format."""
+        """Open a data directory. Raises `HomeError` if it is missing, damaged or of a newer format."""
         _check_path(root)
         facts = _read_json(root, "home.json")
         try:
@@ -194,11 +206,11 @@ class DataDirectory(Struct, frozen=True):
 
     @property
     def socket(self) -> str:
-        """Where the home's node serves commands."""
+        """Return the address of the node's control socket."""
         return f"unix:{self.root / 'control.sock'}"
 
     def credentials(self) -> Credentials:
-        """What the home was made with."""
+        """Read the membership statements and peer addresses with which the data directory was created."""
         try:
             return decode(Credentials, _read(self.root, "papers"), size_max=_FILE_SIZE_MAX)
         except (OSError, FormatError):
@@ -219,7 +231,7 @@ class DataDirectory(Struct, frozen=True):
         return (self.original or self.root) / _KEYSTORE
 
     def keystore(self) -> Keystore:
-        """The keystore, unopened; raises what `parse_keystore` raises."""
+        """Read the keystore without unlocking it. Raises `HomeError`, or any error of `parse_keystore`."""
         try:
             return parse_keystore(_read(self.original or self.root, _KEYSTORE, KEYSTORE_SIZE_MAX + 1))
         except OSError as error:
@@ -238,9 +250,10 @@ class DataDirectory(Struct, frozen=True):
         return keystore
 
     def replace_keystore(self, before: Keystore | None, after: Keystore) -> None:
-        """Put `after` in the place of `before`, durably: whatever happens, one of them lies there, whole.
+        """Replace the keystore atomically and durably, as a compare-and-swap.
 
-        Raises `RefusedError` if `intact_keystore` is not `before` any more, which changes nothing.
+        `before` is the expected result of `intact_keystore`. If that differs, nothing changes and `RefusedError` is
+        raised.
         """
         from capsa.stores.ownership import write_file
 
@@ -250,27 +263,29 @@ class DataDirectory(Struct, frozen=True):
             write_file(self.keystore_file, after.encode())
 
     def _forget_draft(self) -> None:
-        """Remove what a killed change of the keystore left behind: it may hold keys that are locked by now."""
+        """Delete the temporary files of an interrupted keystore change, since they may contain unencrypted keys."""
         with suppress(OSError), folder_locked(self.root / "keys", wait=False):
             for draft in (self.root / "keys").glob("*.new"):
                 draft.unlink()
 
     @property
     def holder(self) -> int | None:
-        """The process that held the lock last; None if that is unknown."""
+        """Return the id of the process that last held the data directory's lock; None if it is unknown."""
         try:
             return int(_read(self.root, "lock", _NUMBER_SIZE_MAX))
         except (HomeError, OSError, ValueError):
             return None
 
     def is_held(self) -> bool:
-        """Whether a process holds the home's lock."""
+        """Whether a process holds the data directory's lock."""
         return is_locked(self.root / "lock")
 
     @contextmanager
     def locked(self, *, until_exit: bool = False) -> Iterator[None]:
-        """Hold the home's lock: one process a home talks to the network. `HomeInUseError` if another has it,
-        `HomeError` if this user may not use all of the home. With `until_exit` it is held until the process ends.
+        """Hold the data directory's lock, which ensures that only one process runs its node.
+
+        If `until_exit` is true, the lock is held until the process exits. Raises `HomeInUseError` if another process
+        has the lock, and `HomeError` if this user lacks permission for some of the files.
         """
         from capsa.stores.ownership import open_or_create
 
@@ -322,8 +337,9 @@ def expand_tilde(path: str) -> Path:
 
 
 def home_folder(home: str | os.PathLike[str] | None) -> Path:
-    """Return the folder given, else the one in `CAPSA_HOME`, else the platform's place for data; absolute."""
-    if home == "":  # a variable that is not set: the default home is not meant
+    """Return the data directory's absolute path: the argument, else `CAPSA_HOME`, else the platform's default."""
+    # An empty name usually comes from an unset variable, and must not select the default.
+    if home == "":
         raise UsageError("The name of the data directory is empty.", "Name a folder, or give None for the default.")
     named = os.fspath(home) if home is not None else os.environ.get("CAPSA_HOME")
     if named:
@@ -332,14 +348,14 @@ def home_folder(home: str | os.PathLike[str] | None) -> Path:
 
 
 def default_home() -> Path:
-    """Return the platform's place for data. For a user without a home folder, it may raise `RuntimeError`."""
+    """Return the platform's default data directory. May raise `RuntimeError` for a user without a home folder."""
     from capsa.platform.machine.app_data import lasting_data_folder
 
     return lasting_data_folder("capsa", mark="keys")
 
 
 def _check_path(root: Path) -> None:
-    """Raise `HomeError` where the databases of a home could not be opened."""
+    """Raise `HomeError` if SQLite could not open databases under a path, because it is too long or not UTF-8."""
     path, hint = os.fsencode(root), at_terminal("Choose another with --home.")
     if len(path) > _PATH_SIZE_MAX:
         raise HomeError(
@@ -354,7 +370,7 @@ def _check_path(root: Path) -> None:
 
 
 def _make_root(root: Path) -> None:
-    """Create the folder for a new home unless it exists; `HomeError` if Windows would delete it with an app."""
+    """Create the folder for a new data directory; `HomeError` if Windows redirects it into an app's own storage."""
     import tempfile
 
     from capsa.platform.machine.app_data import place_in_package
@@ -372,7 +388,7 @@ def _make_root(root: Path) -> None:
 
 
 def _make_private(root: Path) -> None:
-    """A folder for this user alone; one that other things lie in keeps its permissions."""
+    """Restrict a folder's permissions to the current user, unless the folder contains unrelated files."""
     if not {path.name for path in root.iterdir()} - _UNFINISHED:
         with suppress(OSError):  # a memory stick has no permissions, as 'capsa doctor' tells
             make_private(root)
@@ -386,7 +402,10 @@ def _read_number(descriptor: int) -> int | None:
 
 
 def _write_number(descriptor: int, number: int) -> None:
-    """For people to read: a disk that has no room for it is no reason to fail."""
+    """Write a process id to the lock file.
+
+    Errors, such as a full disk, are ignored, since the id is only informative.
+    """
     from capsa.platform.durable_files import write_at
 
     with suppress(OSError):
@@ -403,7 +422,7 @@ def note_words_shown(root: Path) -> None:
 
 
 def read_note(root: Path, name: str, size_max: int = _FILE_SIZE_MAX) -> bytes:
-    """Return the first bytes of a file that a home can do without; none if it cannot be read."""
+    """Read an optional file of the data directory, up to a size limit; return empty bytes if it cannot be read."""
     try:
         return _read(root, name, size_max)
     except (OSError, HomeError):
@@ -453,7 +472,9 @@ def _exactly(data: bytes, size: int) -> bytes:
 
 
 def check_access(root: Path) -> None:
-    """Raise `HomeError` if this user may not use all files of the home in `root`, before any of them counts as lost.
+    """Raise `HomeError` if this user lacks permission for files of the data directory.
+
+    The check keeps inaccessible files from being taken for lost.
 
     A command that was run as root, or a copied disk, leaves files of other users.
     """
@@ -462,14 +483,14 @@ def check_access(root: Path) -> None:
 
 
 def check_working_folders(root: Path) -> None:
-    """Raise `HomeError` if this user may not use a folder or a lock that an earlier command left in the home."""
+    """Raise `HomeError` if this user lacks permission for a working folder or lock file in the data directory."""
     write = not disk_space(root).read_only
     if barred := [path for pattern in _WORKING for path in root.glob(pattern) if not may_use(path, write=write)]:
         raise access_error(root, barred)
 
 
 def access_error(root: Path, barred: Sequence[Path], cause: OSError | None = None) -> HomeError:
-    """Return the error that says why this user may not use some files of a home."""
+    """Return the error that explains why this user cannot access some files of the data directory."""
     from capsa.core.health.diagnosis.home import no_access  # here, since every command loads this module
 
     if cause is not None and cause.errno == errno.EPERM:  # neither chmod nor chown would help
@@ -486,7 +507,7 @@ def access_error(root: Path, barred: Sequence[Path], cause: OSError | None = Non
 
 
 def _barred(root: Path, names: Sequence[str], *, write: bool) -> list[Path]:
-    """Return those of these files, and of the files in these folders, that this user may not use so."""
+    """Return the paths in and below the named entries for which this user lacks the required permission."""
     return [
         path
         for name in names

@@ -1,4 +1,4 @@
-"""Write new files for people, outside a home."""
+"""Write private output files outside the data directory, atomically and without overwriting anything."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Put a home's node together: the one place that chooses its disk, its transports, its clock and its threads."""
+"""Assemble a node from its settings. Only this module chooses the node's disk, transports, clock and threads."""
 
 from __future__ import annotations
 
@@ -45,7 +45,7 @@ DEFAULT_LISTEN: Final = f"tcp://{WILDCARDS[0]}:{PORT}"
 
 
 def make_temporary_node(home: DataDirectory, workers: ThreadWorkers, *, read_only: bool) -> Node:
-    """Put a node together that runs as long as a program needs it: it does not listen, and keeps nothing for others."""
+    """Create a node for the duration of one command. It does not listen, and stores nothing for other members."""
     settings = settings_or_defaults(home.root)
     settings = replace(settings, listen=(), peers=(), advertise=None, capacity=0, zone="", relay=0, lan=False)
     return make_node(home, workers, settings, serving=False, read_only=read_only)
@@ -62,9 +62,10 @@ def make_node(
     probe: MachineProbe | None = None,
     plugins: Sequence[Transport] = (),
 ) -> Node:
-    """Put a node together. One that is `read_only`, of a `writable_copy`, connects to no others.
+    """Create a node from a data directory and its settings, without starting it.
 
-    `router` is the identity of the one that may forward its port. `plugins` are used beside the installed transports.
+    A read-only node, which runs in a `writable_copy`, connects to no other nodes. `router` identifies the router that
+    may be asked to forward the port. `plugins` lists transports to use in addition to the installed ones.
     """
     credentials = home.credentials()
     disk = BorrowingDisk(home.root) if read_only else SystemDisk(home.root)
@@ -135,7 +136,10 @@ def make_node(
 
 
 def _bucket(home: DataDirectory, settings: HomeSettings, *, serving: bool) -> Bucket | None:
-    """Return the bucket of the home's store, if it has one. Only a node that serves needs the credentials at once."""
+    """Return the S3 bucket that holds the node's block store; None if the store is on the local disk.
+
+    The credentials are checked immediately only for a long-running node.
+    """
     if not settings.store:
         if (home.root / FOLDER).exists():  # on its disk, the node would seem to have lost everything
             read_settings(home.root)
@@ -163,7 +167,7 @@ def default_listen() -> str:
 
 
 def free_listen() -> str:
-    """Return where the node of a new home can listen: at the usual port, or at another if a program has that."""
+    """Return a listening address for a new node: the default port, or a free port if the default is in use."""
     address = default_listen()
     host = address.removeprefix("tcp://").rpartition(":")[0]
     family = socket.AF_INET6 if ":" in host else socket.AF_INET

@@ -1,4 +1,4 @@
-"""Ask the home's node how it and its network are. `capsa.api.health` makes results of the replies."""
+"""Query the local node for its status, peers and transfers. `capsa.api.health` turns the replies into results."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ async def ask_status(link: ControlClient) -> NodeStatus:
 
 
 async def ask_care(link: ControlClient) -> NodeCare:
-    """Return what the node does for the blocks that it stores.
+    """Return the status of the node's maintenance of its block store, such as scrubbing and garbage collection.
 
     The size of the bin includes released blocks that garbage collection has yet to move there: emptying frees those.
     """
@@ -45,7 +45,7 @@ async def ask_care(link: ControlClient) -> NodeCare:
 
 
 async def ask_peers(link: ControlClient) -> Sequence[PeerLine]:
-    """Return the nodes that it knows: itself first if it listens, the others by name."""
+    """List the nodes that the local node knows: itself first if it listens, then the others sorted by name."""
     reply = await link.ask(q.Peers(), q.PeersReply)
     nodes = [*reply.nodes]
     while reply.more and reply.nodes:
@@ -55,15 +55,15 @@ async def ask_peers(link: ControlClient) -> Sequence[PeerLine]:
 
 
 async def ask_transfers(link: ControlClient) -> Sequence[NodeTransfers]:
-    """Return what went to and came from each node since this one started."""
+    """Return the traffic exchanged with each peer since the local node started."""
     return (await link.ask(q.Transfers(), q.TransfersReply)).nodes
 
 
 async def ask_unfinished(link: ControlClient) -> UnfinishedWork:
-    """Return what it has still to do."""
+    """Return the local node's pending work."""
     return await link.ask(q.Unfinished(), q.UnfinishedReply)
 
 
 def looks(timeout: float | None) -> AsyncIterator[bool]:
-    """Yield whenever it is time to ask again, ever less often, as `attempts` does."""
+    """Pace a loop that polls the node, with growing intervals. Yields True for the last poll, at the timeout."""
     return attempts(timeout, _LOOK_SECONDS, _LOOK_SECONDS_MAX)

@@ -1,4 +1,4 @@
-"""Open the data directory of another computer, to recover from it. It is only read, and its keys are not."""
+"""Open another computer's data directory read-only, to recover from it. Its keys are never read."""
 
 from __future__ import annotations
 
@@ -18,11 +18,15 @@ from capsa.stores.targets.contents import BorrowedDisk
 
 @asynccontextmanager
 async def borrow_home(other: Path | None, scratch: Path) -> AsyncIterator[BorrowedDisk]:
-    """Make the folder `scratch` for the context: with a data directory's store and state, or else empty."""
+    """Provide a temporary working copy of another data directory's block store and state.
+
+    The copy is made in the folder `scratch`, and deleted afterwards. It is empty if `other` is None.
+    """
 
     def lay_out() -> BorrowedDisk:
         with suppress(FileNotFoundError):
-            shutil.rmtree(scratch)  # of a process that was killed
+            # A killed process may have left the folder behind.
+            shutil.rmtree(scratch)
         make_folder(scratch, parents=False)
         if other is not None:
             borrow_files(other, scratch, "store", ("state.db", "store/index.db"))

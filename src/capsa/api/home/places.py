@@ -1,6 +1,7 @@
-"""Where the folders of this computer are: their paths as other computers can use them, and their keys.
+"""Convert local folder paths to portable paths, and to the stored paths under which they are backed up.
 
-The home notes each stored folder under a hash of its path, so that commands take the path where they take its key.
+The data directory records each stored folder under a hash of its local path, so that commands accept the local path
+wherever they accept the stored path.
 """
 
 from __future__ import annotations
@@ -35,22 +36,22 @@ def users_home() -> Path:
 
 
 def absolute(path: str | os.PathLike[str]) -> Path:
-    """Return a path from the root, without `..`; links stay."""
+    """Return the absolute, normalised path, without resolving symbolic links."""
     return Path(os.path.abspath(path))  # noqa: PTH100
 
 
 def entered(path: str | os.PathLike[str]) -> Path:
-    """Return a path that the user gave as `absolute` does, and in the case that it has on the disk."""
+    """Make a path from the user absolute, and correct its letter case to match the disk."""
     return Path(in_disk_case(str(absolute(path))))
 
 
 def without_links(path: Path) -> Path:
-    """Return where a path leads; unlike `Path.resolve`, this does not raise if links go round."""
+    """Resolve symbolic links. Unlike `Path.resolve`, this does not raise an error for a loop."""
     return Path(os.path.realpath(path))
 
 
 def portable(path: str) -> bytes:
-    """Return an absolute path as computers exchange it, with `~` for the user's home directory."""
+    """Encode a local path for use on other computers, with `~` for the user's home directory."""
     whole, home = absolute(path), users_home()
     return os.fsencode(exchanged_path("~" / whole.relative_to(home) if whole.is_relative_to(home) else whole))
 
@@ -61,7 +62,7 @@ def abbreviated(path: str) -> str:
 
 
 def local(path: str | bytes) -> Path:
-    """Return what a `portable` path means on this computer."""
+    """Convert a portable path to a path on this computer, expanding `~`."""
     text = path if isinstance(path, str) else decode_folder(path)
     return users_home() / text[1:].lstrip(f"/{os.sep}") if text.startswith("~") else native_path(text)
 
@@ -72,7 +73,10 @@ def is_typed_path(text: str) -> bool:
 
 
 def doubt_about(target: Path, root: Path) -> str:
-    """Say why a path from the network is used only if the user names it, too; nothing if it may be used."""
+    """Explain why a folder path recorded by another computer is unsafe to use unless the user confirms it.
+
+    Returns an empty string if the path is safe. `root` is the data directory.
+    """
     from capsa.core.backup.records import is_delicate  # here, since each put of a folder loads this module
 
     if is_foreign(target):
@@ -88,7 +92,10 @@ def doubt_about(target: Path, root: Path) -> str:
 
 
 def note_place(root: Path, folder: str, key: str) -> None:
-    """Note in a home that a folder is stored under a key. The note names neither, unless the key is not its name."""
+    """Record in the data directory the stored path under which a local folder is stored.
+
+    The record does not reveal the local path, and contains the stored path only if that differs from the folder's name.
+    """
     from capsa.stores.ownership import make_folder, write_unsynced  # here, since most commands only read the notes
 
     path = entered(folder)
@@ -98,7 +105,7 @@ def note_place(root: Path, folder: str, key: str) -> None:
 
 
 def find_place(root: Path, path: str | os.PathLike[str]) -> tuple[Path, str] | None:
-    """Return the noted folder that a path lies in, the innermost, and its key; None if there is none."""
+    """Return the innermost backed-up folder that contains a local path, and its stored path; None if there is none."""
     whole = absolute(path)
     for folder in (whole, *whole.parents):
         with suppress(OSError, UnicodeError):
@@ -107,7 +114,7 @@ def find_place(root: Path, path: str | os.PathLike[str]) -> tuple[Path, str] | N
 
 
 def stored_path_at(root: Path, text: str) -> str:
-    """Return the key that an absolute path stands for, if it lies in a noted folder; else the text as it is."""
+    """Translate a local path inside a backed-up folder to its stored path. Any other text is returned unchanged."""
     if not is_typed_path(text) or text.startswith("./") or not text.strip("/"):
         return text
     path = entered(local(text))

@@ -1,4 +1,4 @@
-"""Memory for what open files fetch ahead, shared by all of a home."""
+"""The memory budget for read-ahead, which all open stored files share."""
 
 from __future__ import annotations
 
@@ -6,13 +6,16 @@ import asyncio
 from typing import Final
 
 _SMALLEST_SIZE: Final = 512 * 1024
-"""Fetched for each of many open files: half a block, each of which is fetched whole."""
+"""The read-ahead in bytes that a file gets even when the budget is used up.
+
+It is half a block; blocks are fetched whole.
+"""
 ROOM: Final = 64 * 1024 * 1024
-"""Bytes that all open files of a home may have fetched ahead; each has `_SMALLEST_SIZE` besides."""
+"""The total read-ahead budget of all open files, in bytes. Each file may exceed it by `_SMALLEST_SIZE`."""
 
 
 FETCHES_MAX: Final = 16
-"""Files that fetch at once: each has whole blocks in memory meanwhile, however few bytes it needs."""
+"""The maximum number of files that fetch concurrently. Even a small read keeps whole blocks in memory."""
 
 
 class ReadAheadBudget:
@@ -23,11 +26,11 @@ class ReadAheadBudget:
         self.fetches = asyncio.Semaphore(FETCHES_MAX)
 
     def take(self, wanted: int) -> int:
-        """Return how many bytes may be fetched, up to those `wanted`; `give` them back once they are dropped."""
+        """Reserve read-ahead memory, and return the number of bytes granted. Release them later with `give`."""
         granted = min(wanted, max(self._left // 2, _SMALLEST_SIZE))
         self._left -= granted
         return granted
 
     def give(self, size: int) -> None:
-        """Make room for others."""
+        """Return reserved bytes to the budget."""
         self._left += size

@@ -1,6 +1,7 @@
-"""Open a home on a read-only disk: its large files are read where they lie, what even a reader changes is copied.
+"""Open a data directory on a read-only disk, by copying its databases and reading its large files in place.
 
-The node that reads it connects to no other: the home's own node may run on another machine, which can write the disk.
+The node that reads it connects to no other nodes, because the directory's real node may be running on another machine
+that can write to the disk.
 """
 
 from __future__ import annotations
@@ -23,15 +24,15 @@ from capsa.stores.ownership import make_folder
 
 _DATABASES: Final = ("state.db", "targets.db", "store/index.db", f"{FOLDER}/index.db", f"{FOLDER}/objects.db")
 _ADDED: Final = ("", "-wal")
-"""What SQLite calls the files of a database that hold its content."""
+"""The file name suffixes of an SQLite database and its write-ahead log."""
 _AS_THEY_ARE: Final = ("home.json", "papers", "capsa.toml", "names")
 
 
 @contextmanager
 def writable_copy(home: DataDirectory) -> Iterator[DataDirectory]:
-    """Make a home in a temporary folder, which borrows this one's files and has copies of its databases.
+    """Provide a temporary data directory with copies of the original's databases and links to its other files.
 
-    Raises `CapsaError` if there is no room for the copies.
+    Raises `CapsaError` if there is no disk space for the copies.
     """
     try:
         with tempfile.TemporaryDirectory(prefix="capsa-", ignore_cleanup_errors=True) as folder:
@@ -60,7 +61,7 @@ def _link_or_copy(source: Path, name: Path) -> None:
 
 
 def borrow_files(home: Path, copy: Path, store: str, databases: Sequence[str]) -> None:
-    """Borrow the segments of a home's `store` into an empty folder, and copy its `databases`; raises `OSError`."""
+    """Link a data directory's segment files into an empty folder, and copy its databases there. Raises `OSError`."""
     segments = f"{store}/segments"
     make_folder(copy / segments)
     for path in (home / segments).iterdir():

@@ -27,15 +27,15 @@ def phrase_of(entropy: bytes) -> str:
 
 
 def read_phrase(text: str) -> bytes:
-    """Return the entropy of the one phrase in a text, whatever its layout and the text around it.
+    """Find the recovery phrase in free-form text, and decode it to the owner's entropy.
 
-    Raises `UsageError` as `entropy_of`, and if there are several.
+    Raises `UsageError` if the phrase is missing or invalid, or if there are several phrases.
     """
     return entropy_of(find_phrase(text))
 
 
 def find_phrase(text: str) -> tuple[str, ...]:
-    """Return the 24 words that a text most likely means, mistyped ones as they are; `UsageError` if there are none."""
+    """Extract the most likely 24 recovery words from a text, without correcting typos; `UsageError` if that fails."""
     words, best = wordlist(), None
     for group in words.find(text):
         phrases = [phrase for phrase in group if words.is_phrase(phrase)]
@@ -50,7 +50,7 @@ def find_phrase(text: str) -> tuple[str, ...]:
 
 
 def unknown_places(words: Sequence[str]) -> tuple[int, ...]:
-    """Return the places, counted from 1, of those that are no recovery words."""
+    """Return the positions, counted from 1, of the words that are not in the BIP-39 word list."""
     known = frozenset(Mnemonic(_LANGUAGE).wordlist)
     return tuple(place for place, word in enumerate(words, 1) if word not in known)
 

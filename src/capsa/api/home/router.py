@@ -1,6 +1,7 @@
-"""The owner's consent that one router forwards the node's port, and what came of it.
+"""Manage the owner's consent to port forwarding on one particular router, and report the forwarding's status.
 
-`map_port` in `capsa.toml` is the switch. The file `router` names the router; it is empty if none was there to allow.
+`map_port` in `capsa.toml` turns forwarding on. The file `router` identifies the allowed router, and is empty if no
+router was found when consent was given.
 """
 
 from __future__ import annotations
@@ -27,28 +28,33 @@ _SIZE_MAX: Final = 256
 
 
 class Router(Struct, frozen=True):
-    """Whether the router lets other households connect, and at which `addresses`; `host` is a name of dynamic DNS.
-
-    `sentence` says what happened, and `advice` what would help. `elsewhere`: this is not the allowed router.
-    """
+    """The status of port forwarding on the router, which lets other households connect to this node."""
 
     map_port: bool
     state: State
+    """The result of the last attempt. `elsewhere` means that the current router is not the allowed router."""
     addresses: tuple[str, ...]
+    """The public addresses at which other nodes can connect."""
     host: str
+    """The router's dynamic DNS name; empty if none is set."""
     sentence: str
+    """A description of the status, for the user."""
     advice: str
+    """What the user can do to make port forwarding work."""
 
 
 def allow_router(root: Path) -> None:
-    """Record the owner's consent for the present router, in a home whose node has not started. May take a second."""
+    """Allow port forwarding on the current router, before the node has started. This may take a second."""
     _record(root, _present())
     write_settings(root, HomeSettings(map_port=True))
 
 
 def apply_option(root: Path, map_port: bool) -> None:
-    """Remember what a node is started with. A service repeats its options in any café, so only the first `on` is
-    consent for the present router; `off` forgets that router."""
+    """Save the port forwarding option with which the node is started.
+
+    A service passes the same options on every network, even in a café, so only the first `on` counts as consent for the
+    current router. `off` forgets that router.
+    """
     if map_port:
         allowed_router(root)
     with suppress(NoSpaceError):  # a node starts on a full disk, too
@@ -59,7 +65,10 @@ def apply_option(root: Path, map_port: bool) -> None:
 
 
 def allowed_router(root: Path) -> str:
-    """Return the identity of the allowed router, which is the present one if none was ever recorded; empty for none."""
+    """Return the identity of the router that may forward the port; an empty string if there is none.
+
+    If no router was ever recorded, the current router is recorded first.
+    """
     path = root / ROUTER_FILE
     try:
         if not path.exists():
@@ -85,7 +94,7 @@ def _record(root: Path, identity: str) -> None:
 
 
 async def ask_router(connection: CommandContext, *, wait: bool = False) -> Router:
-    """Return what the router does for the node; with `wait`, once an attempt under way has ended, or after 8 s."""
+    """Return the status of port forwarding. If `wait` is true, wait up to 8 seconds for a running attempt."""
     try:
         reply = await connection.link.ask(TellRouter(wait), RouterReport)
     except UnknownKindError:  # no node runs, or an older one
@@ -100,7 +109,7 @@ async def ask_router(connection: CommandContext, *, wait: bool = False) -> Route
 
 
 async def set_router(connection: CommandContext, *, map_port: bool | None = None, host: str | None = None) -> Router:
-    """Allow the present router or none, or set the host name, in the running node and for its next starts.
+    """Turn port forwarding on the current router on or off, or set the dynamic DNS name, now and permanently.
 
     Return the outcome of a new attempt. Raises `UsageError` for an invalid name, `RefusedError` if no node runs.
     """

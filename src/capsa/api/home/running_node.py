@@ -1,4 +1,4 @@
-"""Connect to the running node of a home, wait for it, stop it and restart it."""
+"""Connect to, wait for, stop and restart the running node of a data directory."""
 
 from __future__ import annotations
 
@@ -28,19 +28,19 @@ from capsa.net.transports.unix import UnixTransport
 from capsa.platform.processes import is_suspended
 
 START_SECONDS: Final = 30.0
-"""Within which a node that was started answers."""
+"""How long to wait for a starting node to answer."""
 SILENCE_SECONDS: Final = 3.0
-"""After this, a person who waits is told for what."""
+"""How long the node may be unresponsive before the user is told what the command is waiting for."""
 RETRY_SECONDS: Final = 0.05
 _PAUSE_GROWTH: Final = 1.5
 
 OnSilent: TypeAlias = Callable[[HomeInUseError], None]
 """Called when a node has not answered for some seconds, with the error that is raised if it never does."""
 END_SECONDS: Final = 60.0
-"""Within which a node that was asked to end has ended, on however slow a disk: a healthy one takes less than 5."""
+"""How long to wait for a node to stop, allowing for a slow disk. A healthy node takes less than 5 seconds."""
 
 NODE_BESIDE: Final[ContextVar[Handler | None]] = ContextVar("NODE_BESIDE", default=None)
-"""In a task that runs beside a node, and ends before it: what answers that node's commands."""
+"""The node's handler of control requests, for tasks that run in the node's process and end before the node."""
 
 
 def link_to_node(
@@ -50,7 +50,10 @@ def link_to_node(
     patience: float = 0.0,
     on_lost: Callable[[], None] = lambda: None,
 ) -> ControlClient:
-    """Return a link to the home's node. Without `patience`, a question fails at once if none runs."""
+    """Create a client for the node's control socket.
+
+    `patience` is the number of seconds for which a request waits for a node. With 0, it fails at once if none runs.
+    """
     return ControlClient(lambda: _connect(home), session, patience=patience, on_lost=on_lost)
 
 
@@ -59,10 +62,10 @@ async def _connect(home: DataDirectory) -> Session:
 
 
 async def join_node(home: DataDirectory, on_silent: OnSilent = lambda _: None) -> tuple[Session, Greeted] | None:
-    """Return a session with the home's node and what that says of itself; None if there is none, or it is ending.
+    """Connect to the local node, and return the session and its greeting; None if no node runs or it is stopping.
 
-    A node that does not answer, as one that is stopped, is told to `on_silent` after `SILENCE_SECONDS`, and raised as a
-    `HomeInUseError` after `START_SECONDS`.
+    If the node does not answer, for example because it is suspended, `on_silent` is called after `SILENCE_SECONDS`, and
+    `HomeInUseError` is raised after `START_SECONDS`.
     """
     try:
         session = await _connect(home)
@@ -87,7 +90,7 @@ async def join_node(home: DataDirectory, on_silent: OnSilent = lambda _: None) -
 
 
 async def join_serving(home: DataDirectory, on_silent: OnSilent = lambda _: None) -> tuple[Session, Greeted] | None:
-    """Do as `join_node`, but return None for a program that is the node only until it ends."""
+    """Connect to a long-running local node; return None if there is no node, or only a command's temporary node."""
     joined = await join_node(home, on_silent)
     if joined is not None and not joined[1].serving:
         joined[0].close()
@@ -96,7 +99,7 @@ async def join_serving(home: DataDirectory, on_silent: OnSilent = lambda _: None
 
 
 async def has_node(home: DataDirectory) -> bool:
-    """Whether a node runs in this home, as by `capsa up`; raises as `join_node`."""
+    """Whether a long-running node (`capsa up`) uses the data directory; `HomeInUseError` if it does not answer."""
     if (joined := await join_serving(home)) is not None:
         joined[0].close()
     return joined is not None
@@ -108,9 +111,9 @@ def no_node() -> RefusedError:
 
 
 async def attempts(seconds: float | None, pause: float = RETRY_SECONDS, pause_max: float = 0.0) -> AsyncIterator[bool]:
-    """Yield at once, and again after each pause; true comes with the last one, when so many seconds have passed.
+    """Pace a retry loop: yield False at once and after each pause, and finally True when the time is up.
 
-    Pauses grow up to `pause_max`, if that is longer.
+    `seconds` is the timeout, or None for no timeout. The pauses grow from `pause` to `pause_max`, if that is longer.
     """
     loop = asyncio.get_running_loop()
     end = float("inf") if seconds is None else loop.time() + seconds
@@ -130,9 +133,9 @@ def _silent(home: DataDirectory) -> HomeInUseError:
 
 
 async def stop_node(root: Path, on_silent: OnSilent = lambda _: None) -> bool:
-    """End the home's node and wait until the home is free; return whether one ran.
+    """Stop the local node, and wait until it has released the data directory. Return whether a node was running.
 
-    What it is writing is finished. Raises `HomeInUseError` if it does not answer, or does not end.
+    The node finishes its pending writes. Raises `HomeInUseError` if it does not answer or does not stop.
     """
     home = DataDirectory.open(root)
     session = await _join_starting(home, on_silent)
@@ -147,7 +150,7 @@ async def stop_node(root: Path, on_silent: OnSilent = lambda _: None) -> bool:
 
 
 async def restart_node(root: Path, on_silent: OnSilent = lambda _: None) -> None:
-    """Let the home's node end and start again, with the same options, and wait until it answers.
+    """Restart the local node with the same options, and wait until it answers.
 
     Raises `RefusedError` if none runs, and `HomeInUseError` as `stop_node`.
     """
@@ -160,7 +163,7 @@ async def restart_node(root: Path, on_silent: OnSilent = lambda _: None) -> None
 
 
 async def wait_for_node(root: Path, on_silent: OnSilent = lambda _: None, *, seconds: float | None = None) -> None:
-    """Wait until the home's node, which is being started, answers; `HomeInUseError` if it never does."""
+    """Wait until the starting local node answers. Raises `HomeInUseError` after the timeout."""
     home = DataDirectory.open(root)
     async for _ in attempts(seconds or START_SECONDS):
         if (session := await _join_starting(home, on_silent)) is not None:
@@ -170,7 +173,7 @@ async def wait_for_node(root: Path, on_silent: OnSilent = lambda _: None, *, sec
 
 
 async def _join_starting(home: DataDirectory, on_silent: OnSilent) -> Session | None:
-    """Return a session with the home's node, also if that is only starting; None without one."""
+    """Connect to the long-running local node, waiting if it is still starting; return None if there is none."""
     async for _ in attempts(START_SECONDS):
         if (joined := await join_node(home, on_silent)) is not None:
             session, facts = joined
@@ -186,7 +189,7 @@ async def _join_starting(home: DataDirectory, on_silent: OnSilent) -> Session | 
 
 
 async def _ask(home: DataDirectory, session: Session, *, again: bool) -> None:
-    """Ask the node to end, and wait until it answers no more commands."""
+    """Ask the node to stop, or to restart if `again` is true, and wait until it closes the session."""
     try:
         async with asyncio.timeout(END_SECONDS):
             with suppress(LostConnectionError):  # it may end before its answer has left

@@ -1,4 +1,4 @@
-"""A home's settings, in its `capsa.toml` (docs/reference/settings.md).
+"""Read and write the settings in a data directory's `capsa.toml` (docs/reference/settings.md).
 
 `up` saves its options there, and people may edit the file. Comments and order stay as people wrote them when a setting
 changes.
@@ -179,11 +179,11 @@ ABOUT: Final = {
 }
 """For each setting what it is for, and an example."""
 _OPTIONS: Final = tuple(name for name in ABOUT if name not in {"keep", "forget"})
-"""The settings that are written when they change; `add_folder` adds to the others."""
+"""The names of the settings that `write_settings` saves. `add_folder` writes the backup tables instead."""
 
 
 class HomeSettings(Struct, frozen=True):
-    """The settings of a home; None where one was never given.
+    """The parsed contents of `capsa.toml`. A field is None if the setting is absent.
 
     Sizes in bytes, `care_rate` and the `limit_`s in bytes a second, `scrub` and `repair_after` in seconds,
     `repair_share` and `pause_on_battery` in percent. `log_file` is an absolute path, or empty for none.
@@ -467,7 +467,7 @@ class HomeSettings(Struct, frozen=True):
 
     @property
     def scheduled(self) -> tuple[BackupSettings, ...]:
-        """Return the folders to keep that are not stopped."""
+        """Return the scheduled backups that are not stopped."""
         return tuple(job for job in self.keep or () if not job.stopped)
 
     @property
@@ -479,12 +479,12 @@ _NAMES: Final = HomeSettings.__struct_fields__
 
 
 def read_settings(root: Path) -> HomeSettings:
-    """Return the settings in a home's `capsa.toml`, none without one; raises `UsageError` if one is invalid."""
+    """Read `capsa.toml`; a missing file gives empty settings. Raises `UsageError` for an invalid setting."""
     return _parse(_read(root / SETTINGS_FILE) or "", root / SETTINGS_FILE)
 
 
 def settings_or_defaults(root: Path) -> HomeSettings:
-    """Return the settings; none if the file cannot be understood, which `up` and `doctor` report."""
+    """Read the settings, falling back to the defaults if the file is invalid. `up` and `doctor` report such a file."""
     try:
         return read_settings(root)
     except CapsaError:
@@ -492,7 +492,7 @@ def settings_or_defaults(root: Path) -> HomeSettings:
 
 
 def write_settings(root: Path, settings: HomeSettings) -> None:
-    """Write the settings that are not None to a home's `capsa.toml`, durably and at once, unless it has them."""
+    """Save the changed settings to `capsa.toml`, atomically and durably. Fields that are None are left alone."""
     path = root / SETTINGS_FILE
     text = _read(path)
     before = HomeSettings() if text is None else _parse(text, path)
@@ -511,10 +511,10 @@ def add_folder(
     *,
     dry_run: bool = False,
 ) -> HomeSettings:
-    """Add a `[[keep]]` table to a home's `capsa.toml`, unless it has that folder; return the new settings.
+    """Add a scheduled backup to `capsa.toml` unless it is already there; return the new settings.
 
-    The rules to `forget` are added only with the first folder, if there are none: they must not cost other folders
-    their snapshots. Raises `UsageError`, and writes nothing, if the file would be invalid.
+    The keep rules in `forget` are written only if the file has neither rules nor backups yet, so that other folders
+    cannot lose snapshots. Raises `UsageError`, and writes nothing, if the file would be invalid.
     """
     import tomlkit  # takes 12 ms
 
@@ -535,7 +535,10 @@ def add_folder(
 
 
 def change_folder(root: Path, key: str, changes: Mapping[str, object]) -> None:
-    """Change the `[[keep]]` table of a key; a setting that is None is removed. Raises as `add_folder`."""
+    """Change the settings of the scheduled backup with a given stored path. A value of None removes its setting.
+
+    Raises `UsageError`, and writes nothing, if the file would be invalid.
+    """
     import tomlkit  # takes 12 ms
 
     path = root / SETTINGS_FILE
@@ -551,7 +554,7 @@ def change_folder(root: Path, key: str, changes: Mapping[str, object]) -> None:
 
 
 def _inline(table: Mapping[str, object]) -> dict[str, object]:
-    """Return a table in which inner ones take one line: what a person adds below it then belongs to it."""
+    """Convert nested tables to TOML inline tables, so that lines which a user appends belong to the outer table."""
     import tomlkit
 
     def line_of(inner: dict[str, object]) -> object:
@@ -639,21 +642,21 @@ def _hint_on(text: str, error: str) -> str:
 
 
 def check_relay(connections: int) -> int:
-    """Return how many connections a node passes on at once; raises `UsageError` if it is out of range."""
+    """Validate and return the limit on concurrently relayed connections. Raises `UsageError`."""
     if not 0 <= connections <= _RELAY_MAX:
         raise UsageError(f"A node cannot relay {connections} connections.", f"Give 0 to {_RELAY_MAX:,}.")
     return connections
 
 
 class _Setting(Struct, frozen=True):
-    """One value of the file at `path`. Its methods raise a `UsageError` that names both."""
+    """A raw value from `capsa.toml`, with methods that parse it. Their errors name the setting and the file."""
 
     name: str
     value: object
     path: Path
 
     def parse(self, before: Mapping[str, Any]) -> object:
-        """Return the value as `HomeSettings` has it; `before` are the settings that come before it there."""
+        """Validate the value, and convert it for `HomeSettings`. `before` contains the settings parsed so far."""
         value, path = self.value, self.path
         parsers: dict[str, Callable[[], object]] = {
             "listen": lambda: self._addresses(listen_addresses),
@@ -754,7 +757,7 @@ class _Setting(Struct, frozen=True):
         return tuple(host.lower() for host in hosts)
 
     def _file(self) -> str:
-        """Return the path of a file; a relative one is meant from the home."""
+        """Parse the value as a file path. A relative path is relative to the data directory."""
         if not isinstance(self.value, str) or not self.value or "\0" in self.value:
             raise self._error("is not the path of a file.")
         return str(self.path.parent / self._checked(expand_tilde))

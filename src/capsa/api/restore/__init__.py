@@ -1,8 +1,10 @@
-"""Restore a backup to the disk (`run`), or as a `tar` stream.
+"""Restore a backup to the disk (`run`) or to a tar stream (`tar`).
 
-Both follow a `plan`, which makes a `choice` among the snapshots, and finds the `places`. `comparison` looks at what is
-on the disk, `deletions` finds what can be deleted there, `saved_files` stores what is replaced, and `visits` waits for
-holders that are offline. `removed_files` come from the bin.
+- `plan` prepares both, using `choice` to select the snapshot and `places` to find the destination.
+- `comparison` compares the backup with the disk, and `deletions` finds the files that can be deleted there.
+- `saved_files` backs up the files that a restore replaces.
+- `visits` waits for holders that are offline.
+- `removed_files` restores files from the bin.
 
 May use, of the packages beside it: `copies`, `files`, `home`, `snapshots`, `targets`.
 """

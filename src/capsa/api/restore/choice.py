@@ -1,4 +1,4 @@
-"""Choose the backup to restore: the newest, also if it is partial. `restore`, `resume` and the mount all ask here."""
+"""Choose the backup that `restore`, `resume` and the mount use: the newest backup, even if it is partial."""
 
 from __future__ import annotations
 
@@ -51,25 +51,26 @@ NAMED_MAX: Final = 10
 
 
 class ChosenBackup(Struct):
-    """The `contents` to restore. Without a `snapshot`, they are what is stored now, or what several snapshots show."""
+    """The backup that was selected for a restore, with its alternatives and known gaps."""
 
     snapshot: StoredSnapshot | None
+    """The selected snapshot; None if the files come from the current catalog or from several snapshots."""
     contents: CatalogView
     others: Sequence[StoredSnapshot] = ()
-    """The other backups, the best first."""
+    """The remaining snapshots to fall back on, in order of preference."""
     newer: StoredSnapshot | None = None
-    """One that was passed over: it lacks the key, or is an `UnreadableSnapshot`."""
+    """A newer snapshot that was skipped because it lacks the requested path or cannot be read."""
     later: int = 0
     """How many files a watched folder stored after the snapshot."""
     checkpoint: int = 0
-    """The Lamport time up to which these later files are included."""
+    """The Lamport time up to which files that a watched folder stored after the snapshot are included."""
     left_out: tuple[str, ...] = ()
     """The files that a watched folder stored after its last checkpoint. They are not included."""
     is_truncated: bool = False
     """Whether a part of the snapshot's list of files is lost."""
 
     async def add_later_files(self, connection: CommandContext, key: str, checkpoint: int) -> None:
-        """Include the files under a key that a watched folder stored between the snapshot and a checkpoint."""
+        """Include the files under a path that a watched folder stored between the snapshot and a checkpoint."""
         assert self.snapshot is not None
         later = await find_later_files(connection, self.contents, self.snapshot, key, checkpoint)
         if later:
@@ -77,7 +78,10 @@ class ChosenBackup(Struct):
             self.later, self.checkpoint = sum(not one.is_folder_metadata for one in later), checkpoint
 
     async def note_left_out(self, connection: CommandContext, key: str) -> None:
-        """Note the files under a key that were stored after the last checkpoint, once the later files are added."""
+        """Record which files are not restored because they were stored after the last checkpoint.
+
+        Call `add_later_files` first.
+        """
         assert self.snapshot is not None
         now = (await connection.contents()).lamport
         found = await find_later_files(connection, self.contents, self.snapshot, key, now)
@@ -85,7 +89,7 @@ class ChosenBackup(Struct):
 
     @property
     def damage(self) -> str:
-        """Say why these may not be all files of the newest backup; nothing if they are."""
+        """Explain why the restore may lack files of the newest backup; an empty string if it does not."""
         if self.is_truncated:
             return "A part of this backup's catalog is lost, so files are missing."
         if isinstance(self.newer, UnreadableSnapshot):
@@ -94,9 +98,10 @@ class ChosenBackup(Struct):
 
 
 async def rank_backups(connection: CommandContext, showing: Sequence[StoredSnapshot]) -> list[StoredSnapshot]:
-    """Sort the snapshots of one folder so that the newest backup comes first, whatever the clocks did.
+    """Sort the snapshots of one folder so that the newest backup comes first, even if clocks were wrong.
 
-    Those of the computer that has the key come first, or of this one if it only put files there.
+    Snapshots from the computer that owns the stored path are preferred. If no backup owns the path, this computer's
+    snapshots are preferred.
     """
     roster, last = await connection.roster(), last_backup(showing)
     computer = roster.successor_of(last.maker if last and last.run and last.run.owns else connection.home.node)
@@ -110,10 +115,10 @@ async def rank_backups(connection: CommandContext, showing: Sequence[StoredSnaps
 async def choose_backup(
     connection: CommandContext, key: str, showing: Sequence[StoredSnapshot], *, wait: bool = False
 ) -> ChosenBackup:
-    """Return the newest of some backups that has a key; what is stored now if none has it.
+    """Choose the newest of the snapshots that contains a path, or the current catalog if none contains it.
 
-    A snapshot whose listing is lost is passed over. So is one whose listing is out of reach and may never have been
-    copied, unless the caller will `wait`.
+    A snapshot whose file list is lost is skipped. Unless `wait` is true, so is a snapshot whose file list is
+    unreachable and may never have been replicated.
     """
     ranked, unreadable = await rank_backups(connection, showing), await find_unreadable(connection)
     passed: list[StoredSnapshot] = []
@@ -144,10 +149,10 @@ async def choose_backup(
 
 
 async def find_diverged(connection: CommandContext, chosen: StoredSnapshot) -> list[StoredSnapshot]:
-    """Return each other computer's last backup of the same folder, if it may have changes that the `chosen` one lacks.
+    """Return other computers' last backups of the same folder that may have changes which the chosen backup lacks.
 
-    That is so for a late backup. Of two computers that did not know of each other's backups, only the clocks tell which
-    one is newer, so it is also so for a backup with a later date, unless the chosen one's maker replaces its maker.
+    Late backups qualify. So do backups with a later date, unless the chosen backup's computer replaces theirs: if two
+    computers did not know of each other's backups, only their clocks tell which backup is newer.
     """
     snapshots = await find_snapshots(connection)
     late = {one.id for one in await find_all_late_backups(connection, snapshots)}
@@ -160,7 +165,7 @@ async def find_diverged(connection: CommandContext, chosen: StoredSnapshot) -> l
 
 
 def describe_diverged(key: str, snapshot: Snapshot) -> Advice:
-    """Say what a result of `find_diverged` means."""
+    """Warn that another computer's snapshot may have newer files, and say how to restore them."""
     name = snapshot.id[:ID_SHOWN]
     return (
         f"The snapshot of {show_moment(snapshot.created.timestamp())} ({name}) is from a different computer than the "
@@ -210,7 +215,7 @@ async def find_checkpoint(connection: CommandContext, snapshot: StoredSnapshot) 
 async def find_later_files(
     connection: CommandContext, contents: CatalogView, snapshot: StoredSnapshot, key: str, checkpoint: int
 ) -> list[VersionEntry]:
-    """Return the versions under a key that were current at a checkpoint, and that the snapshot's `contents` lack."""
+    """Return the file versions under a path that were stored after a snapshot and were current at a checkpoint."""
     if not (run := snapshot.run) or checkpoint <= run.lamport:
         return []
     views = (await connection.contents()).scan_folder(key if key and not is_deep(key) else snapshot.prefix)
@@ -236,7 +241,10 @@ async def _is_watched(connection: CommandContext, snapshot: StoredSnapshot) -> b
 async def find_readable(
     connection: CommandContext, key: str, snapshots: Sequence[StoredSnapshot], suspects: Collection[str]
 ) -> StoredSnapshot | None:
-    """Return the first snapshot in which all under a key can be read now. The keys of `suspects` are tried first."""
+    """Return the first snapshot in which every file under a path can be read now.
+
+    `suspects` lists paths that are likely to be unreadable, and are therefore checked first.
+    """
 
     async def can_read(contents: CatalogView, key: str) -> bool:
         results = CopyVerifier(connection.link).verify(selected(contents, Selection(key)))
@@ -276,7 +284,7 @@ async def _do_all_members_answer(connection: CommandContext) -> bool:
 
 
 def describe_flaws(unread: Sequence[str], changing: Sequence[str]) -> list[str]:
-    """Name each file or folder that a backup does not have as it was at its time."""
+    """Return a warning for each path that a backup could not read, or that changed while it was read."""
     return [
         *(f"{key} was not read in full for this backup, so its content may be older or missing." for key in unread),
         *(f"{key} changed while this backup read it, so it may be inconsistent." for key in changing),
@@ -284,7 +292,10 @@ def describe_flaws(unread: Sequence[str], changing: Sequence[str]) -> list[str]:
 
 
 def describe_left_out(first: Sequence[str], count: int) -> str:
-    """Name the `first` of the `count` files that were stored after the last finished run of a watched folder."""
+    """Warn that files stored after a watched folder's last finished backup are not restored.
+
+    `first` lists the paths to name, and `count` is the total number of such files.
+    """
     more = f" and {count - len(first):,} more" if count > len(first) else ""
     return (
         f"What was stored after the last finished run is not restored: {', '.join(first)}{more}. It comes from an"
@@ -298,7 +309,7 @@ def describe_unreadable(newer: StoredSnapshot) -> str:
 
 
 def describe_readable(key: str, snapshot: Snapshot) -> Advice:
-    """Say what the result of `find_readable` means."""
+    """Tell the user how to restore the newest backup that is completely readable."""
     return advise(
         "The newest backup that can be read in full is that of {time}: `capsa restore {key} --at={id} -o DIR`",
         web="The newest backup that can be read in full is that of {time}; it is under Earlier days.",
@@ -317,12 +328,16 @@ async def find_unasked(connection: CommandContext, snapshot: StoredSnapshot) -> 
 
 
 def describe_unasked(names: Sequence[str]) -> str:
-    """Say what the result of `find_unasked` means."""
+    """Warn that the named members have not been reached yet, and may have a newer backup."""
     return f"This computer has not reached {join(names)} yet. If a later backup is found there, its status will say so."
 
 
 async def last_whole(connection: CommandContext, snapshots: Sequence[StoredSnapshot]) -> StoredSnapshot | None:
-    """Return the newest snapshot whose new files can be read: a run does not wait long for their copies."""
+    """Return the newest snapshot whose newly added files are all readable, or else the oldest snapshot.
+
+    The snapshots must be sorted newest first. New files may be lost because a backup does not wait long for their
+    copies.
+    """
     for snapshot, earlier in pairwise(snapshots):
         before, after = (open_snapshot(connection.link, one) for one in (earlier, snapshot))
         try:
@@ -336,16 +351,17 @@ async def last_whole(connection: CommandContext, snapshots: Sequence[StoredSnaps
 
 
 class Later(Struct):
-    """What followed some moment: how many files are `readable`, the `first` of them, and how many were `removed`.
-
-    `lost` has the ids of versions by their keys; these are lost for `certain` if all members answered.
-    """
+    """A summary of the changes between two states of a folder, and of whether the changed files can be read."""
 
     readable: int
+    """The number of new or changed files that can be read."""
     lost: dict[str, str]
+    """The version id of each new or changed file that cannot be read, by stored path."""
     first: list[str] = []
+    """The paths of the first few readable files, for messages."""
     removed: int = 0
     certain: bool = False
+    """Whether all members answered, so that the unreadable files are definitely lost."""
 
 
 async def find_later(connection: CommandContext, key: str, before: CatalogView | None, after: CatalogView) -> Later:

@@ -1,4 +1,4 @@
-"""Compare what a restore is to bring back with what is in its place: what differs, and what is extra."""
+"""Compare a backup with the restore's destination, to find missing, changed and extra files."""
 
 from __future__ import annotations
 
@@ -51,25 +51,27 @@ _TOGETHER: Final = 256
 
 
 class _Found(Struct, frozen=True):
-    """What is in the place of a version: its `status`, if anything is there, and how it compares."""
+    """The result of examining the destination path of one stored file."""
 
     look: Look | CapsaError
+    """How the existing file compares with the stored file, or the error that prevented the comparison."""
     status: Status | None = None
+    """The `stat` result of the existing file; None if there is none."""
 
 
 class Blocked(Struct, frozen=True):
     """A file or folder of the backup that overwriting cannot restore, as when a file has replaced its folder."""
 
     error: CapsaError
-    """Why it cannot be written."""
+    """The reason why the file or folder cannot be written."""
     path: Path | None
-    """Its path on the disk; None if the disk cannot hold its name."""
+    """The destination path; None if the file system does not allow the name."""
     is_counted: bool
     """Whether it counts as one of the restore's files. A folder with content does not."""
 
 
 class DiskComparison:
-    """What a restore would do to the disk; `run` finds out, and notes it in the plan's summary."""
+    """The differences between a backup and the restore's destination. `run` computes them."""
 
     def __init__(self, connection: CommandContext, plan: RestorePlan) -> None:
         snapshot = plan.backup.snapshot
@@ -84,26 +86,28 @@ class DiskComparison:
         self._tags = [CACHE_TAG, *map(os.fsdecode, self._filters.tags if self._filters else ())]
         self._tag_names = {tag.partition(":")[0] for tag in self._tags}
         self._tagged: list[tuple[str, Path]] = []
-        """The key of each restored folder that has a file with the name of a tag, and that file's path."""
+        """The restored folders with a marker file such as CACHEDIR.TAG: the folder's stored path and the file's
+        path.
+        """
         self._flaws = {*plan.summary.unread, *plan.summary.changing}
         self._wanted = HashSet()
         """All paths that are restored, each with whether it is a folder."""
         self._rules: dict[str, Rules | None] = {}
         self._linked: dict[tuple[int, int], object] = {}
-        """By the inode of each unchanged file that has several names, the stored file that it is."""
+        """The identity of the stored file that each unchanged, hard-linked file matches, by device and inode."""
         self._different_inodes: dict[str, tuple[int, int]] = {}
-        """The inode of each different file that has several names."""
+        """The device and inode of each hard-linked file that differs from the backup, by stored path."""
         self._missing = HashSet()
         self._is_absent = False
         self._enclosing: list[EnclosingFolder] = []
         self._skipped = set(self._run.skipped if self._run else ())
         self._shared = set[str]()
-        """The keys of the folders that also hold unrelated files, which a new mode could open to other users."""
+        """The stored paths of folders that also hold unrelated files, which a restored mode could expose to others."""
         self.kept = KeptFolders(created=[plan.summary.key])
         self.same = HashSet()
-        """The keys of the files that were compared, and have the stored content."""
+        """The stored paths of the files whose content on the disk matches the backup."""
         self.different: dict[str, Path] = {}
-        """The files and links that are there with other content, or cannot be read, by their keys."""
+        """The existing files and links that differ from the backup or cannot be read, by stored path."""
         self.obstacles = set[str]()
         """The different files that must be removed first: they have another type, or the wrong hard links."""
         self.online_only = set[str]()
@@ -111,21 +115,21 @@ class DiskComparison:
         self.doubtful = set[str]()
         """The different files whose stored version is from an earlier backup, or changed while it was read."""
         self.hidden: dict[str, CapsaError] = {}
-        """For each file whose folder cannot be looked into, the reason, by the file's key."""
+        """The error for each file whose destination folder is inaccessible, by stored path."""
         self.blocked: dict[str, Blocked] = {}
-        """The files and folders that cannot be written as the disk is now, by their keys."""
+        """The files and folders that cannot be written in the disk's current state, by stored path."""
         self.freed = set[Path]()
         """The paths of the blocked files and folders that can be written once the extra files are deleted."""
         self.extra: list[Job] = []
-        """What is there and is not restored, folders too; but nothing that the backup left out."""
+        """The files and folders at the destination that the backup lacks, except those that it excluded or skipped."""
         self.unlisted: dict[str, CapsaError] = {}
-        """What could not be searched for extra files."""
+        """The error for each destination folder that could not be searched for extra files."""
         self.read_only: list[str] = []
         """The paths of the restored folders that their owner cannot write to."""
 
     @property
     def is_hindered(self) -> bool:
-        """Whether a folder could not be looked into."""
+        """Whether the comparison is incomplete because a destination folder was inaccessible."""
         return bool(self.hidden or self.unlisted)
 
     def is_missing(self, key: str) -> bool:
@@ -135,7 +139,10 @@ class DiskComparison:
         return (path, True) in self._wanted
 
     async def run(self, on_enter: Callable[[str], None] = lambda path: None) -> None:
-        """List the folder, and read all files that may be the same. `on_enter` is as for `walk`."""
+        """Scan the destination, compare its files with the backup, and record the totals in the plan's summary.
+
+        `on_enter` is called with the path of each folder that the scan enters.
+        """
         workers, done, path = self._connection.workers, self._plan.summary, self._plan.path
         done.files, done.size, done.unchanged = self._plan.filter.files, self._plan.filter.size, 0
         status = await workers.run(Lane.SEAL, lambda: status_of(path, follow=False))
@@ -185,7 +192,9 @@ class DiskComparison:
             yield version
 
     def _only_encloses(self, folder: VersionEntry) -> bool:
-        """Whether a folder is not restored for its own sake. That includes a mount point that was not entered."""
+        """Whether a folder is restored only as a parent of selected files, or is a mount point that the backup
+        skipped.
+        """
         key = full_path(folder)
         was_not_entered = key in self._skipped and not folder.is_folder_metadata
         return was_not_entered or key in self._shared or self._plan.only_encloses(key)
@@ -307,7 +316,10 @@ class DiskComparison:
         )
 
     def _is_wanted(self, job: Job) -> bool:
-        """Whether something is restored under this name. Only some file systems take all normal forms for one name."""
+        """Whether the restore includes a file that was found on the disk.
+
+        Another Unicode normal form of the name counts only if the file system treats both forms as the same file.
+        """
         if (job.path, job.is_folder) in self._wanted:
             return True
         for other in {unicodedata.normalize("NFC", job.path), unicodedata.normalize("NFD", job.path)}:
