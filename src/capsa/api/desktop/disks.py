@@ -16,7 +16,7 @@ from capsa.runtime import concurrently
 from capsa.stores.targets.directory import in_own_thread
 
 _SIZE_MIN: Final = 16_000_000
-"""A file system of fewer bytes belongs to the system or to a device, such as a modem, and is not a backup disk."""
+"""The minimum size of a disk to offer for backups, in bytes. Smaller ones belong to the system or to devices."""
 _WAIT_SECONDS: Final = 1.0
 
 
@@ -34,7 +34,7 @@ class OfferedDisk(Struct, frozen=True):
 
 
 class DiskMeter:
-    """Measures file systems for a caller who asks often. A share that hangs occupies one thread for each folder."""
+    """Measures disk space with a timeout. Repeated calls for a hung share block at most one thread per folder."""
 
     def __init__(self, wait_seconds: float = _WAIT_SECONDS) -> None:
         self._wait_seconds = wait_seconds

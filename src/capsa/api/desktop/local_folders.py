@@ -1,4 +1,4 @@
-"""The folders of this computer, for a person to choose one."""
+"""List this computer's folders and disks for the web UI's folder picker."""
 
 from __future__ import annotations
 
@@ -22,12 +22,15 @@ _LOOKED_AT_MAX: Final = 200_000
 
 
 class LocalFolder(Struct, frozen=True):
-    """A folder, the one `above` it, and the names of the `folders` in it that are not hidden; there may be `more`."""
+    """A local folder with its subfolders, for the web UI's folder picker."""
 
     path: str
     above: str | None
+    """The path of the parent folder; None for a root."""
     folders: tuple[str, ...]
+    """The names of the subfolders that are not hidden."""
     more: bool
+    """Whether the list of subfolders is truncated."""
     separator: str = os.sep
     """The character between the names in a path."""
     drives: tuple[str, ...] = ()
@@ -35,7 +38,7 @@ class LocalFolder(Struct, frozen=True):
 
 
 def typed_folder(text: str) -> Path:
-    """Return the path that was typed or pasted: maybe in quotes, with `~`, or as a file manager's `file://` address."""
+    """Parse a folder path that the user typed or pasted. Quotes, `~` and `file://` URLs are accepted."""
     if not os.path.isdir(text):  # noqa: PTH112 - it never raises
         text = text.strip().strip("'\"“”")
     text = unquote(text.removeprefix("file://")) if text.startswith("file:///") else text
@@ -45,7 +48,7 @@ def typed_folder(text: str) -> Path:
 
 
 def look_into(text: str = "~") -> LocalFolder:
-    """List a folder. This blocks; raises `CapsaError` if it cannot be read."""
+    """List the subfolders of a local folder. This blocks, and raises `CapsaError` if the folder cannot be read."""
     path, names = typed_folder(text), list[str]()
     try:
         with os.scandir(path) as entries:

@@ -1,4 +1,4 @@
-"""Change the passphrase, and let the node open the keys by itself: from the keychain, or from a file made for it."""
+"""Change the passphrase, and let the node unlock the keys unattended, with the keychain or a passphrase file."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ _OPEN_FOR: Final = "8h"
 
 
 def offered_place() -> Place:
-    """Return the best place from which the node could open the keys. This blocks."""
+    """Return where to keep the secret for unattended unlocking: the keychain if available, or a file. This blocks."""
     with suppress(RefusedError):
         system_keychain()
         return "keychain"
@@ -35,12 +35,12 @@ def offered_place() -> Place:
 
 
 def used_place(home: DataDirectory) -> Place | None:
-    """Return the place from which the node opens the keys, if any. This blocks."""
+    """Return whether the node unlocks the keys with a file or the keychain; None if neither. This blocks."""
     return "file" if passphrase_file(home) else "keychain" if recall_keys(home) else None
 
 
 async def allow_unattended(connection: CommandContext, passphrase: str, place: Place) -> None:
-    """Let the node open the keys from now on; `UsageError` if the passphrase is wrong."""
+    """Let the node unlock the keys by itself from now on. Raises `UsageError` if the passphrase is wrong."""
     try:
         keys = await unlock_home(connection, unlock_with(passphrase), _OPEN_FOR, keychain=place == "keychain")
     except LockedError as error:
@@ -50,7 +50,7 @@ async def allow_unattended(connection: CommandContext, passphrase: str, place: P
 
 
 async def forbid_unattended(home: DataDirectory) -> None:
-    """Take back `allow_unattended`."""
+    """Stop the node from unlocking the keys by itself, whether with a passphrase file or the keychain."""
     await choose_passphrase_file(home, None)
     if await asyncio.to_thread(offered_place) == "keychain":
         await asyncio.to_thread(forget_keys, home)
@@ -71,7 +71,7 @@ async def replace_passphrase(connection: CommandContext, old: str, new: str | No
 
 
 async def reset_passphrase(connection: CommandContext, words: str, new: str) -> str:
-    """Do what `replace_passphrase` does, with the recovery words in place of the old passphrase.
+    """Replace a forgotten passphrase by using the recovery words. Returns a warning like `replace_passphrase`.
 
     Raises `UsageError`, and changes nothing, unless the words are the owner's.
     """

@@ -1,4 +1,4 @@
-"""The settings that the page shows. A change holds at once, and after the next start."""
+"""Read and change the settings that the web UI offers. Changes apply immediately, and are saved."""
 
 from __future__ import annotations
 
@@ -33,29 +33,36 @@ _GIGABYTE: Final = 10**9
 
 
 class AlertService(Struct, frozen=True):
-    """The `server` of a secret URL, or None if none is set; and the `failure` of the last delivery, if it failed."""
+    """The state of an alert service (ntfy or a healthcheck), without its secret URL."""
 
     server: str | None = None
+    """The host name in the URL; None if the service is not configured."""
     failure: str | None = None
+    """Why the last delivery failed; None if it did not."""
 
 
 class Preferences(Struct, frozen=True):
-    """This computer's `name`; the `capacity` for others, how much they have `used`, and what is `free` on the disk.
-
-    Sizes in bytes; `limit_upload` a second, 0 for none. With a `passphrase`, the node may open the keys from a `place`.
-    """
+    """This computer's settings, as the web UI shows them."""
 
     name: str
+    """This computer's name."""
     capacity: int
+    """The bytes that this computer offers to other members."""
     used: int
+    """The bytes that other members use on this computer."""
     free: int
+    """The free bytes on the disk."""
     limit_upload: int
+    """The upload limit in bytes per second; 0 means no limit."""
     paused_until: datetime | None
     passphrase: bool
+    """Whether the keys are protected by a passphrase."""
     place: Place | None
+    """Where the node gets the secret to unlock the keys unattended; None if it cannot."""
     offered_place: Place
+    """The best place on this computer for the secret that unlocks the keys unattended."""
     in_bucket: bool = False
-    """Whether the store is in a bucket, so that `free` does not bound it."""
+    """Whether the node stores its blocks in a bucket, so that the free disk space does not limit its capacity."""
     pause_reason: PauseReason | None = None
     """Why the node has paused by itself."""
     pause_on_metered: bool = False
@@ -66,17 +73,19 @@ class Preferences(Struct, frozen=True):
 
 
 class NewPreferences(Struct, frozen=True):
-    """What is to change; no copies are sent for `pause` seconds from now. 0 also overrides an automatic pause."""
+    """A request to change settings. Fields that are None stay unchanged."""
 
     name: str | None = None
     capacity: Size | None = None
     limit_upload: Size | None = None
     pause: Annotated[int, Meta(ge=0, le=int(PAUSE_SECONDS_MAX))] | None = None
+    """For how many seconds from now to stop sending copies. 0 ends a pause, including an automatic one."""
     pause_on_metered: bool | None = None
     pause_on_battery: Percent | None = None
     ntfy_url: str | None = None
+    """The secret URL of the ntfy topic for alerts, which is never sent back. An empty string removes it."""
     healthcheck_url: str | None = None
-    """Both are secrets, and are never sent back. An empty one is removed."""
+    """The secret URL for healthcheck pings, which is never sent back. An empty string removes it."""
 
     def __repr__(self) -> str:
         return "NewPreferences()"
@@ -110,7 +119,10 @@ def _describe_service(root: Path, service: Service, url: str | None) -> AlertSer
 
 
 async def change_preferences(connection: CommandContext, new: NewPreferences) -> None:
-    """Change settings; only the name needs the keys. Raises `UsageError` before anything is changed."""
+    """Apply and save settings. Only renaming the computer needs unlocked keys.
+
+    Invalid values raise `UsageError` before anything is changed.
+    """
     limit = new.limit_upload and check_rate_limit(new.limit_upload)
     ntfy_url = new.ntfy_url and check_ntfy_url(new.ntfy_url)
     healthcheck_url = new.healthcheck_url and check_alert_url(new.healthcheck_url)
@@ -141,17 +153,20 @@ async def change_preferences(connection: CommandContext, new: NewPreferences) ->
 
 
 def free_space(root: Path) -> int:
-    """Return the free bytes on the disk of a home, which need not exist yet."""
+    """Return the free bytes on the disk of a data directory, which need not exist yet."""
     return available_space(next(path for path in (root, *root.absolute().parents) if path.exists())).free
 
 
 def suggest_capacity(free: int) -> int:
-    """Return a third of the free space, in whole gigabytes: the owner's own backups need room, too."""
+    """Suggest how many bytes to offer to others: a third of the free space, which leaves space for own backups.
+
+    The result is rounded down to whole gigabytes.
+    """
     return max(1, free // 3 // _GIGABYTE) * _GIGABYTE
 
 
 def set_up(root: Path, capacity: int | None, *, map_port: bool) -> None:
-    """Note the owner's first answers in a home whose node has not started. This blocks."""
+    """Save the capacity and the port forwarding choice from the first setup, before the node starts. This blocks."""
     write_settings(root, HomeSettings(capacity=capacity))
     if map_port:
         allow_router(root)

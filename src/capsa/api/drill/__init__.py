@@ -1,6 +1,7 @@
-"""Drills, which try a recovery without losing anything: `run` one, and read their `record`.
+"""Drills: test restores that check whether the files could be recovered without this computer.
 
-Beside a node, `capsa.api.chores` runs them `unattended`.
+`run` runs a drill, and `record` stores the results. `unattended` is the automatic drill, which `capsa.api.chores`
+starts.
 
 May use, of the packages beside it: `home`, `keystore`, `members`, `targets`.
 """

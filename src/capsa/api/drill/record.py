@@ -1,7 +1,7 @@
-"""What a home remembers of its drills. It names no file, and reading it takes no keys.
+"""Store the history of drills (test restores) in the data directory.
 
-drill.json     the history
-drill.proven   while the node's drill takes several tries: what has come back so far
+The records contain no file names, and can be read without the keys. `drill.json` is the history. If an automatic drill
+takes several attempts, `drill.proven` lists the data that has been fetched successfully so far.
 """
 
 from __future__ import annotations
@@ -20,7 +20,10 @@ from capsa.stores.ownership import write_file
 DRILLS: Final = RecordKind("drills", "drill.json", as_json(DrillHistory, "problem"))
 _PROVEN: Final = "drill.proven"
 _PROVEN_SIZE_MAX: Final = 32 * 1024**2
-"""A million blocks: the lists of a hundred million files. What is beyond it is fetched again."""
+"""The maximum size of the file that lists the blocks which an unfinished drill has fetched, in bytes.
+
+It fits a million blocks, enough for the catalogs of a hundred million files. Further blocks are fetched again.
+"""
 
 
 def read_drills(root: Path) -> DrillHistory:
@@ -44,11 +47,11 @@ def change_drills(root: Path, change: Callable[[DrillHistory], DrillHistory]) ->
 
 
 def read_proven(root: Path, seed: bytes) -> set[bytes]:
-    """Return what has come back in earlier tries of the drill with this seed."""
+    """Return the ids of the data that earlier attempts of the drill with this seed have fetched successfully."""
     return unpack_proven(seed, read_note(root, _PROVEN, _PROVEN_SIZE_MAX))
 
 
 def write_proven(root: Path, seed: bytes, proven: set[bytes]) -> None:
-    """Keep that for the next try, unless the drill is over; raises `OSError`."""
+    """Save the ids of the data fetched so far for the drill's next attempt, unless it is over. Raises `OSError`."""
     if read_drills(root).tries:
         write_file(root / _PROVEN, pack_proven(seed, proven))

@@ -1,4 +1,4 @@
-"""Run a drill, and record what became of it."""
+"""Run a drill (a test restore), and record its result."""
 
 from __future__ import annotations
 
@@ -33,9 +33,10 @@ async def drill(
     on_miss: Callable[[Miss], None] = lambda miss: None,
     progress: Progress = ignore_progress,
 ) -> Drill:
-    """Fetch the lists of files and a sample, or `everything`, from the members and the targets; try the kit's card.
+    """Run a test restore: fetch the catalogs and a sample of the files from the members and the targets.
 
-    `words` is a text with the recovery words, which are checked first: raises as `check_words`.
+    If `everything` is set, all files are fetched. The contact card in the printed recovery kit is tested too. If
+    `words` is given, `check_words` first checks that these are the recovery words.
     """
     if words is not None:
         await connection.workers.run(Lane.DISK, check_words, connection.home, words, connection.clock)
@@ -46,7 +47,7 @@ async def drill(
 
 
 async def try_and_record(connection: CommandContext, order: DrillOptions) -> Drill:
-    """Make one try, which begins with what earlier drills found lost."""
+    """Make one attempt of a drill, starting with the files that earlier drills found lost, and record the result."""
     root = connection.home.root
     history = await connection.workers.run(Lane.DISK, read_drills, root)
     done, suspects = await _try_all(connection, order, history.suspects)
@@ -67,7 +68,7 @@ async def try_and_record(connection: CommandContext, order: DrillOptions) -> Dri
 
 
 async def _find_lost_catalogs(connection: CommandContext) -> tuple[str, ...]:
-    """Return what `find_lost_catalogs` does, without keeping any catalog page in the home."""
+    """Return the names of the revoked computers whose catalogs are lost, without storing catalog pages locally."""
     if not (await connection.roster()).revoked_devices(connection.home.owner):
         return ()
     contents = await read_contents(DrillLink(connection.link, at_home=True), connection.owner())
@@ -77,9 +78,10 @@ async def _find_lost_catalogs(connection: CommandContext) -> tuple[str, ...]:
 async def _try_all(
     connection: CommandContext, order: DrillOptions, suspects: Mapping[str, int]
 ) -> tuple[Drill, dict[str, int]]:
-    """Try the members, then each target by itself, so that none hides what another lacks; return the new suspects, too.
+    """Run a test restore from the members, and then from each target separately, so that none hides another's losses.
 
-    While the members have not passed, the node tries each hour, and would read the targets as often.
+    Returns the combined result, and the files that are now suspected to be lost. Targets are skipped until the members
+    pass, because a failed drill is retried every hour, and would read the targets as often.
     """
     new_trial = partial(
         DrillAttempt, connection.link, connection.owner(), lambda link: replace(connection, link=link).reader()

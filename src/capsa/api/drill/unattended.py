@@ -1,4 +1,4 @@
-"""The node's own drill: it gives way to other work, and takes as many tries as sleeping holders need."""
+"""The node's automatic test restore, which yields to other work and is retried while holders are offline."""
 
 from __future__ import annotations
 
@@ -23,12 +23,19 @@ from capsa.runtime import Lane, flat_task_group, loop_time
 _PAUSE_S: Final = 60.0
 _KEYS_LOOK_S: Final = 2.0
 _BUSY_SIZE: Final = 4 * 1024**2
-"""Bytes stored between two looks that show a put at work. A log that is watched must not hold up a drill for ever."""
+"""If this many bytes of copies are transferred between two checks, a put is active and the drill pauses.
+
+Smaller amounts are ignored, so that a watched log file cannot delay a drill forever.
+"""
 _log = logging.getLogger(__name__)
 
 
 class UnattendedDrill:
-    """Takes a sample of `size` bytes, and uses the line for a `share` of the time, but never while `backing_up`."""
+    """A throttled test restore that the node runs in the background.
+
+    `size` is the size of the sample in bytes, and `share` is the fraction of the time that may be spent fetching. The
+    drill pauses while `backing_up` returns true.
+    """
 
     def __init__(self, connection: CommandContext, size: int, share: float, backing_up: Callable[[], bool]) -> None:
         self._connection = connection
@@ -39,9 +46,10 @@ class UnattendedDrill:
         self._stored = 0
 
     async def try_once(self) -> Drill | None:
-        """Make a try, unless nothing was ever stored. Raises `LockedError`, also if the keys are locked meanwhile.
+        """Make one attempt of the drill, and return its result; None if nothing was ever stored.
 
-        Raises `OSError`, before anything is fetched, if the try cannot be noted: it would be repeated without end.
+        Raises `LockedError` if the keys are locked, or become locked. Raises `OSError` before fetching anything if the
+        attempt cannot be recorded, because it would be repeated endlessly.
         """
         connection, root, on_disk = self._connection, self._connection.home.root, self._connection.workers.run
         if not await ask_heads(connection.link):
@@ -69,7 +77,9 @@ class UnattendedDrill:
 
     @asynccontextmanager
     async def _turn(self) -> AsyncIterator[None]:
-        """Wait until the line is free for one fetch, and leave it to others afterwards."""
+        """Throttle one fetch: wait until no backup or put is running, and afterwards pause in proportion to its
+        duration.
+        """
         async with self._line:
             while True:
                 before = self._stored

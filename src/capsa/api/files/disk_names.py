@@ -1,4 +1,4 @@
-"""The names that stored files get on this computer's disk, for faces that choose or report local paths."""
+"""Convert between stored names and local file names, for frontends that choose or report local paths."""
 
 from __future__ import annotations
 

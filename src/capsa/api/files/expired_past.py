@@ -1,4 +1,4 @@
-"""Find out whether the bins have given up a part of the catalog of an earlier time."""
+"""Detect whether the catalogs needed to restore an earlier state have expired from the bins."""
 
 from __future__ import annotations
 
@@ -26,9 +26,9 @@ _DAY_SECONDS: Final = 86400
 async def find_expired(
     connection: CommandContext, past: PastContents, before: float, nodes: Sequence[NodeId]
 ) -> list[FailedFile]:
-    """Return a failure for each computer whose part of the catalog of a Unix time has expired, or may have.
+    """Return a failure for each computer whose catalog as of the Unix time `before` has expired, or may have.
 
-    `past` is the catalog that was found for that time by asking these `nodes`, by default all.
+    `past` is the catalog that was found for that time. `nodes` are the nodes that were asked for it; empty means all.
     """
     roster, current = await connection.roster(), list((await connection.contents()).newest.values())
     ripe = connection.clock.now() - await _shortest_period(connection)
@@ -54,7 +54,7 @@ async def find_expired(
 
 
 async def _find_heads_here(connection: CommandContext, before: float) -> list[Head]:
-    """Return the last heads before a Unix time that this computer has kept itself."""
+    """Return the last catalog heads (root pointers) before a Unix time, from this computer's own records."""
     reply = await connection.link.ask(FindOldHeads(int(before), (connection.home.node,)), OldHeads)
     return [Head.parse(signed, connection.home.network) for signed in reply.heads]
 
@@ -67,7 +67,7 @@ async def _is_kept(connection: CommandContext, before: float, ripe: float, nodes
 
 
 async def _shortest_period(connection: CommandContext) -> int:
-    """Return for how many seconds the places that tell this computer of earlier catalogs keep these."""
+    """Return the shortest time, in seconds, for which the bins of the nodes and targets keep earlier catalogs."""
     periods = [line.bin_days * _DAY_SECONDS for line in await ask_targets(connection)]
     if not periods or connection.facts.members > 1:
         periods.append((await connection.link.ask(Whereabouts(()), WhereaboutsReply)).bin_seconds)

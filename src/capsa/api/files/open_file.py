@@ -1,4 +1,4 @@
-"""Reading a stored file like an open one: seekable, with the next bytes fetched ahead."""
+"""A seekable file object for reading a stored file, with read-ahead."""
 
 from __future__ import annotations
 
@@ -13,10 +13,10 @@ from capsa.client.gets.reader import FileReader, check_is_file
 from capsa.core.files.pages import Root
 
 _FIRST_SIZE: Final = 1024 * 1024
-"""Bytes that are fetched after a jump; each piece that follows is twice as long, up to the largest."""
+"""The bytes to fetch after a seek. Each further sequential fetch is twice as large, up to `_LARGEST_SIZE`."""
 _LARGEST_SIZE: Final = 8 * 1024 * 1024
 _IDLE_SECONDS: Final = 5.0
-"""After which a file that is not read keeps nothing in memory: a film that was paused, or a line that is stuck."""
+"""The idle time after which an open file frees its buffers, for example when a video is paused."""
 
 
 class AsyncStoredFile:
@@ -30,38 +30,38 @@ class AsyncStoredFile:
         self._place = 0
         self._end = root.size
         self._here = b""
-        """Bytes that were fetched, which begin at `_start`."""
+        """The read buffer, with the file's bytes from the offset `_start`."""
         self._start = 0
         self._held = 0
-        """What they took of the room."""
+        """The bytes of the shared read-ahead budget that the read buffer occupies."""
         self._step = _FIRST_SIZE
         self._ahead: tuple[asyncio.Task[bytes], int] | None = None
-        """The bytes that follow those, and what they take."""
+        """The task that prefetches the bytes after the buffer, and the bytes of the budget that it occupies."""
         self._busy = False
         self._read_at = 0.0
         self._idle: asyncio.TimerHandle | None = None
 
     @property
     def size(self) -> int:
-        """Return the bytes of the whole file."""
+        """Return the size of the file in bytes."""
         return self._root.size
 
     @property
     def name(self) -> str:
-        """Return the last part of the key that it was stored under."""
+        """Return the file name, without folders, under which the file was stored."""
         return self._root.name
 
     @property
     def media_type(self) -> str:
-        """Return the media type that it was stored with."""
+        """Return the file's media type, such as `image/jpeg`."""
         return self._root.media_type
 
     def tell(self) -> int:
-        """Return the place that the next read begins at."""
+        """Return the current read position."""
         return self._place
 
     def seek(self, offset: int, whence: int = io.SEEK_SET) -> int:
-        """Go to a place, as a file does; it may lie behind the end."""
+        """Set the read position, which may be beyond the end of the file, and return it."""
         base = {io.SEEK_SET: 0, io.SEEK_CUR: self._place, io.SEEK_END: self.size}[whence]
         if base + offset < 0:
             raise ValueError(f"negative seek position {base + offset}")
@@ -69,14 +69,14 @@ class AsyncStoredFile:
         return self._place
 
     async def pieces(self, wanted: range, size_max: int) -> AsyncGenerator[memoryview, None]:
-        """Yield some of its bytes in pieces, and close it. Nothing behind them is fetched."""
+        """Yield a range of the file's bytes in pieces, and close the file. Nothing beyond the range is fetched."""
         async with self:
             self._place, self._end = wanted.start, wanted.stop
             while self._place < wanted.stop:
                 yield await self.read_some(min(wanted.stop - self._place, size_max))
 
     async def read(self, size: int = -1) -> bytes:
-        """Return the next bytes, fewer than `size` only at the end; all that are left for -1."""
+        """Read `size` bytes, or fewer at the end of the file. By default, read to the end."""
         stop = self.size if size < 0 else min(self._place + size, self.size)
         pieces = []
         while self._place < stop:
@@ -86,7 +86,7 @@ class AsyncStoredFile:
         return b"".join(pieces)
 
     async def read_some(self, size: int) -> memoryview:
-        """Return the next bytes as far as they are here, at least one and at most `size`; none at the end."""
+        """Read up to `size` bytes, fetching more only if none are buffered. The result is empty only at the end."""
         if self._place >= self.size:
             return memoryview(b"")
         piece = (await self._piece())[:size]
@@ -94,7 +94,7 @@ class AsyncStoredFile:
         return piece
 
     async def _piece(self) -> memoryview:
-        """Return what is here from the place on, at least a byte; fetch it first if need be."""
+        """Return the buffered bytes from the read position on, after filling the buffer if there are none."""
         if not self._root.entries:
             return memoryview(self._root.inline)[self._place :]
         loop = asyncio.get_running_loop()
@@ -137,7 +137,7 @@ class AsyncStoredFile:
         return out.getvalue()
 
     def _drop_idle(self, loop: asyncio.AbstractEventLoop) -> None:
-        """Drop all that is here unless it was read lately."""
+        """Free the buffers if the file was not read recently, or else schedule another check."""
         until = self._read_at + _IDLE_SECONDS
         if self._busy or until > loop.time() or (self._ahead is not None and not self._ahead[0].done()):
             self._idle = loop.call_at(max(until, loop.time() + 1), self._drop_idle, loop)
@@ -150,13 +150,13 @@ class AsyncStoredFile:
             _ignore(task)
 
     def _drop(self) -> None:
-        """Drop what was read."""
+        """Free the read buffer, and return its bytes to the read-ahead budget."""
         self._here = b""
         self._room.give(self._held)
         self._held = 0
 
     async def _end_ahead(self) -> None:
-        """Fetch no more."""
+        """Cancel the read-ahead task, and return its bytes to the budget."""
         if self._ahead is not None:
             (task, taken), self._ahead = self._ahead, None
             try:
@@ -165,7 +165,7 @@ class AsyncStoredFile:
                 self._room.give(taken)
 
     async def close(self) -> None:
-        """Fetch no more; a repeat does nothing."""
+        """Cancel the read-ahead, and free the buffers. Further calls do nothing."""
         if self._idle is not None:
             self._idle.cancel()
             self._idle = None

@@ -1,4 +1,4 @@
-"""Bytes that arrive in the event loop, and are stored by a thread that waits for them."""
+"""Adapt an asynchronous stream of bytes to a blocking reader for a worker thread."""
 
 from __future__ import annotations
 
@@ -13,14 +13,14 @@ from capsa.api.runtime import ThreadWorkers
 from capsa.errors import ChangedError
 
 AHEAD_MAX: Final = 4 * 1024 * 1024
-"""Bytes that may have arrived before they are stored."""
+"""The maximum number of buffered bytes before the sender has to wait for the reader."""
 
 
 @asynccontextmanager
 async def arriving(pieces: AsyncIterable[bytes]) -> AsyncIterator[tuple[ArrivingBytes, ThreadWorkers]]:
-    """Give a stream of these bytes, and threads that may wait for it: others' work must not wait for a slow sender.
+    """Provide a blocking reader for an asynchronous stream, and separate worker threads in which to read it.
 
-    What raises in `pieces` is raised by the stream.
+    Separate threads keep a slow sender from blocking other work. Errors from `pieces` are raised by the reader.
     """
     stream, workers = ArrivingBytes(), ThreadWorkers()
     feeding = asyncio.create_task(_feed(stream, pieces))
@@ -59,7 +59,7 @@ class ArrivingBytes:
         self._error: Exception | None = None
 
     async def add(self, piece: bytes) -> None:
-        """Add bytes, and wait while too many are there."""
+        """Append bytes to the buffer, and wait if it is full."""
         if not piece:
             return
         with self._changed:
@@ -73,7 +73,7 @@ class ArrivingBytes:
             await self._room.wait()
 
     def end(self, error: Exception | None = None) -> None:
-        """Let the reader find the end, or this error; a repeat does nothing."""
+        """Signal the end of the stream, or an error, to the reader. Only the first call has an effect."""
         with self._changed:
             if not self._ended:
                 self._ended, self._error = True, error

@@ -1,7 +1,7 @@
-"""Health: the `assessment`, and what shows it: `status`, `figures` for monitoring, `doctor`, `alarms` and `alerts`.
+"""Determine the health status, and report it through `status`, metrics, `doctor` and alerts.
 
-These ask the node; `capsa.core.health` judges its replies. `warnings` is the table of the stored warnings, which
-an `acknowledgement` ends.
+These modules gather facts from the node, and `capsa.core.health` evaluates them. `assessment` computes the health
+status, and `figures` the metrics. `warnings` is the table of stored warnings, which `acknowledgement` dismisses.
 
 May use, of the packages beside it: `backup`, `catalog`, `drill`, `home`, `keystore`, `members`, `snapshots`, `targets`,
 `web`.

@@ -33,19 +33,19 @@ from capsa.runtime import Lane, Workers
 
 LOOK_S: Final = 300.0
 COMMAND_S: Final = 60.0
-"""How long the command may take."""
+"""The time limit for the user's alert command, in seconds."""
 _log = logging.getLogger(__name__)
 
 
 class Alarms:
-    """Looks at a running node now and then, and tells its owner through a command."""
+    """Checks a running node's health periodically, and runs the `on_problem` command to report problems."""
 
     _name = "on_problem"
     _file = TROUBLES_FILE
     _retry_s = RETRY_S
 
     def __init__(self, root: Path, command: Sequence[str], workers: Workers, *, command_s: float = COMMAND_S) -> None:
-        """Prepare it; the command is ended after `command_s` seconds."""
+        """Load the saved state of earlier problems. `command_s` is the command's time limit in seconds."""
         self._root = root
         self._command = command
         self._workers = workers
@@ -54,7 +54,7 @@ class Alarms:
         self._troubles = read_troubles(root, self._file)
 
     async def run(self) -> None:
-        """Look until cancelled. If a look fails, the node goes on, and the next one follows."""
+        """Check the node's health periodically until cancelled. A check that fails is only logged."""
         loop = asyncio.get_running_loop()
         before = loop.time()
         while True:
@@ -68,7 +68,10 @@ class Alarms:
             await asyncio.sleep(LOOK_S)
 
     async def ask_node(self, passed_s: float) -> None:
-        """Ask the node how it is, and `look` at that."""
+        """Get the node's health status, and send the alerts that are due.
+
+        `passed_s` is the time since the last check.
+        """
         async with watch_node(self._root) as connection:
             health_status = (await assess(connection, None)).health_status
         await self.look(self._problems_of(health_status), passed_s, health_status)
@@ -79,7 +82,10 @@ class Alarms:
     async def look(
         self, seen: Mapping[Problem, str], passed_s: float, health_status: HealthStatus | None = None
     ) -> None:
-        """Note what is wrong, after the node ran for so many seconds, and run the command for what is to be told."""
+        """Record the current problems, and send the alerts that are due.
+
+        `passed_s` is how many seconds the node has run since the last check.
+        """
         before = self._troubles
         if health_status is not None and any(finding.name == UNREADABLE_RECORD for finding in health_status.findings):
             seen = with_unknown(before, seen)
@@ -95,7 +101,7 @@ class Alarms:
         return self._command
 
     async def _tell(self, alarm: Alarm, health_status: HealthStatus | None) -> bool:
-        """Run the command; return whether it succeeded."""
+        """Run the alert command with the details of an alarm, and return whether it succeeded."""
         facts = {
             "problem": alarm.problem.value,
             "event": alarm.event.value,
@@ -133,7 +139,7 @@ class Alarms:
 
 
 class DesktopAlarms(Alarms):
-    """Tells through the program that shows notifications, whatever `on_problem` was told."""
+    """Reports problems as desktop notifications, independently of the `on_problem` command."""
 
     _name = "the desktop's notification"
     _file = "notified.json"
@@ -147,7 +153,7 @@ class DesktopAlarms(Alarms):
 
 
 class RemoteAlarms(Alarms):
-    """Tells an ntfy topic, whatever the others were told, and pings a healthcheck URL while all is well."""
+    """Reports problems to an ntfy topic, independently of other alerts, and pings a healthcheck URL while healthy."""
 
     _file = "alerted.json"
     _retry_s = 0.0  # at the next look: a laptop is often offline for a moment
@@ -175,7 +181,7 @@ class RemoteAlarms(Alarms):
 
 
 def main() -> None:
-    """Look once, as `capsa.api.health.notifications` orders on stdin."""
+    """Run one health check in a worker process, with the alert destination that the node sends on stdin."""
     path, to, passed_s = msgspec.json.decode(sys.stdin.buffer.readline(), type=tuple[bytes, str | Destinations, float])
     root = Path(os.fsdecode(path))
     with closing(ThreadWorkers()) as workers, suppress(CapsaError):  # the node has ended

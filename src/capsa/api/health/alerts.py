@@ -36,7 +36,7 @@ ALERT_FAILURES: Final = {
 
 
 class Destinations(Struct, frozen=True):
-    """The secret URL of each service that is set, and the certificates to trust."""
+    """The secret URLs of the configured alert services, and the TLS certificates to trust."""
 
     urls: dict[Service, str]
     tls: TlsFiles
@@ -51,7 +51,7 @@ class Destinations(Struct, frozen=True):
 
 
 async def deliver(root: Path, to: Destinations, alert: Alert, workers: Workers) -> str:
-    """Send an alert to a service that is set, and record the outcome. Return a sentence on the failure, or nothing."""
+    """Send an alert to its service, and record the outcome. Return the error message, or "" on success."""
     from capsa.net.webhook import call_webhook  # here, since few homes send alerts
 
     url = to.urls[alert.service]
@@ -66,7 +66,7 @@ async def deliver(root: Path, to: Destinations, alert: Alert, workers: Workers) 
 
 
 async def send_test(home: DataDirectory, service: Service, workers: Workers) -> None:
-    """Send a test. Raises `UsageError` if the service is not set, and `UnreachableError` if it does not accept it."""
+    """Send a test alert. Raises `UsageError` if the service is not configured, and `UnreachableError` on failure."""
     to = Destinations.of(read_settings(home.root))
     if service not in to.urls:
         raise UsageError(f"A test cannot be sent, because {service.noun} is not set.")
@@ -82,7 +82,7 @@ def last_failure(root: Path, service: Service) -> str:
 
 
 def check_alerts(root: Path) -> list[Finding]:
-    """Report the services that the owner relies on in vain."""
+    """Return a warning for each alert service whose last delivery failed."""
     failures = (last_failure(root, service) for service in Service)
     return [Finding("alerts", Level.WARNING, failure, _REMEDY) for failure in failures if failure]
 

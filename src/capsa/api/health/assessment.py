@@ -1,4 +1,4 @@
-"""Gather the facts for the one verdict (`capsa.core.health.status`), and return it as programs see it."""
+"""Gather the facts from which `capsa.core.health.status` computes the health status."""
 
 from __future__ import annotations
 
@@ -47,35 +47,47 @@ from capsa.errors import CapsaError, DiskError, HomeError, LockedError, UnknownK
 from capsa.runtime import Lane, loop_time
 
 PATIENCE_SECONDS: Final = 7.0
-"""For reading the catalog, of those who want a quick answer."""
+"""The time limit for reading the catalog when a quick health status is wanted."""
 _QUICK_ENTRIES_MAX: Final = 20_000
-"""A larger catalog is judged by the claims and the last count, for as long as these can be trusted."""
+"""The largest catalog, in entries, whose files are always recounted for a quick health status.
+
+For a larger catalog, the claims and the last count are used for as long as they can be trusted.
+"""
 
 
 class Health(Struct, frozen=True):
-    """The verdict: `safety` is safe, empty, working, risk or lost; a `sentence` says why, and `advice` what helps.
+    """The health status: whether your files are safe, with an explanation and counts.
 
-    Of all `files`, `away` ones have a copy on another computer, `complete` ones all copies that they should have, and
-    `lost` ones none; the copies of `unknown` further ones may be on targets, or on computers that are off. They lag
-    during a put, and where counting takes long; they are None before the first count, and with locked keys once the
-    files have changed.
-    `missing_bytes` are still to be sent, in about `seconds_left`: None if that cannot be told. `keepers` are the people
-    whose computers have copies; `answering` of `others` are there.
+    The counts of files lag behind during a put, and if counting takes long. They are None before the first count, and
+    if files have changed while the keys are locked.
     """
 
     safety: Safety
+    """The overall status: `safe`, `empty`, `working`, `risk` or `lost`."""
     sentence: str
+    """The reason for the status."""
     files: int | None
+    """The number of files, excluding the files whose state is unknown."""
     away: int | None
+    """The number of files that have a copy on another computer."""
     complete: int | None
+    """The number of files that have all their copies."""
     lost: int | None
+    """The number of files without any copy."""
     unknown: int | None
+    """The number of further files whose copies may be on targets, or on computers that are offline."""
     missing_bytes: int
+    """The bytes of copies that remain to be sent."""
     seconds_left: int | None
+    """The estimated time to send the missing copies; None if it is unknown."""
     keepers: tuple[str, ...]
+    """The names of the members whose computers have copies."""
     others: int
+    """The number of other nodes in the network."""
     answering: int
+    """The number of other nodes that are online."""
     advice: str = ""
+    """What to do about the problem, if there is one."""
     drilled: datetime | None = None
     """When a drill passed last."""
     notices: tuple[Notice, ...] = ()
@@ -83,17 +95,18 @@ class Health(Struct, frozen=True):
 
 
 class Assessment(Struct, frozen=True):
-    """The verdict, and what it was made of. `keys` is None if the keystore cannot be read."""
+    """The health status, together with the facts from which it was computed."""
 
     health_status: HealthStatus
     facts: FileFacts
     keys: KeysState | None = None
+    """The lock state of the owner's keys; None if the keystore cannot be read."""
     drilled: datetime | None = None
     targets: tuple[Target, ...] = ()
 
 
 async def ask_health(connection: CommandContext) -> Health:
-    """Return the verdict. With open keys the files are counted, however many they are."""
+    """Return the health status. If the keys are unlocked, the files are counted without a time limit."""
     assessment = await _assess(connection, None)
     health_status, facts, count = assessment.health_status, assessment.facts, weigh(assessment.facts.summary)[1]
     if count is None and not facts.locked:
@@ -124,10 +137,10 @@ async def ask_health(connection: CommandContext) -> Health:
 
 
 async def assess(connection: CommandContext, patience: float | None = PATIENCE_SECONDS) -> Assessment:
-    """Return the verdict, with the owner's keys if that takes no passphrase.
+    """Compute the health status, using the owner's keys if they are available without a passphrase.
 
-    The catalog is read for `patience` seconds at most, unless that is None. A large one is counted only if necessary,
-    and gets proportionally more time for that.
+    `patience` is the time limit for reading the catalog in seconds, or None for no limit. A large catalog is counted
+    only if necessary, and then gets proportionally more time.
     """
     catalog = CatalogCache()
     if connection.opened is None:
@@ -188,7 +201,7 @@ async def _assess(connection: CommandContext, patience: float | None) -> Assessm
 
 
 async def _can_recover(connection: CommandContext) -> bool | None:
-    """Return `HealthFacts.can_recover`."""
+    """Whether the owner has seen the recovery words or has another computer; None if that is unknown."""
     home = connection.home
     if shown := were_words_shown(home.root):
         return True
@@ -198,7 +211,7 @@ async def _can_recover(connection: CommandContext) -> bool | None:
 
 
 async def _count(connection: CommandContext, patience: float | None) -> tuple[GradeSummary | None, list[Finding]]:
-    """Return the summary, with a new count if one is due, and what is wrong with the catalog.
+    """Return the node's replication summary and the catalog's problems, after recounting the files if that is due.
 
     The summary is None if the node is too old.
     """
@@ -259,7 +272,7 @@ def _allow_for(entries: int, limit: asyncio.Timeout, patience: float | None) -> 
 
 
 def _is_worth_counting(summary: GradeSummary, connection: CommandContext) -> bool:
-    """Whether a count is quick, or the claims alone may hide a loss."""
+    """Whether to recount the files: the catalog is small, the last count is old, or a loss may have gone unnoticed."""
     is_recent = summary.count is not None and abs(connection.clock.now() - summary.count.at) < 2 * WEEK_SECONDS
     return summary.entries <= _QUICK_ENTRIES_MAX or summary.suspects_loss or summary.unchecked or not is_recent
 
@@ -282,7 +295,10 @@ async def _find_guests(connection: CommandContext) -> tuple[BalanceLine, ...]:
 def _guess_summary(
     connection: CommandContext, status: NodeStatus, heads: Sequence[Head], findings: list[Finding]
 ) -> GradeSummary:
-    """Return what the status of an older node shows of its own claims; add a finding if there are others."""
+    """Estimate the replication summary from the status of a node that is too old to report one.
+
+    This covers only the local computer's files. If the owner has other files, a note is added to `findings`.
+    """
     entries = sum(head.entries for head in heads)
     own = sum(head.entries for head in heads if head.device == connection.home.node)
     if own < entries:

@@ -1,4 +1,4 @@
-"""Check the folders that are backed up by themselves, by what the home's folder says of them."""
+"""Health checks for scheduled backups, based on the records in the data directory."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ _LOOK_THERE_OR_UNLOCK: Final = advise(
 def check_backups(
     home: DataDirectory, keys: KeysState | None, now: float, *, serving: bool, pause: PauseReason | None = None
 ) -> list[Finding]:
-    """Return the findings on the folders of this computer. This blocks, but does not wait for a disk that hangs."""
+    """Check this computer's scheduled backups. This blocks, but does not wait for a hung disk."""
     known, records, findings = kept_histories(home.root, now), read_records(home.root), []
     if known and not serving:
         message = f"No node is running, so {count_of(len(known), 'folder is', 'folders are')} not being backed up."
@@ -74,9 +74,10 @@ def check_backups(
 
 
 def check_other_backups(root: Path, heads: Iterable[Head], now: float, *, locked: bool) -> list[Finding]:
-    """Return the findings on the folders of the owner's other computers, as they were last seen with open keys.
+    """Check the backups of the owner's other computers, using the state cached when the keys were last unlocked.
 
-    While these are `locked`, the `heads` show that backups have ceased: each run has its record written anew.
+    Even with locked keys, the age of a catalog head shows that backups have stopped, because each backup updates the
+    catalog.
     """
     known, written, findings = known_backups(root), {format_id(head.device): head.created for head in heads}, []
     remedy = _LOOK_THERE_OR_UNLOCK if locked else _LOOK_THERE
@@ -112,13 +113,16 @@ def _report_not_taken_over(backup: Backup, problem: str) -> Finding:
 
 
 def targets_left_behind(root: Path, own: Sequence[TargetLine]) -> tuple[OtherTarget, ...]:
-    """Return the targets of revoked computers that this one does not update, as they were last seen with open keys."""
+    """Return the targets of revoked computers that this computer has not taken over.
+
+    The list was cached when the keys were last unlocked.
+    """
     used = {line.id for line in own}
     return tuple(one for one in known_backups(root).targets if one.is_left_behind and one.id not in used)
 
 
 def _check_settings(home: DataDirectory) -> list[Finding]:
-    """Check that the folders of a home that had some are not merely hidden by a mistake in its settings."""
+    """Return an error finding if the settings cannot be read, which would hide the scheduled backups."""
     from capsa.api.home.settings import read_settings  # here, as in `kept_histories`
 
     try:
@@ -129,9 +133,9 @@ def _check_settings(home: DataDirectory) -> list[Finding]:
 
 
 def _look_at(folder: str, files: int, exclude_files: Iterable[str] = ()) -> str:
-    """Return why a run could not read a folder; nothing if it could, or if its disk does not answer in time.
+    """Return why a backup could not read a folder now; "" if it could, or if the disk does not answer in time.
 
-    A disk that hangs keeps one thread, which nothing waits for. The next run reports it.
+    A hung disk blocks one daemon thread. The next backup reports the hang.
     """
     from capsa.api.backup.settled import check_folder  # here: all clients load this module, few keep folders
 

@@ -1,4 +1,4 @@
-"""Log what the owner of a node wants to read after a month. `capsa.core.health.event_log` decides what that is."""
+"""Log a node's start, stop and notable events. `capsa.core.health.event_log` selects the events."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from capsa.errors import CapsaError
 from capsa.node.app import Ready
 
 LOOK_SECONDS: Final = 60.0
-"""Between looks. The first comes after one, too: by then, members that are there have answered."""
+"""The interval between checks for events. The first check waits too, so that online peers can answer."""
 
 _log = logging.getLogger("capsa")
 _Look: TypeAlias = Callable[[], Awaitable[Observation | None]]
@@ -25,9 +25,10 @@ _Show: TypeAlias = Callable[[str], Awaitable[None]]
 
 @asynccontextmanager
 async def logged_life(look: _Look, show: _Show | None = None) -> AsyncIterator[Life]:
-    """Log the life of the node that runs within this context, which `look` looks at once a minute.
+    """Log the start, events and stop of the node that runs inside this context.
 
-    `show` is given the entries that are also for the desktop; it must not raise.
+    `look` is called once a minute to get the node's state. `show` receives the entries that are also desktop
+    notifications, and must not raise.
     """
     life = Life()
     logging_events = asyncio.create_task(_log_events(look, show))
@@ -48,7 +49,7 @@ async def logged_life(look: _Look, show: _Show | None = None) -> AsyncIterator[L
 
 
 class Life:
-    """When a node started, and why it ended. One that never started is not mentioned: its error is shown."""
+    """Logs when a node starts, and why it stops. Nothing is logged for a node that fails to start."""
 
     def __init__(self) -> None:
         self._began: float | None = None
@@ -72,11 +73,11 @@ class Life:
         return begin
 
     def asked(self, *, again: bool) -> None:
-        """Note that the owner asked for the end."""
+        """Record that the user has requested a stop, or a restart if `again` is set."""
         self.why = "'capsa restart' starts it again." if again else "'capsa stop' was called."
 
     def end(self) -> None:
-        """Log the end."""
+        """Log that the node has stopped, with its uptime and the reason."""
         if self._began is not None:
             ran_s = asyncio.get_running_loop().time() - self._began
             _log_entry(Entry(f"The node stopped after {show_seconds(ran_s)}. {self.why}", {"seconds": round(ran_s)}))

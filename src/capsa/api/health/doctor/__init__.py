@@ -1,1 +1,4 @@
-"""What is wrong with a home, its machine and its network. Gathered here, judged in `capsa.core.health.diagnosis`."""
+"""`capsa doctor`: diagnose a data directory, its computer and its network.
+
+This package gathers the facts, and `capsa.core.health.diagnosis` evaluates them.
+"""

@@ -1,4 +1,4 @@
-"""All checks of a home, in order."""
+"""Run all checks of `capsa doctor` in order."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ _CLOCK: Final = "clock"
 
 
 def check_is_home(root: Path) -> None:
-    """Raise `HomeError` if there is no home, or one of a newer format: nothing can be said of either."""
+    """Raise `HomeError` if the data directory is missing or has a newer format. A damaged one is accepted."""
     try:
         DataDirectory.open(root)
     except HomeError:
@@ -41,7 +41,10 @@ def _is_newer(root: Path) -> bool:
 
 
 async def examine(root: Path, explain: Callable[[BaseException], CapsaError]) -> Examination:
-    """Make all checks, each by itself: the failure of one, as `explain` has it, is a finding, and the others go on."""
+    """Run all of the doctor's checks, and return their findings.
+
+    If a check raises an exception, `explain` converts it to an error finding, and the other checks still run.
+    """
     found = _Findings(explain)
     disk, process = DiskFacts(free=0, total=0), Process(held=False, answers=False)
     found.check("files", lambda: check_files(home_checks.look_at_files(root)))
@@ -99,7 +102,7 @@ def _permissions(root: Path) -> Finding:
 
 
 class _Findings:
-    """What was found so far. Of two findings on the clock the later one stays: it knows those of others, too."""
+    """Collects the doctor's findings. A later clock finding replaces an earlier one, since it also compares peers."""
 
     def __init__(self, explain: Callable[[BaseException], CapsaError]) -> None:
         self.all: list[Finding] = []
@@ -124,6 +127,6 @@ class _Findings:
 
     @property
     def hopeless(self) -> bool:
-        """Whether no node could run here: it is not to be tried in a home that is broken."""
+        """Whether the data directory is so broken that no node should be started in it."""
         broken = {"files", "permissions", "identity", "state.db", "disk"}
         return any(each.level is Level.ERROR and each.name in broken for each in self.all)

@@ -1,4 +1,4 @@
-"""Gather what `doctor` finds out without a node: about the files of a home, its databases, and the machine."""
+"""The doctor's checks that need no node: the data directory's files and databases, and the computer."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ from capsa.platform.space import SpaceMeter, disk_space
 from capsa.stores.disk import check_shared_memory
 
 DATABASE_SECONDS: Final = 3.0
-"""How long a database may be looked through; a larger one counts as sound."""
+"""The time limit for a database's integrity check. A database that takes longer is assumed to be intact."""
 _DATABASE_STEPS: Final = 100_000
 _NEEDED: Final = ("home.json", "keys/device", "keys/network", "keys/owner.json", "papers", "store")
 _SECRET: Final = ("", "keys", "keys/device", "keys/network", "keys/owner.json")
@@ -87,7 +87,7 @@ def _is_open(path: Path) -> bool:
 
 
 def check_identity(root: Path) -> Finding:
-    """Whether what names the home in its network can be read, and is of one piece."""
+    """Check that the device key, network secret and certificates are readable, and that the key is this node's."""
     home = DataDirectory.open(root)
     home.secret()
     home.credentials()
@@ -100,7 +100,7 @@ def check_identity(root: Path) -> Finding:
 
 
 def check_keys(root: Path) -> Finding:
-    """Whether the keystore can be read, as far as can be said without opening it."""
+    """Check that the keystore is readable, without decrypting it."""
     try:
         sealed = isinstance(DataDirectory.open(root).keystore(), SealedKeystore)
     except CapsaError as error:
@@ -109,7 +109,7 @@ def check_keys(root: Path) -> Finding:
 
 
 def check_settings(root: Path) -> Finding:
-    """Whether `up` would understand its remembered options."""
+    """Check that the saved settings are valid."""
     try:
         read_settings(root)
     except CapsaError as error:
@@ -118,7 +118,7 @@ def check_settings(root: Path) -> Finding:
 
 
 def check_databases(root: Path) -> Iterator[Finding]:
-    """Whether the databases of a home that is not in use are sound."""
+    """Check the integrity of the SQLite databases. The data directory must not be in use."""
     if not (root / _STATE).exists() and any((root / "store").iterdir()):
         yield judge.check_database(_STATE, problem="the file is missing", precious=True)
     if look_at_disk(root).read_only:  # SQLite opens none there, which says nothing about them
@@ -156,7 +156,7 @@ def _problem(path: Path, version_max: int | None) -> str:
 
 
 def look_at_disk(root: Path) -> machine.DiskFacts:
-    """Look at the file system that a home lies on."""
+    """Return the free space, inodes and type of the file system that contains the data directory."""
     facts, (free, total) = disk_space(root), SpaceMeter(root).read()
     return machine.DiskFacts(
         free=free,
@@ -169,13 +169,13 @@ def look_at_disk(root: Path) -> machine.DiskFacts:
 
 
 def _file_system(root: Path) -> str:
-    """Return its type, if the system tells: that of the deepest mount above the folder."""
+    """Return the type of a folder's file system, such as `ext4`; empty if it is unknown."""
     above = [mount for mount in read_mounts() if root.resolve().is_relative_to(mount.point)]
     return max(above, key=lambda mount: len(mount.point)).kind if above else ""
 
 
 def kept_size(root: Path) -> int:
-    """Return the bytes of all segments: at least what is kept for others."""
+    """Return the total size of the block store's segment files, an upper bound for the data stored for others."""
     size = 0
     with suppress(FileNotFoundError):
         for entry in os.scandir(root / "store" / "segments"):
@@ -185,7 +185,7 @@ def kept_size(root: Path) -> int:
 
 
 def newest_file(root: Path) -> float:
-    """Return when capsa last changed one of the home's files, in Unix seconds."""
+    """Return the latest modification time of the data directory's settings and databases, in Unix seconds."""
     times = [0.0]
     for name in ("home.json", "capsa.toml", _STATE, f"{_STATE}-wal", _INDEX, f"{_INDEX}-wal"):
         with suppress(OSError):
@@ -200,7 +200,7 @@ def check_limits() -> Finding:
 
 
 def check_versions() -> Finding:
-    """Report what runs here."""
+    """Report the versions of capsa, Python and SQLite."""
     return machine.check_versions(
         capsa=str(this_build()), python=platform.python_version(), sqlite=apsw.sqlite_lib_version()
     )
@@ -213,7 +213,7 @@ async def check_plugins(addresses: Iterable[str]) -> list[Finding]:
 
 
 async def check_port(address: str, tls: TlsFiles) -> Finding:
-    """Whether a node could listen where it is to listen: it is done for a moment."""
+    """Check that a node could listen on an address, by listening on it briefly."""
     try:
         await try_listening(address, tls)
     except RefusedError as error:

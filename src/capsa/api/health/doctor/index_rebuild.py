@@ -1,4 +1,4 @@
-"""Rebuild the index of a home's store from its segments, while no node runs."""
+"""Rebuild the block store's index from its segment files, while no node is running."""
 
 from __future__ import annotations
 
@@ -18,14 +18,14 @@ from capsa.stores.disk import SystemDisk
 from capsa.stores.recovery.rebuild import Rebuilt, rebuild, segments_size
 
 Rebuild: TypeAlias = Callable[[Callable[[int], None]], Rebuilt]
-"""Makes the index anew; it is given a function that hears of bytes which are read."""
+"""A function that rebuilds the index. Its argument is a progress callback for the bytes read."""
 
 
 @contextmanager
 def rebuilding(root: Path) -> Iterator[tuple[int, Rebuild]]:
-    """Hold the home; give the bytes that are to be read, and what does it.
+    """Lock the data directory, and provide the number of bytes to read and a function that rebuilds the index.
 
-    `HomeInUseError` while a node or another program has the home.
+    Raises `HomeInUseError` if a node or another program is using the data directory.
     """
     home = DataDirectory.open(root)
     with home.locked():

@@ -1,4 +1,4 @@
-"""Gather what `doctor` finds out from the home's node: who is there, who answers where, which copies are missing."""
+"""The doctor's checks that need a node: which peers are online, which addresses work, and missing copies."""
 
 from __future__ import annotations
 
@@ -40,11 +40,11 @@ from capsa.core.text.times import show_return_day
 from capsa.errors import CapsaError, HomeError, HomeInUseError, UnknownKindError
 
 ANSWER_SECONDS: Final = 3.0
-"""Within which the home's node says that it is there."""
+"""How long to wait for the local node to answer."""
 NETWORK_SECONDS: Final = 12.0
-"""Within which all has been asked."""
+"""The time limit for all network checks together."""
 SETTLE_SECONDS: Final = 3.0
-"""For a node of our own, to meet the others."""
+"""How long a temporary node that the doctor starts may take to connect to its peers."""
 _PEERS_PROBED_MAX: Final = 8
 
 
@@ -59,7 +59,7 @@ class Examination(Struct, frozen=True):
 
 
 async def look_at_process(home: DataDirectory) -> Process:
-    """Find out which process uses the home."""
+    """Find out whether a process has locked the data directory, and whether it answers as a node."""
     with closing(link_to_node(home)) as link:
         try:
             async with asyncio.timeout(ANSWER_SECONDS):
@@ -71,7 +71,7 @@ async def look_at_process(home: DataDirectory) -> Process:
 
 
 def _holder(home: DataDirectory) -> str | None:
-    """Return a sentence on the process that holds the home; None if none does."""
+    """Describe the process that has locked the data directory; None if it is not locked."""
     try:
         with home.locked():
             return None
@@ -82,7 +82,7 @@ def _holder(home: DataDirectory) -> str | None:
 
 
 async def check_network(root: Path, disk: machine.DiskFacts) -> Examination:
-    """Check what only a node can tell, and return its verdict; raises what keeps it from telling."""
+    """Run the checks that need a node, and return their findings with the health status. Errors are raised."""
     async with asyncio.timeout(NETWORK_SECONDS) as patience, connect_home(root, settle=SETTLE_SECONDS) as connection:
         link = connection.link
         status = await ask_status(link)
@@ -103,7 +103,8 @@ async def check_network(root: Path, disk: machine.DiskFacts) -> Examination:
                 findings.append(own.result())
             if (router := await ask_router(connection)).map_port:
                 findings.append(judge.check_router(router.state, router.addresses, router.sentence, router.advice))
-        if not status.shut_out:  # else the verdict says why nobody answers
+        # Otherwise, the health status explains why no peer answers.
+        if not status.shut_out:
             known, targets = (
                 [_peer(line) for line in others],
                 [one.name for one in protecting(await ask_targets(connection))],
@@ -128,7 +129,7 @@ async def _without_secret(link: ControlClient) -> Sequence[NamedNode]:
 
 
 async def _successions(connection: CommandContext) -> list[Finding]:
-    """Check that somebody may take over, if this home's owner leads the network; and which computers this replaces."""
+    """Warn if the owner leads the network without a successor, or if another computer took over a replacement."""
     try:
         roster = await read_roster(connection.link, connection.home.network)
     except UnknownKindError:  # the running node is too old to tell
@@ -149,13 +150,13 @@ async def _own_addresses(connection: CommandContext, facts: q.Examined, reachabl
 
 
 async def _answers(link: ControlClient, others: Sequence[q.PeerLine]) -> list[judge.Answer]:
-    """Dial the addresses of silent members: another program may answer there. The others have proved who they are."""
+    """Probe the addresses of offline peers, to see whether another program answers there."""
     silent = [line for line in others if line.state != "alive" and line.addresses][:_PEERS_PROBED_MAX]
     return await _probe(link, [(_called(line), line.addresses[0], line.node) for line in silent])
 
 
 async def _routes(link: ControlClient) -> Sequence[q.ProbedNode]:
-    """Return which addresses of the others work; nothing if the running node is too old to try them."""
+    """Return which addresses of the other nodes are reachable; empty if the running node is too old to probe them."""
     try:
         return (await link.ask(q.ProbeAddresses(), q.AddressesProbed)).nodes
     except UnknownKindError:
