@@ -51,16 +51,16 @@ class Site:
             raise FailedError(f"{method} {path}: {answer.status} {answer.read().decode()}")
         return answer
 
-    def put(self, source: Path, key: str) -> None:
+    def put(self, source: Path, path: str) -> None:
         """Store a file, with all its copies."""
         with source.open("rb") as file:
             self._line.blocksize = _PIECE
             size = str(source.stat().st_size)
-            self.ask("PUT", f"/api/v1/files/{key}?copies=1&private=true", file, **{"Content-Length": size}).read()
+            self.ask("PUT", f"/api/v1/files/{path}?copies=1&private=true", file, **{"Content-Length": size}).read()
 
-    def get(self, key: str, target: Path) -> None:
+    def get(self, path: str, target: Path) -> None:
         """Fetch a file, and sync it, as the command does."""
-        self.save(f"/api/v1/files/{key}", target)
+        self.save(f"/api/v1/files/{path}", target)
 
     def save(self, path: str, target: Path) -> None:
         """Do so with any answer."""
@@ -74,9 +74,9 @@ class Site:
             file.flush()
             os.fsync(file.fileno())
 
-    def seek(self, key: str, start: int) -> None:
+    def seek(self, path: str, start: int) -> None:
         """Wait for the first bytes of a file from some place on, and hang up, as a player does that seeks again."""
-        self.ask("GET", f"/api/v1/files/{key}", Range=f"bytes={start}-").read(64 * 1024)
+        self.ask("GET", f"/api/v1/files/{path}", Range=f"bytes={start}-").read(64 * 1024)
 
     def open_page(self) -> None:
         """Load the page, with all that it names."""
@@ -107,12 +107,12 @@ def measure(folder: Path, size: int, turns: int) -> None:
         pages = [_seconds(far.open_page, far) for _ in range(5)]
         print(f"page, without its pictures: {statistics.median(pages) * 1e3:.0f} ms")
         for turn in range(turns):
-            key = f"command{turn}"
+            path = f"command{turn}"
             ways: dict[str, Callable[[], object]] = {
-                "put": partial(net.home.home.run, "put", "--private", "--copies", "1", source, "--as", key),
+                "put": partial(net.home.home.run, "put", "--private", "--copies", "1", source, "--as", path),
                 "put through HTTP": partial(home.put, source, f"http{turn}"),
-                "get": partial(far.node.home.run, "get", key, "-o", folder / "got"),
-                "get through HTTP": partial(far.get, key, folder / "got-http"),
+                "get": partial(far.node.home.run, "get", path, "-o", folder / "got"),
+                "get through HTTP": partial(far.get, path, folder / "got-http"),
             }
             for name, do in ways.items():
                 os.sync()

@@ -64,9 +64,9 @@ class Network:
         words = (*THROUGH_CLIENT, "range", self.fetcher.home.root, str(start), str(stop), str(times), target)
         return run(words, said=cap.encode())
 
-    def get_folder(self, key: str, target: Path) -> Finished:
+    def get_folder(self, path: str, target: Path) -> Finished:
         """Fetch all that lies under a key from peers, to a folder of its name in `target`."""
-        return self.fetcher.home.run("get", "-r", key, "-o", target)
+        return self.fetcher.home.run("get", "-r", path, "-o", target)
 
     def check_fetcher_keeps_nothing(self, pages: int = 0) -> None:
         """`FailedError` unless the fetching node's store is empty, so that whatever it read came from peers.

@@ -46,13 +46,13 @@ def names(count: int) -> list[str]:
     return sorted(found)
 
 
-def version(key: str, sequence: int = 1, index: int = 0) -> VersionEntry:
+def version(path: str, sequence: int = 1, index: int = 0) -> VersionEntry:
     """Return an entry whose ids follow from its key."""
-    seed = blake3(f"{key} {sequence}".encode()).digest()
-    dot, media_type = Dot(DEVICE, sequence, index), _TYPES[key.rpartition(".")[2]]
+    seed = blake3(f"{path} {sequence}".encode()).digest()
+    dot, media_type = Dot(DEVICE, sequence, index), _TYPES[path.rpartition(".")[2]]
     size, mtime = int.from_bytes(seed[:3], "big"), (1_500_000_000 + int.from_bytes(seed[:4], "big") // 20) * 10**9
     root, claim, blocks = BlockId(seed), ClaimId(seed[:16]), 1 + size // 2**20
-    facts = (key, dot, sequence, Kind.FILE, size, media_type, mtime)
+    facts = (path, dot, sequence, Kind.FILE, size, media_type, mtime)
     return VersionEntry(*facts, root, seed[::-1], claim, seed, blocks, 3, 0)
 
 
@@ -71,7 +71,7 @@ class Shelf:
 
     def fill(self, count: int) -> None:
         """Store the catalog of so many files."""
-        entries = (version(key, 1, index) for index, key in enumerate(names(count)))
+        entries = (version(path, 1, index) for index, path in enumerate(names(count)))
         with self._pages.open("wb") as file:
             children = list(self._write(file, (Leaf(tuple(some)) for some in batched(entries, _LEAF_ITEMS))))
             height = 0

@@ -24,7 +24,7 @@ _Step: TypeAlias = Callable[[Shelf, Path, ThreadWorkers], Coroutine[Any, Any, in
 
 
 async def _scan(shelf: Shelf, folder: Path, workers: ThreadWorkers) -> int:
-    return sum([RARE in view.key async for view in shelf.contents().scan_all()])
+    return sum([RARE in view.path async for view in shelf.contents().scan_all()])
 
 
 def _finds(query: Query) -> _Step:

@@ -63,7 +63,7 @@ async def _add(connection: CommandContext, numbers: Sequence[int], content: int)
             transaction.add_version(entry)
         views = await transaction.before.look_up_all(entry.key for entry in entries if content)
         for view in views.values():
-            transaction.remove(view.key, view.versions[:1])
+            transaction.remove(view.path, view.versions[:1])
         await transaction.publish()
 
     await recorder.transact(publish)

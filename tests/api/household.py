@@ -74,10 +74,10 @@ async def mirror(connection, folder):
     return [one.key for one in results if isinstance(one, RemovedFile)], staying
 
 
-def restore(connection, key, target):
-    return get_folder(connection, (key,), target, overwrite=False, progress=ignore_progress)
+def restore(connection, path, target):
+    return get_folder(connection, (path,), target, overwrite=False, progress=ignore_progress)
 
 
-async def restored(connection, key, target):
-    assert [one async for one in restore(connection, key, target)]
-    return target / key
+async def restored(connection, path, target):
+    assert [one async for one in restore(connection, path, target)]
+    return target / path

@@ -22,8 +22,8 @@ async def house(tmp_path):
 @pytest.fixture
 async def ann(house):
     async with AsyncClient(house.network.root / "ann") as ann:
-        keys = ("trips/Rome/sea.txt", "trips/Rome/day 2/sea view.txt", "private/Rome/sea secret.txt")
-        await ann.write_several([NewFile(key, key.encode()) for key in keys])
+        paths = ("trips/Rome/sea.txt", "trips/Rome/day 2/sea view.txt", "private/Rome/sea secret.txt")
+        await ann.write_several([NewFile(path, path.encode()) for path in paths])
         await ann.publish("trips/Rome")
         yield ann
 

@@ -54,9 +54,9 @@ def test_a_cap_is_not_repeated_by_a_removal(home):
 def test_a_recursive_removal_heeds_its_condition(home):
     stored = home.write("if/a", b"a")
     home.write("if/b", b"b")
-    for key in ("if/a", "if", "."):
+    for path in ("if/a", "if", "."):
         with pytest.raises(SurpriseError):
-            home.remove(key, recursive=True, expected=lambda held: held == "another")
+            home.remove(path, recursive=True, expected=lambda held: held == "another")
     assert keys(home.remove("if/a", recursive=True, expected=lambda held: held == stored.version)) == ["if/a"]
     assert keys(home.remove("if", recursive=True, expected=lambda held: held is None)) == ["if/b"]
 

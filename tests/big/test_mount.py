@@ -52,11 +52,11 @@ def nodes(room):
         run(room / "ann", "stop")
 
 
-def recover(room, nodes, *keys):
+def recover(room, nodes, *paths):
     """Lose Ann's computer; return her new home, which has no file."""
     nodes["ann"].kill()
     card = run_well(room / "ben", "card").last["card"]
-    run_well(room / "new", "recover", card, "--phrase-file", str(room / "phrase"), *(keys or ["--no-passphrase"]))
+    run_well(room / "new", "recover", card, "--phrase-file", str(room / "phrase"), *(paths or ["--no-passphrase"]))
     return room / "new"
 
 
@@ -65,8 +65,8 @@ def test_a_snapshot_equals_its_source_also_on_a_new_computer_with_a_passphrase_a
     shell(room, TREE)
     run_well(room / "ann", "backup", str(room / "tree"))
     shell(room, "umask 077; echo sesame > passphrase")
-    keys = "--passphrase-file", str(room / "passphrase")
-    with mounted(recover(room, nodes, *keys), room / "m", *keys, FUSE_LIBRARY_NAME=library):
+    paths = "--passphrase-file", str(room / "passphrase")
+    with mounted(recover(room, nodes, *paths), room / "m", *paths, FUSE_LIBRARY_NAME=library):
         for shown in ("m/snapshots/2*/tree", "m/snapshots/latest/tree", "m/now/tree"):
             assert not shell(room, f"diff -r --no-dereference tree {shown}")
             assert not shell(room, f"rsync -aHAXi --checksum --dry-run --delete {shown}/ tree/")

@@ -20,17 +20,17 @@ came of puts that did not fit."""
 
 def fill(home: Path, folder: Path, name: str) -> list[str]:
     """Put files until the disk is full; their keys."""
-    keys: list[str] = []
+    paths: list[str] = []
     while True:
-        key = f"{name}/{len(keys)}"
+        path = f"{name}/{len(paths)}"
         (folder / "file").write_bytes(os.urandom(FILE_SIZE))
-        outcome = run(home, "put", str(folder / "file"), "--as", key)
+        outcome = run(home, "put", str(folder / "file"), "--as", path)
         if outcome.code == 8:
             assert outcome.last["error"]["kind"] == "no_space"
-            return keys
+            return paths
         assert outcome.code == 0, outcome
-        keys.append(key)
-        assert len(keys) * FILE_SIZE < SMALL_DISK_SIZE, "more was stored than the disk has"
+        paths.append(path)
+        assert len(paths) * FILE_SIZE < SMALL_DISK_SIZE, "more was stored than the disk has"
 
 
 @pytest.mark.big
@@ -44,16 +44,16 @@ def test_a_full_disk_is_given_back(small_disk: Path, tmp_path: Path, settings: s
     node = NodeProcess.started(home, "--listen", "none", "--capacity", "0") if served else None
     try:
         for number in range(ROUNDS):
-            keys = fill(home, tmp_path, str(number))
-            assert len(keys) * FILE_SIZE >= WELL_FILLED
-            run_well(home, "get", keys[-1], "-o", str(tmp_path / f"got {number}"))
-            [again] = run_well(home, "rm", keys[0]).documents[:1]
-            assert again["key"] == keys[0]
-            run_well(home, "bin", "restore", keys[0])  # it takes no room, and so goes on a full disk
+            paths = fill(home, tmp_path, str(number))
+            assert len(paths) * FILE_SIZE >= WELL_FILLED
+            run_well(home, "get", paths[-1], "-o", str(tmp_path / f"got {number}"))
+            [again] = run_well(home, "rm", paths[0]).documents[:1]
+            assert again["key"] == paths[0]
+            run_well(home, "bin", "restore", paths[0])  # it takes no room, and so goes on a full disk
             run_well(home, "rm", "-r", str(number))
             emptied = run_well(home, "bin", "empty", "--yes").last
-            assert emptied["bytes"] >= len(keys) * FILE_SIZE
-            assert emptied["freed"] >= len(keys) * FILE_SIZE
+            assert emptied["bytes"] >= len(paths) * FILE_SIZE
+            assert emptied["freed"] >= len(paths) * FILE_SIZE
             assert run_well(home, "ls").documents == []
     finally:
         if node is not None:

@@ -86,23 +86,23 @@ def environment(request: pytest.FixtureRequest) -> dict[str, str]:
 def test_files_go_in_and_come_out(network: Network, room: Path, environment: dict[str, str]) -> None:
     film = make_film(room / "film.mkv")
     make_photos(room / "photos")
-    key = f"film{len(environment)}"
+    path = f"film{len(environment)}"
     with Window(room, network.ann, environment) as window:
-        window.begin(f"capsa put film.mkv --as {key}")
+        window.begin(f"capsa put film.mkv --as {path}")
         assert is_painted(window.until(drawn)) is (not environment)
-        assert matches(window.end(), rf"{key}: {COPIED}")
+        assert matches(window.end(), rf"{path}: {COPIED}")
 
-        told = window.run(f"capsa put -r photos --as p{key}").told
+        told = window.run(f"capsa put -r photos --as p{path}").told
         assert re.fullmatch(rf"{PHOTOS} files: {PHOTOS} new; [\d.]+ MB in {SECONDS}, 2 remote copies", told[-1])
         assert len(told) == PHOTOS + 1
         assert matches(
-            window.run(f"capsa put -r photos --as p{key}"), f"{PHOTOS} files: {PHOTOS} unchanged; 2 remote copies"
+            window.run(f"capsa put -r photos --as p{path}"), f"{PHOTOS} files: {PHOTOS} unchanged; 2 remote copies"
         )
 
-        told = window.run(f"capsa get -r p{key} -o back").told
+        told = window.run(f"capsa get -r p{path} -o back").told
         assert len(told) == PHOTOS + 1
         assert re.fullmatch(rf"back: {PHOTOS} new; [\d.]+ MB in {SECONDS}", told[-1])
-        assert matches(window.run(f"capsa share {key} --quiet > cap"))
+        assert matches(window.run(f"capsa share {path} --quiet > cap"))
 
     with Window(room / "eve", network.home("eve"), environment) as window:
         os.mkfifo(room / "eve" / "gate")

@@ -86,8 +86,8 @@ def test_changes_of_others_appear_by_themselves(site: Site, open_page: OpenPage)
 
 
 def test_several_files_are_removed_at_once(site: Site, open_page: OpenPage) -> None:
-    for key in ("a", "b", "c", "d"):
-        assert site.file("PUT", key, b"x").status == 201
+    for path in ("a", "b", "c", "d"):
+        assert site.file("PUT", path, b"x").status == 201
     assert site.file("PUT", "a", b"newer").status == 201
     page = open_page()
     page.get_by_role("link", name="a", exact=True).click(modifiers=["Control"])

@@ -17,9 +17,9 @@ MARKUP = "<img src=x onerror=document.title='owned'>&amp; #1 100%"
 PATIENCE_MS = 120_000
 
 
-def store(site, *keys):
-    for key in keys:
-        assert site.file("PUT", key, key.encode()).status == 201
+def store(site, *paths):
+    for path in paths:
+        assert site.file("PUT", path, path.encode()).status == 201
 
 
 def paths_of(site):
@@ -122,7 +122,7 @@ def test_a_backup_says_what_failed_and_an_earlier_day_comes_back(site, open_page
         "gone.txt",
         "gone.txt",
     ]
-    assert [site.file("GET", key).body for key in paths_of(site) if key.startswith("before-restore/")] == [b"spoilt"]
+    assert [site.file("GET", path).body for path in paths_of(site) if path.startswith("before-restore/")] == [b"spoilt"]
 
     def with_a_loss(route):
         """Answer as the node does for a backup that cannot be read in full."""

@@ -106,7 +106,8 @@ class Computer:
         until(lambda: time.time() > changed + QUIET_S)  # else the backup takes the files as half written
         records = read_records(self.home)
         older = {
-            key: replace(one, kept=one.kept - DAY, snapshot=one.snapshot - DAY) for key, one in records.folders.items()
+            stored_path: replace(one, kept=one.kept - DAY, snapshot=one.snapshot - DAY)
+            for stored_path, one in records.folders.items()
         }
         write_records(self.home, replace(records, folders=older))
         words = ("--listen", "tcp://127.0.0.1:0", "--http", "127.0.0.1:0", *options)

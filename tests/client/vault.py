@@ -62,10 +62,10 @@ class Vault:
     async def fetch_several(self, blocks: Sequence[BlockId], /) -> dict[BlockId, memoryview]:
         return {block: memoryview(self.blocks[block]) for block in blocks if block in self.near}
 
-    def file(self, key: str, data: bytes, *, mode: int = 0o644, mtime_ns: int = MTIME_NS) -> VersionEntry:
+    def file(self, path: str, data: bytes, *, mode: int = 0o644, mtime_ns: int = MTIME_NS) -> VersionEntry:
         metadata = Metadata("name", "text/plain", mtime_ns, mode)
         if len(data) <= SMALL.inline_max:
-            return self._add(key, inline_root(metadata, data, SMALL))
+            return self._add(path, inline_root(metadata, data, SMALL))
         builder = TreeBuilder(SECRET, shape=SMALL)
         for start in range(0, len(data), SMALL.chunk_size):
             chunk = data[start : start + SMALL.chunk_size]
@@ -74,13 +74,13 @@ class Vault:
             self._keep(builder.add(BlockRef(block_id(block), opener, len(chunk))))
         root, pages = builder.finish(metadata, blake3(data).digest())
         self._keep(pages)
-        return self._add(key, root)
+        return self._add(path, root)
 
-    def link(self, key: str, target: str) -> VersionEntry:
-        return self._add(key, link_root(Metadata("name", MEDIA_TYPE_LINK, MTIME_NS, 0o777), target, SMALL))
+    def link(self, path: str, target: str) -> VersionEntry:
+        return self._add(path, link_root(Metadata("name", MEDIA_TYPE_LINK, MTIME_NS, 0o777), target, SMALL))
 
-    def folder(self, key: str, *, mode: int = 0o750) -> VersionEntry:
-        return self._add(key, folder_root(Metadata("name", MEDIA_TYPE_FOLDER, MTIME_NS, mode), SMALL))
+    def folder(self, path: str, *, mode: int = 0o750) -> VersionEntry:
+        return self._add(path, folder_root(Metadata("name", MEDIA_TYPE_FOLDER, MTIME_NS, mode), SMALL))
 
     async def ordered(self) -> AsyncIterator[VersionEntry]:
         """As a catalog gives them."""
@@ -115,12 +115,12 @@ class Vault:
             workers.close()
         return outcomes
 
-    def _add(self, key: str, root: Root) -> VersionEntry:
+    def _add(self, path: str, root: Root) -> VersionEntry:
         page = seal_page(SECRET, root)
         self._keep([page])
         number = len(self.versions)
         version = VersionEntry(
-            key=key,
+            key=path,
             dot=Dot(NodeId(bytes(32)), 1, number),
             lamport=number,
             kind=root.kind,

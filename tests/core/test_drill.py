@@ -26,8 +26,8 @@ def size_of(sample):
     return sum(len(part) for parts in sample.values() for part in parts)
 
 
-def missing(reason, *keys):
-    return Drill(reason, missed=tuple(Miss(key, reason) for key in keys))
+def missing(reason, *paths):
+    return Drill(reason, missed=tuple(Miss(path, reason) for path in paths))
 
 
 def test_all_that_fits_is_taken_whole_and_an_empty_file_too():

@@ -147,7 +147,7 @@ def test_files_that_cannot_be_stored_are_told_until_a_run_stores_them() -> None:
     assert describe_failures(DAILY, Run(10).after(some, 70.0)) == ""
 
 
-def test_a_folder_that_takes_over_a_key_was_not_stored_yet() -> None:
+def test_a_folder_that_takes_over_a_path_was_not_stored_yet() -> None:
     stored = Run(8).after(history_of(DAILY, {}, 1.0), 60.0)
     assert history_of(DAILY, {"photos": stored}, 70.0) == stored
     moved = BackupSettings("/mnt/photos", "photos")

@@ -62,7 +62,7 @@ def other_bytes_of_one_size(plan: Plan) -> bool:
 def _before(plan: Plan, does: Does) -> Iterator[tuple[Deed, Deed]]:
     """Each deed of this kind, with each earlier one at the same home that is about the same key."""
     for one, other in combinations(plan.deeds, 2):
-        if other.does is does and (one.home, one.key) == (other.home, other.key):
+        if other.does is does and (one.home, one.path) == (other.home, other.path):
             yield one, other
 
 

@@ -90,9 +90,9 @@ def content_of(path: Path) -> bytes:
     return path.read_bytes()
 
 
-def job_of(path: Path, key: str) -> Job:
+def job_of(path: Path, stored_path: str) -> Job:
     """A file to be put, as the command line would have it."""
-    return Job(key, lambda: FileSource(path), path.stat().st_size)
+    return Job(stored_path, lambda: FileSource(path), path.stat().st_size)
 
 
 async def until(condition: Callable[[], Awaitable[bool]]) -> None:
@@ -112,9 +112,9 @@ class Client:
     files: FileWriter
     reader: FileReader
 
-    async def put(self, path: Path, key: str, *, copies: int | None = None) -> Stored:
+    async def put(self, path: Path, stored_path: str, *, copies: int | None = None) -> Stored:
         """Put one file, raising what failed."""
-        [stored] = [stored async for stored in self.files.put([job_of(path, key)], PutOptions(copies))]
+        [stored] = [stored async for stored in self.files.put([job_of(path, stored_path)], PutOptions(copies))]
         if stored.error is not None:
             raise stored.error
         return stored

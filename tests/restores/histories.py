@@ -233,13 +233,13 @@ class Reports:
         named = self._failed | self._lacking
         return facts == {"names"} and any(one in self._extra or self._names(one, named) for one in others)
 
-    def _names(self, path, keys, *, itself=False):
+    def _names(self, path, stored_paths, *, itself=False):
         """Whether some keys name a path, or a folder above it within the tree."""
         spellings = {"tree"}
         for name in (encode_name(os.fsdecode(name)) for name in path.split(b"/")[1:]):
             may_have_twin = len(name) < 5 and not unicodedata.is_normalized("NFC", as_text(name))
             parts = {spell(name), spell_exactly(name)} if may_have_twin else {spell(name)}
             spellings = {f"{folder}/{part}" for folder in spellings for part in parts}
-            if not itself and keys & {*spellings, *map(shorten, spellings)}:
+            if not itself and stored_paths & {*spellings, *map(shorten, spellings)}:
                 return True
-        return bool(keys & {*spellings, *map(shorten, spellings)})
+        return bool(stored_paths & {*spellings, *map(shorten, spellings)})

@@ -23,10 +23,10 @@ class Friends:
         members.excused.add("cloud")  # its copies are on no disk
         self.circle.add(replace(self.circle.members["cloud"], make_node=partial(Node, bucket=self.bucket)))
 
-    async def put(self, key, size=60_000):
+    async def put(self, path, size=60_000):
         """Store a file of Ann's; remember it if all confirmed it."""
         data = self.world.chance.randbytes(size)
-        stored = (await self.circle.put("ann", {key: data}))[key]
+        stored = (await self.circle.put("ann", {path: data}))[path]
         if stored.durable == 3:
             self.files[stored.cap] = data
         return stored.durable

@@ -15,7 +15,7 @@ async def listed(circle: Circle, name: str) -> dict[str, list[bytes]]:
     async def work(client: SimulatedClient) -> dict[str, list[bytes]]:
         contents = await client.files.catalog.contents()
         views = [view async for view in contents.scan()]
-        return {view.key: [await client.get(version.cap) for version in view.versions] for view in views}
+        return {view.path: [await client.get(version.cap) for version in view.versions] for view in views}
 
     return await circle.run(name, work)
 
@@ -49,4 +49,4 @@ async def settle_again(circle: Circle, name: str, *, of: str, via: str, **settin
 
 
 def only(added: dict[str, bytes]) -> dict[str, list[bytes]]:
-    return {key: [content] for key, content in sorted(added.items())}
+    return {path: [content] for path, content in sorted(added.items())}

@@ -47,27 +47,27 @@ class Friends:
             raise outcome
         return outcome
 
-    async def put(self, name, key, size=LARGE, *, data=None, **options):
+    async def put(self, name, path, size=LARGE, *, data=None, **options):
         data = data or self.world.chance.randbytes(size)
-        job = Job(key, partial(Content, data), len(data))
+        job = Job(path, partial(Content, data), len(data))
         [stored] = await self.at(name, lambda home: home.files().put([job], PutOptions(**options)))
         assert stored.error is None
         return data
 
-    async def offload(self, name, *keys):
-        assert all(one.offloaded for one in await self.at(name, offload, keys))
+    async def offload(self, name, *paths):
+        assert all(one.offloaded for one in await self.at(name, offload, paths))
 
-    async def remove(self, name, key):
-        await self.at(name, remove, key, version=None, recursive=False, expected=None)
+    async def remove(self, name, path):
+        await self.at(name, remove, path, version=None, recursive=False, expected=None)
 
-    async def can_read(self, name, key):
+    async def can_read(self, name, path):
         """Whether all versions of a key can be read."""
 
         class Nowhere:
             write = staticmethod(len)
 
         async def read(home):
-            for version in (await (await home.contents()).look_up(key)).versions:
+            for version in (await (await home.contents()).look_up(path)).versions:
                 await home.reader().read(await home.reader().open(version.cap), Nowhere())
                 yield version
 

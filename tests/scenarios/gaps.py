@@ -46,7 +46,7 @@ async def seen(circle, name="ann"):
 
     async def look(client):
         contents = await client.files.catalog.contents()
-        return {view.key async for view in contents.scan()}, [gap.name for gap in client.link.gaps.since()]
+        return {view.path async for view in contents.scan()}, [gap.name for gap in client.link.gaps.since()]
 
     return await circle.run(name, look)
 

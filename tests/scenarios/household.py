@@ -58,7 +58,7 @@ async def take_inventory(home):
         async for view in contents.scan(""):
             if view.current is not None:
                 await reader.read(await reader.open(view.current.cap), out := io.BytesIO())
-                files[view.key] = out.getvalue()
+                files[view.path] = out.getvalue()
         return files
 
     snapshots = {
@@ -109,27 +109,27 @@ class Household:
 
     # --- files
 
-    async def put(self, *keys, at="ann", size=LARGE, **options):
-        files = {key: self.world.chance.randbytes(size) for key in keys}
+    async def put(self, *paths, at="ann", size=LARGE, **options):
+        files = {path: self.world.chance.randbytes(size) for path in paths}
         return await self.store(files, at=at, **options)
 
     async def store(self, files, at="ann", **options):
-        jobs = [Job(key, partial(Content, data), len(data)) for key, data in files.items()]
+        jobs = [Job(path, partial(Content, data), len(data)) for path, data in files.items()]
         self.history.append(Inventory(self.now.files | files, self.now.snapshots))
         how = PutOptions(**{"new_version": True, "wait": False, **options})
 
         async def put(home):
             async for one in home.files().put(jobs, how):
-                self.confirmed.add(one.key)
+                self.confirmed.add(one.path)
                 yield one
 
         stored = await self.at(at, put)
         assert not any(one.error for one in stored or ()), stored
         return stored
 
-    async def remove(self, key, at="ann"):
-        await self.at(at, remove, key, version=None, recursive=False, expected=None)
-        self.history.append(Inventory({k: v for k, v in self.now.files.items() if k != key}, self.now.snapshots))
+    async def remove(self, path, at="ann"):
+        await self.at(at, remove, path, version=None, recursive=False, expected=None)
+        self.history.append(Inventory({k: v for k, v in self.now.files.items() if k != path}, self.now.snapshots))
 
     async def snapshot(self, at="ann"):
         made = await self.at(at, make_snapshot)

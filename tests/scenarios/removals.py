@@ -9,21 +9,21 @@ from capsa.testing.world.inspection import holdings
 from capsa.testing.world.members import Circle, SimulatedClient
 
 
-async def remove(client: SimulatedClient, *keys: str) -> Removed:
+async def remove(client: SimulatedClient, *paths: str) -> Removed:
     """Remove keys; what became of the last."""
-    outcomes = [removed async for removed in client.files.remover.remove(keys)]
+    outcomes = [removed async for removed in client.files.remover.remove(paths)]
     return outcomes[-1]
 
 
-async def view_of(circle: Circle, name: str, key: str) -> PathView:
+async def view_of(circle: Circle, name: str, path: str) -> PathView:
     async def work(client: SimulatedClient) -> PathView:
-        return await (await client.files.catalog.contents()).look_up(key)
+        return await (await client.files.catalog.contents()).look_up(path)
 
     return await circle.run(name, work)
 
 
-async def claim_of(circle: Circle, name: str, key: str) -> ClaimId:
-    current = (await view_of(circle, name, key)).current
+async def claim_of(circle: Circle, name: str, path: str) -> ClaimId:
+    current = (await view_of(circle, name, path)).current
     assert current is not None
     return current.claim
 

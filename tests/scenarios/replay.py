@@ -18,8 +18,8 @@ async def put_and_get(world: World) -> str:
     stored = await circle.put("ann", {"x/film.bin": film, "note.txt": note})
     assert [(one.durable, one.wanted) for one in stored.values()] == [(4, 4)] * 2
     await world.host("ann").crash()
-    for key, content in (("x/film.bin", film), ("note.txt", note)):
-        cap = stored[key].cap
+    for path, content in (("x/film.bin", film), ("note.txt", note)):
+        cap = stored[path].cap
         assert cap is not None
         assert await circle.get("eve", cap) == content
     await world.stop()

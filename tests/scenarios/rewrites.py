@@ -23,12 +23,12 @@ def snapshots(client):
     return SnapshotService(client.files, MemoryNotes(), shape=SHAPE)
 
 
-async def view(client, key="file"):
-    return await (await client.files.catalog.contents()).look_up(key)
+async def view(client, path="file"):
+    return await (await client.files.catalog.contents()).look_up(path)
 
 
-async def remove(client, *keys):
-    assert not any([one.error async for one in client.files.remover.remove(keys)])
+async def remove(client, *paths):
+    assert not any([one.error async for one in client.files.remover.remove(paths)])
 
 
 async def empty_bin(client):
@@ -50,6 +50,6 @@ async def shown(client):
     """What each snapshot has, oldest first."""
     found = await read_snapshots(client.link, await client.files.catalog.contents())
     return [
-        {view.key: await client.get(view.current.cap) async for view in open_snapshot(client.link, one).scan("")}
+        {view.path: await client.get(view.current.cap) async for view in open_snapshot(client.link, one).scan("")}
         for one in found
     ]

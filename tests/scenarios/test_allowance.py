@@ -46,8 +46,8 @@ def test_a_holder_without_room_takes_the_list_of_files(limit, offline):
         circle = await crowded(world, limit)
         if offline:
             await circle.host("ben").stop()
-        for key in ("note", "another"):
-            assert (await circle.put("laptop", {key: world.chance.randbytes(2000)}))[key].durable == 1
+        for path in ("note", "another"):
+            assert (await circle.put("laptop", {path: world.chance.randbytes(2000)}))[path].durable == 1
         if offline:
             circle.start("ben")
             await asyncio.sleep(30)

@@ -62,9 +62,9 @@ def test_few_changes_among_many_batches_share_a_head(changed, heads, monkeypatch
         ) as spy:
             stored = await client.put(now, BACKUP)
         assert spy.call_count == heads
-        assert sorted(one.key for one in stored) == sorted(now)
-        assert sorted(int(one.key) for one in stored if not one.unchanged) == list(changed)
-        assert {key: await client.get_path(key) for key in now} == now
+        assert sorted(one.path for one in stored) == sorted(now)
+        assert sorted(int(one.path) for one in stored if not one.unchanged) == list(changed)
+        assert {path: await client.get_path(path) for path in now} == now
 
     among(["ann"], work)
 
@@ -77,7 +77,7 @@ def test_a_changed_file_does_not_wait_for_the_end_of_a_long_run(monkeypatch):
         await client.put(now := files(100, 50), BACKUP)
         told = []
         async for stored in client.put_each(now | {"002": b"changed"}, BACKUP):
-            told.append(stored.key)
+            told.append(stored.path)
             await asyncio.sleep(backlog.WAIT_SECONDS / 15)
         assert 10 < told.index("002") < 40
 
@@ -88,17 +88,17 @@ def test_files_that_do_not_shrink_are_streamed_side_by_side(monkeypatch):
     stream, under_way, most = Sender.stream, set(), [0]
 
     async def slowly(sender, task, *arguments, **keywords):
-        under_way.add(task.key)
+        under_way.add(task.path)
         most[0] = max(most[0], len(under_way))
         await asyncio.sleep(1)
         try:
             return await stream(sender, task, *arguments, **keywords)
         finally:
-            under_way.remove(task.key)
+            under_way.remove(task.path)
 
     async def work(client):
         stored = await client.put(photos := files(8, 3 * SHAPE.chunk_size), BACKUP)
-        assert {one.key: await client.get(one.cap) for one in stored} == photos
+        assert {one.path: await client.get(one.cap) for one in stored} == photos
 
     monkeypatch.setattr(Sender, "stream", slowly)
     among(["ann"], work)

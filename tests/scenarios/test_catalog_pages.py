@@ -24,16 +24,16 @@ pytestmark = pytest.mark.full
 ROUNDS = 12
 
 
-async def remove_path(key: str, client: SimulatedClient) -> Removed:
-    return await remove(client, key)
+async def remove_path(path: str, client: SimulatedClient) -> Removed:
+    return await remove(client, path)
 
 
 async def put_and_remove(circle: Circle, rounds: int) -> None:
     """Fill and empty Ann's catalog again and again; each round publishes two heads."""
     for number in range(rounds):
-        key = f"key {number}"
-        assert (await circle.put("ann", {key: b"little"}))[key].error is None
-        assert (await circle.run("ann", partial(remove_path, key))).error is None
+        path = f"key {number}"
+        assert (await circle.put("ann", {path: b"little"}))[path].error is None
+        assert (await circle.run("ann", partial(remove_path, path))).error is None
 
 
 async def kept_by(circle: Circle, *names: str) -> set[BlockId]:
@@ -132,7 +132,7 @@ def test_the_last_complete_catalog_can_be_read_after_any_number_of_incomplete_on
         lose_all_but(await kept_by(circle, "ben", "cat") & of_complete, monkeypatch)
         await settle_again(circle, "anew", of="ann", via="ben")
         found = await recovered(circle, "anew")
-        assert (found.keys, found.unreadable) == (3, ())
+        assert (found.paths, found.unreadable) == (3, ())
         assert found.fallen_back == (circle.members["ann"].device.node,)
         assert set(await listed(circle, "anew")) == {"sand", "sea", "song"}
 

@@ -16,8 +16,8 @@ async def put_together(world: World, circle: Circle, puts: list[tuple[str, bytes
     """Put each with a command of its own, all at once."""
     outcomes: dict[int, Stored] = {}
 
-    async def put(number: int, key: str, content: bytes, client: SimulatedClient) -> None:
-        [outcomes[number]] = await client.put({key: content})
+    async def put(number: int, path: str, content: bytes, client: SimulatedClient) -> None:
+        [outcomes[number]] = await client.put({path: content})
 
     commands = [circle.command("ann", partial(put, number, *one)) for number, one in enumerate(puts)]
     for command in commands:
@@ -27,22 +27,22 @@ async def put_together(world: World, circle: Circle, puts: list[tuple[str, bytes
 
 @pytest.mark.full
 @pytest.mark.parametrize("seed", range(5))
-def test_two_commands_enter_both_their_keys(seed: int) -> None:
+def test_two_commands_enter_both_their_paths(seed: int) -> None:
     async def main(world: World) -> None:
         circle = Circle(world, ["ann", "ben", "cat"], copies=1)
         await circle.gather()
         files = [(f"key {number}", world.chance.randbytes(3_000)) for number in range(4)]
         stored = await put_together(world, circle, files)
         assert [one.error for one in stored] == [None] * 4
-        for key, content in files:
-            assert await circle.get_path("ann", key) == content
+        for path, content in files:
+            assert await circle.get_path("ann", path) == content
 
     simulate(main, seed)
 
 
 @pytest.mark.full
 @pytest.mark.parametrize("seed", range(5))
-def test_of_two_commands_that_put_other_bytes_under_one_key_one_is_refused(seed: int) -> None:
+def test_of_two_commands_that_put_other_bytes_under_one_path_one_is_refused(seed: int) -> None:
     async def main(world: World) -> None:
         circle = Circle(world, ["ann", "ben", "cat"], copies=1)
         await circle.gather()
@@ -58,7 +58,7 @@ def test_of_two_commands_that_put_other_bytes_under_one_key_one_is_refused(seed:
 
 @pytest.mark.full
 @pytest.mark.parametrize("seed", range(5))
-def test_two_commands_that_put_the_same_bytes_under_one_key_agree(seed: int) -> None:
+def test_two_commands_that_put_the_same_bytes_under_one_path_agree(seed: int) -> None:
     async def main(world: World) -> None:
         circle = Circle(world, ["ann", "ben", "cat"], copies=1)
         await circle.gather()

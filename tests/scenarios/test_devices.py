@@ -65,7 +65,7 @@ def test_all_comes_back_to_a_new_device_after_the_loss_of_the_old_one(seed: int,
         await circle.cut_power(owner)
         await settle_again(circle, "anew", of=owner, via="cat")
         found = await recovered(circle, "anew")
-        assert (found.answered, found.others, found.keys) == (3, 3, 3)
+        assert (found.answered, found.others, found.paths) == (3, 3, 3)
         assert (found.fallen_back, found.unreadable, found.behind) == ((), (), ())
         assert await listed(circle, "anew") == only(files)
         more = {"later": b"from the new one"}
@@ -184,8 +184,8 @@ def test_a_device_that_was_away_for_long_adds_its_own_and_takes_in_the_rest(seed
         await settle_again(circle, "desk", of="ann", via="ben")
         await circle.host("desk").stop()
         added = {f"meanwhile {number}": world.chance.randbytes(700) for number in range(3)}
-        for key, content in added.items():
-            await circle.put("ann", {key: content})
+        for path, content in added.items():
+            await circle.put("ann", {path: content})
         await asyncio.sleep(300)
         circle.start("desk")
         await circle.put("desk", {"back": b"back"})
@@ -295,16 +295,16 @@ def test_an_old_head_is_outdone_and_never_taken_again(seed: int) -> None:
         circle.start("anew")
         await circle.met("anew", "dan")
         found = await recovered(circle, "anew")
-        assert (found.answered, found.keys) == (1, 1)
+        assert (found.answered, found.paths) == (1, 1)
         world.network.heal()
         await circle.met("anew", "ben", "cat", "dan")
         found = await recovered(circle, "anew")
-        assert (found.answered, found.keys, found.behind) == (3, 3, ())
+        assert (found.answered, found.paths, found.behind) == (3, 3, ())
         await circle.host("anew").stop()
         world.network.partition(["ben", "cat"], ["anew", "dan"])
         circle.start("anew")
         await circle.met("anew", "dan")
-        assert (await recovered(circle, "anew")).keys == 3
+        assert (await recovered(circle, "anew")).paths == 3
         assert await listed(circle, "anew") == only(files)
 
     simulate(main, seed)
@@ -335,7 +335,7 @@ def test_the_last_complete_catalog_is_read_where_the_newest_cannot_be_had(monkey
         monkeypatch.setattr(Fetcher, "fetch", lacking)
         await settle_again(circle, "anew", of="ann", via="ben")
         found = await recovered(circle, "anew")
-        assert found.keys == 2
+        assert found.paths == 2
         assert found.fallen_back == (circle.members["ann"].device.node,)
         await circle.cut_power("anew")
         circle.start("anew")
@@ -370,7 +370,7 @@ def test_a_device_that_is_cut_off_goes_on_with_what_it_read_of_the_others() -> N
         async def go_on(client: SimulatedClient) -> tuple[list[str], bytes]:
             await client.put({"third": b"3"})
             views = [view async for view in (await client.files.catalog.contents()).scan()]
-            return [view.key for view in views], await client.get(views[0].versions[0].cap)
+            return [view.path for view in views], await client.get(views[0].versions[0].cap)
 
         assert await circle.run("ann", go_on) == (["first", "second", "third"], b"1")
 

@@ -134,8 +134,8 @@ def test_writes_that_went_astray_on_a_holder_are_never_taken_for_what_was_put(se
         assert segments(circle, "ben") != acknowledged, "no write went astray"
         circle.start("ben")
         await circle.cut_power("ann")
-        for key, content in contents.items():
-            cap = stored[key].cap
+        for path, content in contents.items():
+            cap = stored[path].cap
             assert cap is not None
             assert await circle.get("ben", cap) == content
 

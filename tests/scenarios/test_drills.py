@@ -119,8 +119,8 @@ class Family:
 
         return await self.circle.run("ann", work)
 
-    async def change(self, key, content):
-        return (await self.circle.put("ann", {key: content}, PutOptions(new_version=True)))[key]
+    async def change(self, path, content):
+        return (await self.circle.put("ann", {path: content}, PutOptions(new_version=True)))[path]
 
     async def snapshot(self, name):
         return await self.circle.run("ann", lambda client: snapshots_of(client).make(name=name))
@@ -148,7 +148,7 @@ def test_every_block_comes_from_the_others_once_and_the_pass_is_recorded(family,
 @pytest.mark.parametrize("place", [0, 1, -1], ids=["root", "page", "chunk"])
 def test_a_block_that_only_this_computer_has_is_lost(family, place):
     async def story():
-        family.rotted = {(await family.blocks(family.stored[key]))[place] for key in ("film", "song")}
+        family.rotted = {(await family.blocks(family.stored[path]))[place] for path in ("film", "song")}
         done = await family.drill()
         assert (done.outcome, done.files) == (LOST, 2)
         assert set(done.missed) == {Miss("film", LOST), Miss("song", LOST)}
@@ -219,13 +219,13 @@ def test_a_holder_that_is_off_is_no_loss_and_is_not_waited_for_by_each_block(fam
 
 
 @pytest.mark.gate
-@pytest.mark.parametrize(("full", "keys"), [({"owner_limit": 1}, ["new"]), ({"capacity": 0}, ["", "new"])])
-def test_a_file_or_a_list_that_waits_for_its_copies_is_named_and_no_failure(family, full, keys):
+@pytest.mark.parametrize(("full", "paths"), [({"owner_limit": 1}, ["new"]), ({"capacity": 0}, ["", "new"])])
+def test_a_file_or_a_list_that_waits_for_its_copies_is_named_and_no_failure(family, full, paths):
     async def story():
         await restart(family.circle, "ben", **full)
         await family.circle.put("ann", {"new": noise(3000, "new")})
         done = await family.drill()
-        assert (done.outcome, done.missed) == (WAITING, tuple(Miss(key, WAITING) for key in keys))
+        assert (done.outcome, done.missed) == (WAITING, tuple(Miss(path, WAITING) for path in paths))
         assert not read_drills(family.root).problem
 
     family.play(story)
@@ -267,7 +267,7 @@ def test_older_versions_and_what_only_snapshots_show_are_fetched_once(family):
         await family.circle.run("ann", lambda client: remove(client, "song"))
         done = await family.drill(everything=True)
         assert (done.outcome, done.files, done.snapshots, max(family.gave.values())) == (PASSED, 6, 2, 1)
-        family.rotted = {family.stored[key].cap.root for key in ("song", "note")}
+        family.rotted = {family.stored[path].cap.root for path in ("song", "note")}
         assert set((await family.drill(everything=True)).missed) == {Miss("note", LOST), Miss("song", LOST, "monday")}
 
     family.play(story)

@@ -163,16 +163,16 @@ class Editor:
     async def _drive(self):
         return DriveView(await self._program.view(), self._saves)
 
-    async def put(self, key, data):
-        await (await self._drive()).write(key, pieces_of(data))
+    async def put(self, path, data):
+        await (await self._drive()).write(path, pieces_of(data))
 
-    async def move(self, key, target):
+    async def move(self, path, target):
         drive = await self._drive()
-        await drive.carry(await drive.find(key), target, await drive.find(target), move=True, expected=None)
+        await drive.carry(await drive.find(path), target, await drive.find(target), move=True, expected=None)
 
-    async def delete(self, key):
+    async def delete(self, path):
         drive = await self._drive()
-        await drive.delete(await drive.find(key), None)
+        await drive.delete(await drive.find(path), None)
 
     async def save(self, data):
         """Save as Word does."""
@@ -241,18 +241,18 @@ def test_each_saving_that_succeeded_outlives_power_failures_and_the_loss_of_the_
 
 @pytest.mark.full
 def test_a_name_of_release_0_4_0_accepts_any_unicode_form_until_one_is_recorded(tmp_path):
-    key, decomposed = "b/\u00e9", "e\u0301".encode()
+    path, decomposed = "b/\u00e9", "e\u0301".encode()
 
     async def work(program):
         with mock.patch("capsa.api.view.drive.Filing", lambda stored, properties, _: Filing(stored, properties)):
-            await Editor(program).put(key, b"1")
+            await Editor(program).put(path, b"1")
         await Editor(program).put("b/draft", b"twin")
         drive, late = [DriveView(await program.view(), SafeSaves()) for _ in range(2)]
         await drive.check_name_forms(b"b/" + decomposed)
-        await drive.write(key, pieces_of(b"2"), exact_name=decomposed)
-        draft, there = await late.find("b/draft"), await late.find(key)
+        await drive.write(path, pieces_of(b"2"), exact_name=decomposed)
+        draft, there = await late.find("b/draft"), await late.find(path)
         with pytest.raises(RefusedError, match="another Unicode form"):
-            await late.carry(draft, key, there, move=False, expected=None, exact_name="\u00e9".encode())
-        assert await program.history(key) == [b"2", b"1"]
+            await late.carry(draft, path, there, move=False, expected=None, exact_name="\u00e9".encode())
+        assert await program.history(path) == [b"2", b"1"]
 
     in_street(tmp_path, lambda street: street.run("ann", work, KEEPER))

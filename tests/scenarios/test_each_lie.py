@@ -37,8 +37,8 @@ class Deceived:
         stored = await circle.put("ann", self._files)
         await asyncio.sleep(15)
         await circle.cut_power("ann")
-        for key, content in self._files.items():
-            cap = stored[key].cap
+        for path, content in self._files.items():
+            cap = stored[path].cap
             assert cap is not None
             assert await circle.get("fay", cap) == content
 

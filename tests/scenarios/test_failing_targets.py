@@ -114,8 +114,8 @@ def test_moving_blocks_to_a_target_does_not_read_its_state_for_each_part(tell):
         read = []
         ann.places.on_request = lambda method, name: read.append(name) if method == "get" else None
         before = len(names_in(ann.usb, OBJECTS))
-        for key in "abcd":
-            await ann.put(key, local_copy=False)
+        for path in "abcd":
+            await ann.put(path, local_copy=False)
         assert len(names_in(ann.usb, OBJECTS)) >= before + 4
         assert len([name for name in read if name.startswith(STATES)]) <= 1
 

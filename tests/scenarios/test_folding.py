@@ -57,7 +57,7 @@ def test_a_lost_devices_catalog_is_taken_over_and_one_that_speaks_again_is_read_
         assert await read_of(circle, "anew") == ["anew", "ann"]
         assert await listed(circle, "anew") == await listed(circle, "ann") == only(files)
         await settle_again(circle, "third", of="ann", via="ben")
-        assert (await recovered(circle, "third")).keys == len(files)
+        assert (await recovered(circle, "third")).paths == len(files)
 
     simulate(main, 0)
 

@@ -33,11 +33,11 @@ async def chain_of(circle: Circle, name: str) -> NodeId:
     return NodeId((await circle.run(name, lambda client: client.link.ask(TellChain(), ChainReply))).device)
 
 
-async def put_by(circle: Circle, name: str, key: str) -> NodeId:
+async def put_by(circle: Circle, name: str, path: str) -> NodeId:
     """The home that stored a file, as its list names it."""
 
     async def work(client: SimulatedClient) -> NodeId:
-        return (await (await client.files.catalog.contents()).look_up(key)).versions[0].dot.device
+        return (await (await client.files.catalog.contents()).look_up(path)).versions[0].dot.device
 
     return await circle.run(name, work)
 
@@ -76,8 +76,8 @@ async def use(
     circle.start("ann")
     if not alone:
         await circle.met("ann", *OTHERS)
-    for key, content in files.items():
-        await circle.put("ann", {key: content})
+    for path, content in files.items():
+        await circle.put("ann", {path: content})
     if removes:
         await circle.run("ann", lambda client: remove(client, removes))
     await circle.host("ann").stop()
@@ -153,7 +153,7 @@ def test_the_new_chain_may_fork_again() -> None:
         assert await signs(circle, disk) not in (chain, circle.members["ann"].device.node)
         circle.start("ann")
         await circle.met("ann", *OTHERS)
-        files = {"common": b"common", "ended": b"ended"} | {key: key.encode() for key in "abcdefghi"}
+        files = {"common": b"common", "ended": b"ended"} | {path: path.encode() for path in "abcdefghi"}
         assert await agree(circle, "ann", "desk") == only(files)
         assert await forks_known(circle, "ann", *OTHERS) == [0] * 4
 
@@ -172,8 +172,8 @@ def test_a_power_cut_at_any_moment_leaves_the_rest_to_the_next_command(seed: int
             circle.start("ann")
             await circle.met("ann", "ben")
 
-            async def put(client: SimulatedClient, key: str = f"try {number}") -> None:
-                await client.put({key: b"try"})
+            async def put(client: SimulatedClient, path: str = f"try {number}") -> None:
+                await client.put({path: b"try"})
 
             circle.command("ann", put, failed=lambda error: None)
             await asyncio.sleep(world.chance.random() * 0.3)
@@ -181,7 +181,7 @@ def test_a_power_cut_at_any_moment_leaves_the_rest_to_the_next_command(seed: int
         circle.start("ann")
         await circle.met("ann", *OTHERS)
         files |= {f"try {number}": b"try" for number in range(4)}
-        await circle.put("ann", {key: content for key, content in files.items() if key.startswith("try")})
+        await circle.put("ann", {path: content for path, content in files.items() if path.startswith("try")})
         assert await agree(circle, "ann", "desk") == only(files)
         await circle.put("ann", {"last": b"last"})
         assert await forks_known(circle, "ann", *OTHERS) == [0] * 4

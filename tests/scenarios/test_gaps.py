@@ -294,8 +294,8 @@ def test_a_revoked_laptop_is_named_while_the_holders_of_its_complete_list_are_of
         await leave_with_note(circle)
         await revoke_laptop(circle)
         await circle.cut_power("ben")
-        keys, named = await seen(circle)
-        assert (keys, len(named)) == ({"thesis"}, 1)
+        paths, named = await seen(circle)
+        assert (paths, len(named)) == ({"thesis"}, 1)
 
     simulate(main, 0)
 
@@ -324,7 +324,7 @@ def test_a_recovered_home_reads_the_newest_head_as_soon_as_it_can():
         await leave_with_note(circle)
         await settle_again(circle, "anew", of="ann", via="ben", capacity=0)
         found = await recovered(circle, "anew")
-        assert (found.keys, found.fallen_back) == (2, (circle.members["laptop"].device.node,))
+        assert (found.paths, found.fallen_back) == (2, (circle.members["laptop"].device.node,))
         assert await seen(circle, "anew") == ({"thesis", "early"}, ["laptop"])
         circle.start("laptop")
         await circle.met()

@@ -79,8 +79,8 @@ def test_emptying_the_bin_gives_back_what_nobody_works_on_and_nothing_else(size:
         assert stored.new_bytes > 0
         await circle.cut_power("ann")
         circle.start("ann")
-        for key, content in {"old": old, "killed": killed, "going": going}.items():
-            assert await circle.get_path("ann", key) == content
+        for path, content in {"old": old, "killed": killed, "going": going}.items():
+            assert await circle.get_path("ann", path) == content
 
     simulate(main, 1)
 
@@ -156,8 +156,8 @@ def test_a_put_that_finds_no_room_midway_leaves_what_a_neighbours_put_shares_wit
         await circle.host("ann").restart()
         fits = world.chance.randbytes(40_000)
         await circle.put("ann", {"fits": fits})
-        for key, content in {"old": large[-30_000:], "shared": shared, "fits": fits}.items():
-            assert await circle.get_path("ann", key) == content
+        for path, content in {"old": large[-30_000:], "shared": shared, "fits": fits}.items():
+            assert await circle.get_path("ann", path) == content
 
     simulate(main, 3)
 

@@ -71,8 +71,8 @@ class Household:
         assert await self.ask(name, locked=True) == health
         return health
 
-    async def put(self, name, *keys, size=5_000, **options):
-        await self.circle.put(name, {key: self.world.chance.randbytes(size) for key in keys}, PutOptions(**options))
+    async def put(self, name, *paths, size=5_000, **options):
+        await self.circle.put(name, {path: self.world.chance.randbytes(size) for path in paths}, PutOptions(**options))
 
     async def add(self, name, **settings):
         self.circle.add(self.circle.another(name, of="ann", via="ben"))

@@ -84,20 +84,20 @@ class Estate:
     async def status(self, at="laptop"):
         return await self.ask(q.Status(), q.StatusReply, at)
 
-    async def copies(self, key="film", at="laptop"):
-        versions, home = (await view_of(self.circle, at, key)).versions, self.circle.members[at].device.node
+    async def copies(self, path="film", at="laptop"):
+        versions, home = (await view_of(self.circle, at, path)).versions, self.circle.members[at].device.node
         [found] = await self.circle.run(at, lambda client: ask_copies(client.link, versions, home=home))
         return found
 
-    async def counts(self, key="film", at="laptop"):
-        found = await self.copies(key, at)
+    async def counts(self, path="film", at="laptop"):
+        found = await self.copies(path, at)
         return found.durable, found.wanted, "elsewhere" if found.offloaded else "here" if found.counted else "unknown"
 
-    async def offload(self, key="film", at="laptop", *, undo=False):
+    async def offload(self, path="film", at="laptop", *, undo=False):
         async def work(client):
             contents, home = await client.files.catalog.contents(), self.circle.members[at].device.node
             offloader = FileOffloader(client.link, contents, home=home, undo=undo, small=PAGE_SIZE)
-            return [one async for one in offloader.offload([key])]
+            return [one async for one in offloader.offload([path])]
 
         [outcome] = await self.circle.run(at, work)
         return outcome
@@ -147,7 +147,7 @@ def test_a_remaining_computer_makes_the_missing_copy_on_its_own_disk_and_uploads
         await estate.add(capacity=capacity)
         await estate.revoke()
         await estate.circle.completed("laptop", within=10)
-        assert [await estate.counts(key) for key in estate.files] == [(2, 2, "here")] * 2
+        assert [await estate.counts(path) for path in estate.files] == [(2, 2, "here")] * 2
         report = await estate.verify()
         assert (report.files, report.missing, report.wanted) == (2, 0, 2)
         stored = await estate.circle.put("laptop", estate.files)
@@ -170,11 +170,11 @@ def test_what_holders_have_made_up_for_stays_with_them_until_it_is_asked_for():
         await asyncio.sleep(QUICK.repair_after + 30)
         await estate.add(capacity=0)
         await estate.revoke()
-        assert [await estate.counts(key) for key in estate.files] == [(2, 2, "elsewhere")] * 2
+        assert [await estate.counts(path) for path in estate.files] == [(2, 2, "elsewhere")] * 2
         assert (await estate.status()).size_bytes < FILM / 4
-        for key in estate.files:
-            assert (await estate.offload(key, undo=True)).size == len(estate.files[key])
-            assert await estate.counts(key) == (2, 2, "here")
+        for path in estate.files:
+            assert (await estate.offload(path, undo=True)).size == len(estate.files[path])
+            assert await estate.counts(path) == (2, 2, "here")
 
 
 @pytest.mark.full
@@ -281,7 +281,7 @@ def test_a_member_that_was_off_is_named_and_asked_when_it_is_back():
         await estate.start("ben")
         await asyncio.sleep(10)
         assert not (await estate.ask(q.Unfinished(), q.UnfinishedReply)).unasked
-        assert [(await estate.counts(key))[:2] for key in ("film", "late")] == [(2, 2)] * 2
+        assert [(await estate.counts(path))[:2] for path in ("film", "late")] == [(2, 2)] * 2
         assert (await estate.copies("late")).counted
 
 
@@ -354,7 +354,7 @@ def test_a_remaining_computer_is_inherited_from_in_turn():
         await estate.add("server", capacity=0)
         await estate.revoke("laptop", at="server")
         await estate.circle.completed("server", within=10)
-        assert [await estate.counts(key, "server") for key in ("film", "letter")] == [(2, 2, "here")] * 2
+        assert [await estate.counts(path, "server") for path in ("film", "letter")] == [(2, 2, "here")] * 2
 
 
 @pytest.mark.full

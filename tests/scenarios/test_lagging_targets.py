@@ -108,8 +108,8 @@ def test_a_real_loss_is_reported_and_repaired(tell, folders):
 def test_many_lost_objects_share_one_wait(tell):
     async def story(ann):
         await ann.add_remote()
-        for key in "abcd":
-            await ann.put(key, local_copy=False)
+        for path in "abcd":
+            await ann.put(path, local_copy=False)
         await ann.update()
         lost = names_in(ann.usb, OBJECTS)
         ann.usb.objects = {name: data for name, data in ann.usb.objects.items() if name not in lost}

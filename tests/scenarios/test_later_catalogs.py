@@ -24,8 +24,8 @@ NAMES = ["ann", "ben", "cat"]
 async def writes_later_values(before: CatalogView, taken: HeadLockTaken, own: NodeId, now: float) -> list[MergeBatch]:
     """In place of what a head takes over: entries of another kind, beside and at the keys of files."""
     entries = [
-        read_entry(msgspec.msgpack.encode([tag, key, [own, taken.sequence, 2**31 + tag], 1, {"later": [key]}]))
-        for tag, key in enumerate(("a", "album", "album/sea", "album/sea/deeper", "zoo"), start=7)
+        read_entry(msgspec.msgpack.encode([tag, path, [own, taken.sequence, 2**31 + tag], 1, {"later": [path]}]))
+        for tag, path in enumerate(("a", "album", "album/sea", "album/sea/deeper", "zoo"), start=7)
     ]
     if (view := await before.look_up("album/sea")).current is not None:
         fields = msgspec.msgpack.decode(encode(view.current))
@@ -63,10 +63,10 @@ def test_listing_putting_getting_removing_and_recovering_go_on(monkeypatch: pyte
         assert len(written) == 6
 
         await settle_again(circle, "anew", of="ann", via="ben")
-        assert (await recovered(circle, "anew")).keys == len(files)
+        assert (await recovered(circle, "anew")).paths == len(files)
         shown = await listed(circle, "anew")
         assert shown.pop("album/sea") == [b"waves"] * 2, "the version with more fields is one of its own"
-        assert shown == {key: [content] for key, content in files.items() if key != "album/sea"}
+        assert shown == {path: [content] for path, content in files.items() if path != "album/sea"}
 
         # The device itself is taken back to today's capsa, and the other one puts, too.
         for name in ("ann", "anew"):
@@ -76,7 +76,7 @@ def test_listing_putting_getting_removing_and_recovering_go_on(monkeypatch: pyte
         for name in ("ann", "anew"):
             shown = await listed(circle, name)
             assert shown.pop("album/sea")
-            assert shown == only({key: content for key, content in files.items() if key != "album/sea"})
+            assert shown == only({path: content for path, content in files.items() if path != "album/sea"})
 
         async def remove(client: SimulatedClient) -> None:
             removed = [one async for one in client.files.remover.remove(["album/sea", "new"])]

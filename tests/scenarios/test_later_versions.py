@@ -91,7 +91,7 @@ def test_gossip_putting_listing_and_recovering_go_on_beside_a_newer_node() -> No
         await circle.cut_power("ann")
         await settle_again(circle, "desk", of="ann", via="ben")
         assert (await recovered(circle, "desk")).answered >= 2
-        assert await listed(circle, "desk") == {key: [content] for key, content in files.items()}
+        assert await listed(circle, "desk") == {path: [content] for path, content in files.items()}
         await circle.put("desk", {"later": b"later"})
 
     simulate(main, seed=1)

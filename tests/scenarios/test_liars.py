@@ -44,8 +44,8 @@ def test_one_holder_that_keeps_its_word_suffices(seed: int) -> None:
         lies.update(Lie)
         loop = asyncio.get_running_loop()
         begun = loop.time()
-        for key, content in files.items():
-            cap = stored[key].cap
+        for path, content in files.items():
+            cap = stored[path].cap
             assert cap is not None
             assert await circle.get("fay", cap) == content
         assert loop.time() - begun < 300

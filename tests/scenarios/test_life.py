@@ -66,19 +66,19 @@ class Life:
         """One file after the other; what fails is put again until it succeeds."""
         chance, owned = self.world.chance, self.owned[name]
         for number in range(5):
-            key = f"folder {number % 2}/{number}"
-            owned.contents[key] = chance.randbytes(chance.choice([0, 100, 3_000, 20_000]))
-            while key not in owned.acknowledged:
-                await self._try(name, key)
+            path = f"folder {number % 2}/{number}"
+            owned.contents[path] = chance.randbytes(chance.choice([0, 100, 3_000, 20_000]))
+            while path not in owned.acknowledged:
+                await self._try(name, path)
                 await asyncio.sleep(chance.expovariate(1 / 3))
 
-    async def _try(self, name: str, key: str) -> None:
+    async def _try(self, name: str, path: str) -> None:
         owned = self.owned[name]
 
         async def put(client: SimulatedClient) -> None:
-            async for stored in client.put_each({key: owned.contents[key]}):
+            async for stored in client.put_each({path: owned.contents[path]}):
                 assert stored.error is None, stored.error
-                owned.acknowledged[key] = stored
+                owned.acknowledged[path] = stored
 
         await self.circle.attempt(name, put)
 
@@ -148,18 +148,18 @@ class Life:
         """Read an owner's files by key; the claims of them all."""
         contents = await client.files.catalog.contents()
         found = [view async for view in contents.scan()]
-        assert [view.key for view in found] == sorted(owned.contents)
+        assert [view.path for view in found] == sorted(owned.contents)
         claims = set()
         for view in found:
             assert view.current is not None
-            assert await client.get(view.current.cap) == owned.contents[view.key]
+            assert await client.get(view.current.cap) == owned.contents[view.path]
             claims.add(view.current.claim)
         return claims
 
     async def _read_by_caps(self, owned: Owned, client: SimulatedClient) -> None:
-        for key, stored in owned.acknowledged.items():
+        for path, stored in owned.acknowledged.items():
             assert stored.cap is not None
-            assert await client.get(stored.cap) == owned.contents[key]
+            assert await client.get(stored.cap) == owned.contents[path]
 
 
 @pytest.mark.parametrize("seed", range(6))

@@ -26,10 +26,10 @@ async def check_files(circle: Circle, reader: str, stored: dict[str, Stored], fi
     """Read every file by its cap."""
 
     async def read(client: SimulatedClient) -> None:
-        for key, content in files.items():
-            cap = stored[key].cap
+        for path, content in files.items():
+            cap = stored[path].cap
             assert cap is not None
-            assert await client.get(cap) == content, key
+            assert await client.get(cap) == content, path
 
     await circle.run(reader, read)
 
@@ -78,8 +78,8 @@ def test_a_home_that_lost_its_segments_refills(seed: int) -> None:
         for name in NAMES[1:4]:
             await circle.host(name).stop()
         await check_files(circle, "ann", stored, files)
-        for key, content in files.items():
-            assert await circle.get_path("ann", key) == content
+        for path, content in files.items():
+            assert await circle.get_path("ann", path) == content
 
     simulate(main, seed)
 
@@ -179,7 +179,7 @@ def test_the_network_is_cut_in_the_middle_of_a_put(seed: int) -> None:
         world.network.heal()
         await circle.completed("ann", within=120)
         await circle.cut_power("ann")
-        await check_files(circle, world.chance.choice(NAMES[1:5]), {one.key: one for one in stored}, files)
+        await check_files(circle, world.chance.choice(NAMES[1:5]), {one.path: one for one in stored}, files)
 
     simulate(main, seed)
 
@@ -193,8 +193,8 @@ def test_a_lost_store_is_taken_back_although_its_disk_was_in_trouble_meanwhile(t
         circle = Circle(world, ["ann", "ben", "cat"], copies=2)
         circle.change("cat", timing=replace(TIMING, announce=5.0))
         await circle.gather()
-        for key, content in some_files(world).items():
-            await circle.put("ann", {key: content})
+        for path, content in some_files(world).items():
+            await circle.put("ann", {path: content})
         await asyncio.sleep(30)  # until nobody keeps the pages of earlier catalogs any more
         await circle.cut_power("cat")
         before, cat = await holdings(circle, "cat"), circle.host("cat")

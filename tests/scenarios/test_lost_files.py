@@ -29,7 +29,7 @@ def test_a_holder_without_its_store_counts_for_nothing_until_it_is_restarted(nam
     async def main(world):
         circle = Circle(world, ["ann", "ben"], copies=1)
         await circle.gather()
-        disk, files = circle.host("ben").disk, {key: world.chance.randbytes(5_000) for key in ("old", "new")}
+        disk, files = circle.host("ben").disk, {path: world.chance.randbytes(5_000) for path in ("old", "new")}
         backup = disk.contents()
         old = (await circle.put("ann", {"old": files["old"]}))["old"]
         disk.replace(name, backup if replaced else None)

@@ -28,7 +28,7 @@ async def mirror(circle: Circle, name: str, folder: Path) -> list[str]:
         async for _ in run.put(client.files, ignore_progress):
             pass
         removals = Mirror(client.files, sources, MirrorLimit()).carry_out(no_snapshot)
-        return [one.key async for one in removals if isinstance(one, Removed)]
+        return [one.path async for one in removals if isinstance(one, Removed)]
 
     return await circle.run(name, work)
 

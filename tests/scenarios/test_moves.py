@@ -33,9 +33,9 @@ def carrying(source, target, *, move=True, **options):
     return work
 
 
-def removing(key):
+def removing(path):
     async def work(client):
-        assert [one.error async for one in client.files.remover.remove([key])] == [None]
+        assert [one.error async for one in client.files.remover.remove([path])] == [None]
 
     return work
 
@@ -56,11 +56,11 @@ async def empty_bins(circle):
         await circle.run(name, lambda client: client.link.ask(c.EmptyBin(), c.BinEmptied))
 
 
-async def look(circle, key, name="ann"):
+async def look(circle, path, name="ann"):
     """The copies of a file, its root page, and whether it is private."""
 
     async def work(client):
-        version = (await (await client.files.catalog.contents()).look_up(key)).current
+        version = (await (await client.files.catalog.contents()).look_up(path)).current
         [copies] = await ask_copies(client.link, [version], home=circle.members[name].device.node)
         root = parse_root(unseal(version.root_key, Label.SEAL_PAGE, await client.link.fetch(version.root)), SHAPE)
         return copies, root, seal_page(circle.members[name].keys.convergence, root).id != version.root
@@ -122,11 +122,11 @@ def test_an_offloaded_file_stays_offloaded_and_is_not_moved_while_its_holders_ar
         circle = await gathered(world)
         await circle.put("ann", {"film": DATA * 3})
 
-        def offloading(key, undo):
+        def offloading(path, undo):
             async def work(client):
                 contents, home = await client.files.catalog.contents(), circle.members["ann"].device.node
                 offloader = FileOffloader(client.link, contents, home=home, undo=undo, small=PAGE_SIZE)
-                assert [one.error async for one in offloader.offload([key])] == [None]
+                assert [one.error async for one in offloader.offload([path])] == [None]
 
             return work
 
@@ -216,7 +216,7 @@ def test_a_move_that_loses_the_race_does_not_say_that_it_is_done():
     async def main(world):
         circle = await gathered(world, "ann ben")
         await circle.put("ann", {"a": DATA})
-        outcomes = await asyncio.gather(*(circle.attempt("ann", carrying("a", key)) for key in "bc"))
+        outcomes = await asyncio.gather(*(circle.attempt("ann", carrying("a", path)) for path in "bc"))
         assert sorted(isinstance(one, CapsaError) for one in outcomes) == [False, True]
 
     simulate(main, 0)
@@ -295,7 +295,7 @@ def test_after_a_crash_at_any_step_the_file_has_one_name_and_a_repeat_finishes(d
                 circle.start("ann")
             await command.ended()
             circle.observer = None
-            found = [await circle.get_path("ann", key) for key in (source, target)]
+            found = [await circle.get_path("ann", path) for path in (source, target)]
             assert failures == []
             assert found == [None, b"new"] or (dies == "command" and found == [b"new", None])
             if found[0]:
@@ -319,15 +319,15 @@ def test_a_new_version_is_protected_as_the_one_before_unless_told_otherwise(opti
         circle = await gathered(world)
         await circle.put("ann", {"diary": b"first"}, PutOptions(copies=2, private=True))
         await circle.put("ann", {"diary": b"second", "list": b"milk"}, options)
-        found = [await look(circle, key) for key in ("diary", "list")]
+        found = [await look(circle, path) for path in ("diary", "list")]
         assert [(copies.durable, private) for copies, _, private in found] == [kept, (2, False)]
 
     simulate(main, 0)
 
 
-async def versions_of(circle, key):
+async def versions_of(circle, path):
     async def work(client):
-        return (await (await client.files.catalog.contents()).look_up(key)).versions
+        return (await (await client.files.catalog.contents()).look_up(path)).versions
 
     return await circle.run("ann", work)
 
@@ -351,12 +351,12 @@ def test_a_private_put_of_bytes_that_are_stored_adds_a_private_version_once(data
 def test_a_new_version_from_another_computer_is_private_while_a_holder_is_off(off):
     async def main(world):
         circle = await gathered(world, laptop=True)
-        keys = [f"diary/{number}" for number in range(12)]
-        await circle.put("ann", {key: key.encode() for key in keys}, PutOptions(private=True))
+        paths = [f"diary/{number}" for number in range(12)]
+        await circle.put("ann", {path: path.encode() for path in paths}, PutOptions(private=True))
         await asyncio.sleep(10)
         await circle.cut_power(off)
-        await circle.put("laptop", dict.fromkeys(keys, b"second"), PutOptions(new_version=True, wait=False))
-        assert [key for key in keys if not (await look(circle, key, "laptop"))[2]] == []
+        await circle.put("laptop", dict.fromkeys(paths, b"second"), PutOptions(new_version=True, wait=False))
+        assert [path for path in paths if not (await look(circle, path, "laptop"))[2]] == []
 
     simulate(main, 0)
 

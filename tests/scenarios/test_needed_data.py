@@ -94,8 +94,8 @@ def test_the_loss_of_a_file_that_only_a_snapshot_shows_is_found_and_named(among,
             await net.add(checker, of="ann", capacity=0)
         assert "safe at" in (await net.health(checker)).sentence
         await net.rot(film.root)
-        for key in ("", "docs/film"):
-            found = (await net.at(checker, verify_copies, key, deep=True)).verification
+        for path in ("", "docs/film"):
+            found = (await net.at(checker, verify_copies, path, deep=True)).verification
             assert (found.lacking, found.damaged_snapshots, found.lost) == (("docs/film",), (showing,), 1)
         assert not (await net.at(checker, verify_copies, "docs/note")).damaged_snapshots
         assert await net.damaged(checker) == [showing]
@@ -420,9 +420,9 @@ def test_taking_a_file_out_leaves_a_shared_folder_alone_that_never_showed_it(amo
         await net.held_by_ben()
 
         async def read(home):
-            return [view.key async for view in (await view_shared(home, parse_cap(shared.cap))).view.scan("")]
+            return [view.path async for view in (await view_shared(home, parse_cap(shared.cap))).view.scan("")]
 
-        assert [key.rpartition("/")[2] for key in await net.at("ben", read)] == ["note"]
+        assert [path.rpartition("/")[2] for path in await net.at("ben", read)] == ["note"]
 
 
 @pytest.mark.full
@@ -987,7 +987,7 @@ def test_removing_a_folder_also_removes_metadata_that_has_no_files(among):
     @among()
     async def story(net):
         async def metadata(home):
-            return [view.key async for view in (await home.contents()).scan_all("docs") if view.metadata]
+            return [view.path async for view in (await home.contents()).scan_all("docs") if view.metadata]
 
         async def store_without_files(home):
             jobs = [job for job in walk(str(net.docs), "docs") if job.folder_metadata]

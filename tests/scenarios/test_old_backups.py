@@ -18,14 +18,14 @@ from tests.scenarios.removals import remove
 NAMES = ["ann", "ben", "cat"]
 
 
-async def begin(world: World, *keys: str) -> tuple[Circle, SimDisk]:
+async def begin(world: World, *paths: str) -> tuple[Circle, SimDisk]:
     """A network, and a backup of Ann's home with these files, and with Ben's: an empty home refills in any case."""
     circle = Circle(world, NAMES, copies=1)
     for name in NAMES:
         circle.change(name, timing=QUICK)
     await circle.gather()
     await circle.put("ben", {"song": world.chance.randbytes(9_000)})
-    await circle.put("ann", {key: world.chance.randbytes(9_000) for key in keys})
+    await circle.put("ann", {path: world.chance.randbytes(9_000) for path in paths})
     await circle.completed("ben", within=10)
     await asyncio.sleep(5)  # the first refill ends
     await circle.host("ann").stop()
@@ -69,14 +69,14 @@ def test_copies_of_what_was_stored_after_the_backup_are_made_again() -> None:
 def test_what_was_removed_or_offloaded_after_the_backup_is_not_fetched() -> None:
     async def main(world: World) -> None:
         circle, backup = await begin(world)
-        await circle.put("ann", {key: world.chance.randbytes(9_000) for key in ("kept", "removed", "offloaded")})
+        await circle.put("ann", {path: world.chance.randbytes(9_000) for path in ("kept", "removed", "offloaded")})
         await circle.run("ann", lambda client: remove(client, "removed"))
         await offload(circle, "offloaded")
         await asyncio.sleep(10)
         await circle.host("ann").stop()
         before = await holdings(circle, "ann")
         await restore(circle, backup, 2 * QUICK.mend)
-        assert [(await ask(circle, key)).offloaded for key in ("kept", "offloaded")] == [False, True]
+        assert [(await ask(circle, path)).offloaded for path in ("kept", "offloaded")] == [False, True]
         await stop(circle)
         assert await holdings(circle, "ann") == before
 

@@ -56,7 +56,7 @@ def test_a_heavy_user_leaves_room_for_three_light_ones(seed: int) -> None:
         for name in light:
             assert (await circle.put(name, {"small": world.chance.randbytes(4_000)}))["small"].durable == 2
         heavy = {f"ann/{n}": world.chance.randbytes(20_000) for n in range(22)}
-        durable = [(await circle.put("ann", {key: data}))[key].durable for key, data in heavy.items()]
+        durable = [(await circle.put("ann", {path: data}))[path].durable for path, data in heavy.items()]
         assert durable[0] == 2 and durable[-1] == 1
         assert await refusing(circle, "ann") == {"ben", "cat", "dan"}
         for name in light:
@@ -64,8 +64,8 @@ def test_a_heavy_user_leaves_room_for_three_light_ones(seed: int) -> None:
             assert line.limited and CAPACITY // 2 < line.kept_for < CAPACITY * 9 // 10
         for name in light:
             assert (await circle.put(name, {"more": world.chance.randbytes(3_000)}))["more"].durable == 2
-        for key in ("ann/0", "ann/21"):
-            assert await circle.get_path("ann", key) == heavy[key]
+        for path in ("ann/0", "ann/21"):
+            assert await circle.get_path("ann", path) == heavy[path]
 
     simulate(main, seed)
 
@@ -121,10 +121,10 @@ def test_two_puts_at_the_edge_of_a_limit(seed: int) -> None:
             sent[source, target] += len(data)
 
         world.network.tap = count
-        files = {key: world.chance.randbytes(90_000) for key in ("one", "two")}
+        files = {path: world.chance.randbytes(90_000) for path in ("one", "two")}
         async with asyncio.TaskGroup() as group:
-            puts = [group.create_task(circle.put("ann", {key: data})) for key, data in files.items()]
-        durable = [put.result()[key].durable for put, key in zip(puts, files, strict=True)]
+            puts = [group.create_task(circle.put("ann", {path: data})) for path, data in files.items()]
+        durable = [put.result()[path].durable for put, path in zip(puts, files, strict=True)]
         assert 1 in durable
         for name in ("", "ben", "ann"):
             if name:
@@ -133,8 +133,8 @@ def test_two_puts_at_the_edge_of_a_limit(seed: int) -> None:
             assert LIMIT // 2 < (await line_of(circle, "ann", at="ben")).kept_for <= LIMIT
             assert await refusing(circle, "ann") == {"ben"}
         assert sent["ann", "ben"] < 3 * LIMIT
-        for key, data in files.items():
-            assert await circle.get_path("ann", key) == data
+        for path, data in files.items():
+            assert await circle.get_path("ann", path) == data
         await restart(circle, "ben", owner_limit=4 * LIMIT)
         await circle.completed("ann", within=300)
 

@@ -54,14 +54,14 @@ class Run:
         assert [one.error for one in again.values()] == [None, None]
         for stored in self.acknowledged:
             assert stored.error is None
-            assert again[stored.key].unchanged
-            assert again[stored.key].cap == stored.cap
-        for key, content in {**OLD, **NEW}.items():
-            assert await self.circle.get_path("ann", key) == content
+            assert again[stored.path].unchanged
+            assert again[stored.path].cap == stored.cap
+        for path, content in {**OLD, **NEW}.items():
+            assert await self.circle.get_path("ann", path) == content
         await self.circle.completed("ann", within=120)
         await self.circle.cut_power("ann")
-        for key, content in NEW.items():
-            cap = again[key].cap
+        for path, content in NEW.items():
+            cap = again[path].cap
             assert cap is not None
             assert await self.circle.get("dan", cap) == content
 

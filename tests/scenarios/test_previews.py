@@ -33,8 +33,8 @@ pytestmark = pytest.mark.gate
 def test_older_versions_and_snapshots_are_counted_once_and_fetched_first(among):
     @among("ann ben")
     async def story(net):
-        for key in ("film", "gone"):
-            await net.put("ann", key, copies=0)
+        for path in ("film", "gone"):
+            await net.put("ann", path, copies=0)
         await net.put("ann", "film", new_version=True)
         await net.offload("ann", "gone")
         await net.at("ann", make_snapshot, "", "first")
@@ -182,7 +182,7 @@ def test_what_is_refused_changes_no_count(among, act):
         await net.offload("ann", "film")
 
         async def counts():
-            files = [await net.at("ann", describe, key) for key in ("film", "song")]
+            files = [await net.at("ann", describe, path) for path in ("film", "song")]
             return [(one.copies, one.offloaded) for one in files], (await net.at("ann", ask_balance)).kept_by
 
         before = await counts()
@@ -212,8 +212,8 @@ def test_emptying_the_bin_names_what_no_other_computer_has(among):
         await net.put("ann", "single", copies=0)
         twin = await net.put("ann", "twin", copies=0)
         await net.put("ann", "stays", data=twin, copies=0)
-        for key in ("copied", "single"):
-            await net.remove("ann", key)
+        for path in ("copied", "single"):
+            await net.remove("ann", path)
         foreseen = await net.at("ann", empty_bin, preview=True)
         assert (foreseen.loss.files, foreseen.loss.lost, foreseen.loss.names) == (2, 1, ("single",))
         done = await net.at("ann", empty_bin)
@@ -241,8 +241,8 @@ def test_both_sides_and_all_commands_have_the_same_figures(among):
         await net.put("ann", "old")
         await net.at("ann", make_snapshot)
         await net.put("ann", "binned")
-        for key in ("old", "binned"):
-            await net.remove("ann", key)
+        for path in ("old", "binned"):
+            await net.remove("ann", path)
         whole = await check("ann")
         await net.offload("ann", "film")
         assert (await check("ann")).here < whole.here - LARGE
@@ -338,8 +338,8 @@ def test_a_revocation_tells_no_size_that_is_only_a_small_disk(among):
 def test_a_revocation_tells_of_offloaded_files_for_which_too_few_computers_stay(among, names, short):
     @among(names)
     async def story(net):
-        for key in ("film", "song"):
-            await net.put("ann", key)
+        for path in ("film", "song"):
+            await net.put("ann", path)
         await net.offload("ann", "film")
         assert not (await net.at("ann", predict, ["ann"])).offloaded_short
         loss = (await net.at("ann", revoke, "cat")).loss

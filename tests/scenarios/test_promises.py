@@ -77,11 +77,11 @@ def test_neither_content_nor_name_is_on_any_wire_or_disk_or_in_any_log(
             f"large/{name}.txt": CANARY * 1_000,
         }
         stored = await circle.put("ann", files)
-        for key, content in files.items():
-            cap = stored[key].cap
+        for stored_path, content in files.items():
+            cap = stored[stored_path].cap
             assert cap is not None
             assert await circle.get("dan", cap) == content
-            assert await circle.get_path("ann", key) == content
+            assert await circle.get_path("ann", stored_path) == content
         await world.stop()
         everything = [*map(bytes, sent.values()), caplog.text.encode()]
         for host in world.hosts:

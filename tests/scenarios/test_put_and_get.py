@@ -54,7 +54,7 @@ def test_files_of_every_shape_come_back_exactly(seed: int) -> None:
         files = {f"folder {size % 3}/{size}": world.chance.randbytes(size) for size in sizes}
         stored = await circle.put("ann", files)
         assert sorted(stored) == sorted(files)
-        caps = [cap for key in files if (cap := stored[key].cap) is not None]
+        caps = [cap for path in files if (cap := stored[path].cap) is not None]
         assert await circle.run("cat", lambda client: gather(*map(client.get, caps))) == list(files.values())
         assert await circle.run("ann", lambda client: gather(*map(client.get_path, files))) == list(files.values())
 

@@ -34,14 +34,14 @@ def test_files_come_through_though_relays_crash(seed: int) -> None:
 
         async with asyncio.TaskGroup() as group:
             group.create_task(crash())
-            for key, data in files.items():
-                await circle.put("ann", {key: data})
+            for path, data in files.items():
+                await circle.put("ann", {path: data})
         await circle.met()
         await circle.completed("ann", within=300)
         stored = await circle.put("ann", files)
         await circle.cut_power("ann")
-        for key, one in stored.items():
+        for path, one in stored.items():
             assert one.durable == 2 and one.cap is not None
-            assert await circle.get("ben", one.cap) == files[key]
+            assert await circle.get("ben", one.cap) == files[path]
 
     simulate(main, seed)

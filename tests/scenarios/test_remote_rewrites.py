@@ -46,12 +46,12 @@ async def thin_out(client):
 
 
 async def packs(client):
-    caps = [(await view(client, key)).current.cap for key in KEPT]
+    caps = [(await view(client, path)).current.cap for path in KEPT]
     return {one.block: one.size for cap in caps async for one in blocks_of(cap, client.link.fetch, SHAPE)}
 
 
 async def copies(client):
-    versions = [(await view(client, key)).current for key in KEPT]
+    versions = [(await view(client, path)).current for path in KEPT]
     found = await ask_copies(client.link, versions, home=client.files.device)
     return [(one.version.id, one.durable, one.wanted, one.offloaded) for one in found]
 

@@ -50,7 +50,7 @@ def test_the_blocks_of_removed_files_go_though_they_came_together(size, wait, em
 
         await circle.run("ann", remove)
         await asyncio.sleep(3 if emptied else 60)
-        roots = q.Holders(tuple(stored[key].cap.root for key in files), here_only=True)
+        roots = q.Holders(tuple(stored[path].cap.root for path in files), here_only=True)
         for name in circle.members:
             if emptied:
                 await ask(circle, name, EmptyBin(), BinEmptied)

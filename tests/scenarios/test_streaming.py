@@ -119,7 +119,7 @@ def test_trouble_at_any_object_loses_nothing_that_was_confirmed(tell, way, numbe
         assert len(names) >= number
         if trouble == "killed":
             await ann.restart()
-            await ann.store({key: ann.now.files[key] for key in keys}, **way)
+            await ann.store({path: ann.now.files[path] for path in keys}, **way)
         else:
             assert [one.local for one in stored] == [True] * len(keys)
         assert await ann.at("ann", take_inventory) == ann.now
@@ -141,7 +141,7 @@ def test_a_block_that_a_killed_put_left_on_the_drive_is_checked_before_it_is_rel
             ann.usb, next(one for one in names_in(ann.usb, OBJECTS) if len(ann.usb.objects[one]) > SIZE), ROT["flipped"]
         )
         await ann.restart()
-        await ann.store({key: ann.now.files[key] for key in "abc"}, local_copy=False)
+        await ann.store({path: ann.now.files[path] for path in "abc"}, local_copy=False)
         await ann.update()
         await ann.check()
 
@@ -192,8 +192,8 @@ def test_a_drive_that_copies_have_filled_recovers_once_their_files_are_removed(t
     async def story(ann):
         ann.usb.quota = size_without_parity(ann.usb) + 3 * SIZE
         await ann.put(*"abcde", size=SIZE, **WAYS["local copy"])
-        for key in "abcde":
-            await ann.remove(key)
+        for path in "abcde":
+            await ann.remove(path)
         await ann.put("wanted", size=2 * SIZE)
         for _ in range(3):
             await ann.sync()

@@ -252,8 +252,10 @@ def test_a_move_onto_the_same_bytes_needs_these_on_the_drive(tmp_path):
 
     async def main(desk):
         desk.places.pull(desk.usb)
-        for key in ("b/a", "b/k"):  # HTTP needs no holder while the network has no other computer
-            await desk.run("ann", lambda one, key=key: put.write(one.connection, key, b"same", HTTP, ignore_progress))
+        for path in ("b/a", "b/k"):  # HTTP needs no holder while the network has no other computer
+            await desk.run(
+                "ann", lambda one, path=path: put.write(one.connection, path, b"same", HTTP, ignore_progress)
+            )
         assert "usb is not connected" in await desk.refusal(move)
         desk.places.plug(desk.usb, USB)
         await desk.run("ann", move)

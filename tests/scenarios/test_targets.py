@@ -126,12 +126,12 @@ def test_an_update_is_interrupted(tell, how, first):
 @at_every_request("killed", "pulled")
 def test_a_collection_is_interrupted(tell, how, first):
     async def story(ann, request):
-        for key in "abcd":
-            await ann.put(key, size=25_000)
+        for path in "abcd":
+            await ann.put(path, size=25_000)
         await ann.update()
         await remove_old(ann)
-        for key in "abc":
-            await ann.remove(key)
+        for path in "abc":
+            await ann.remove(path)
         await ann.outlast_bin()
         before, interruption = size_without_parity(ann.usb), Interruption(ann, how, request)
         await ann.sync()
@@ -158,7 +158,7 @@ def test_a_backup_without_a_local_copy_is_interrupted(tell, how, first):
         # Blocks reach the drive before the catalog lists their files, so a put may be killed with nothing stored.
         possible = [ann.now] if ann.confirmed & {"new", "newer"} else [finished, ann.now]
         assert await ann.at("ann", take_inventory) in possible
-        await ann.store({key: ann.now.files[key] for key in ("new", "newer")}, local_copy=False)
+        await ann.store({path: ann.now.files[path] for path in ("new", "newer")}, local_copy=False)
         await ann.update()
         assert (await ann.status()).size_bytes < LARGE
         await ann.check()
@@ -196,8 +196,8 @@ def test_a_full_target_gets_space_from_its_bin(tell, room):
     async def story(ann):
         await ann.put("a", "b", "c", "d")
         await ann.update()
-        for key in "abcd":
-            await ann.remove(key)
+        for path in "abcd":
+            await ann.remove(path)
         await ann.outlast_bin()
         ann.usb.quota = size_without_parity(ann.usb) + room
         await ann.put("new")
@@ -505,13 +505,13 @@ def test_two_computers_write_at_once_and_each_deletes_only_below_its_prefix(tell
         await ann.check()
 
 
-async def remove_at_laptop(ann, *keys):
+async def remove_at_laptop(ann, *paths):
     """Remove files on a second computer, which does not use the drive."""
     ann.add_computer("laptop", capacity=0)
     await ann.circle.met("ann", "laptop")
     await asyncio.sleep(30)
-    for key in keys:
-        await ann.remove(key, "laptop")
+    for path in paths:
+        await ann.remove(path, "laptop")
     await asyncio.sleep(30)
 
 

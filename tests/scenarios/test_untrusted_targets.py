@@ -46,8 +46,8 @@ def test_a_damaged_newest_state_is_followed_by_a_new_one_and_deleted_later(tell)
         await ann.update()
         assert names_in(ann.usb, STATES)[-1] > damaged
         await ann.check()
-        for key in ("second", "third"):
-            await ann.put(key, size=100)
+        for path in ("second", "third"):
+            await ann.put(path, size=100)
             await ann.outlast_bin()
         await ann.update()
         assert damaged not in ann.usb.objects
@@ -56,8 +56,8 @@ def test_a_damaged_newest_state_is_followed_by_a_new_one_and_deleted_later(tell)
 def test_an_update_reads_only_the_newest_state(tell):
     @tell
     async def story(ann):
-        for key in "abc":
-            await ann.put(key, size=100)
+        for path in "abc":
+            await ann.put(path, size=100)
             await work(ann, Task.UPDATE)
         newest, read = str(states_on(ann.usb)[-1]), []
         ann.places.on_request = lambda method, name: read.append(name) if method == "get" else None

@@ -35,8 +35,8 @@ async def put_together(circle: Circle, puts: Sequence[tuple[str, bytes]], wish: 
     """Put each with a command of its own, all at once."""
     outcomes: dict[int, Stored] = {}
 
-    async def put(number: int, key: str, content: bytes, client: SimulatedClient) -> None:
-        [outcomes[number]] = await client.put({key: content}, wish)
+    async def put(number: int, path: str, content: bytes, client: SimulatedClient) -> None:
+        [outcomes[number]] = await client.put({path: content}, wish)
 
     commands = [circle.command("ann", partial(put, number, *one)) for number, one in enumerate(puts)]
     for command in commands:
@@ -107,8 +107,8 @@ def test_of_a_file_and_one_in_a_folder_of_its_name_one_is_refused(seed: int) -> 
         puts = [("x", world.chance.randbytes(3_000)), ("x/y", world.chance.randbytes(3_000))]
         stored = await put_together(circle, puts, PutOptions())
         assert [isinstance(one.error, RefusedError) for one in stored if one.error] == [True]
-        for one, (key, content) in zip(stored, puts, strict=True):
-            assert await circle.get_path("ann", key) == (None if one.error else content)
+        for one, (path, content) in zip(stored, puts, strict=True):
+            assert await circle.get_path("ann", path) == (None if one.error else content)
 
     simulate(main, seed)
 

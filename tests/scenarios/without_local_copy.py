@@ -23,8 +23,8 @@ class Family(Friends):
     """Ann backs up a folder, in which no file was changed a moment ago."""
 
     def write(self, **sizes):
-        for key, size in sizes.items():
-            self.files[key] = (self.world.chance.randbytes(size), 1)
+        for path, size in sizes.items():
+            self.files[path] = (self.world.chance.randbytes(size), 1)
 
     async def back_up(self, **options):
         def open_file(data, fingerprint):
@@ -34,13 +34,13 @@ class Family(Friends):
             return source
 
         jobs, self.read = [], 0
-        for key, (data, second) in self.files.items():
+        for path, (data, second) in self.files.items():
             found = Fingerprint(len(data), second * 10**10, 1, 1, 1, 0o644)
-            jobs.append(Job(key, partial(open_file, data, found), len(data), fingerprint=found))
+            jobs.append(Job(path, partial(open_file, data, found), len(data), fingerprint=found))
         how = PutOptions(**{"local_copy": False, "new_version": True, **options})
         stored = await self.at("ann", lambda home: home.files().put(jobs, how))
         assert [one.error for one in stored] == [None] * len(jobs)
-        return {one.key: one for one in stored}
+        return {one.path: one for one in stored}
 
     async def status(self, name="ann"):
         return await self.at(name, lambda home: home.link.ask(Status(), StatusReply))
@@ -51,8 +51,8 @@ class Family(Friends):
         return status.size_bytes < REST
 
     async def check_content(self):
-        for key in self.files:
-            assert await self.can_read("ann", key)
+        for path in self.files:
+            assert await self.can_read("ann", path)
 
     def leave_free(self, size):
         disk = self.circle.host("ann").disk

@@ -37,7 +37,7 @@ async def state_of(program):
     """Return all that readers see: each key with the content and the settings of its versions."""
     view, state = await program.view(), {}
     async for one in view.sight.contents.scan("b"):
-        state[one.key] = [
+        state[one.path] = [
             (await (await view.open(version)).read() if version.kind is Kind.FILE else labels_of(version).rules)
             for version in one.versions
         ] + [bool(one.current.retain_until), labels_of(one.current).filing and labels_of(one.current).filing.properties]

@@ -40,10 +40,10 @@ async def judge(net: Network, people: Sequence[Person], watch: Watch, account: A
 async def _all_copies_are_there(person: Person) -> None:
     """By the home's own books, and for some files by asking the holders, which give proof."""
     await person.machine.ask("wait")
-    for key in list(person.kept)[-_LOOKED_AT:]:
-        told = await person.machine.ask("info", key)
+    for path in list(person.kept)[-_LOOKED_AT:]:
+        told = await person.machine.ask("info", path)
         if told["copies"]["least"] < told["copies"]["wanted"]:
-            raise WrongError(f"{key} is short of copies: {told['copies']}, {told['holders']}.")
+            raise WrongError(f"{path} is short of copies: {told['copies']}, {told['holders']}.")
 
 
 async def _former_versions_are_there(people: Sequence[Person], reader: Machine, account: Account) -> None:

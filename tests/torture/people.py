@@ -75,15 +75,15 @@ class Person:
         await self._put(name, {f"{name}/{file}": self._new_content() for file in files})
 
     async def _put_version(self) -> None:
-        key = self._any_path()
-        await self._put(key, {key: self._new_content()})
+        path = self._any_path()
+        await self._put(path, {path: self._new_content()})
 
     async def _put(self, name: str, contents: Mapping[str, Content]) -> None:
         """Put a file, or a folder, which holds `contents` by their keys."""
-        for key, content in contents.items():
-            (self.machine.desk / key).parent.mkdir(parents=True, exist_ok=True)
-            (self.machine.desk / key).write_bytes(content.data)
-            self.given.setdefault(key, []).append(content)
+        for path, content in contents.items():
+            (self.machine.desk / path).parent.mkdir(parents=True, exist_ok=True)
+            (self.machine.desk / path).write_bytes(content.data)
+            self.given.setdefault(path, []).append(content)
         outcome = await insist(
             self.machine, self._account, "put", "-r", "--new-version", "--as", name, self.machine.desk / name
         )
@@ -91,18 +91,18 @@ class Person:
         caps = {line["key"]: line["cap"] for line in outcome.documents}
         if set(caps) != set(contents):
             raise WrongError(f"A put of {set(contents)} told of {set(caps)}.")
-        for key, content in contents.items():
-            self.kept.setdefault(key, []).append(Version(content, caps[key]))
+        for path, content in contents.items():
+            self.kept.setdefault(path, []).append(Version(content, caps[path]))
 
     async def _get(self) -> None:
-        key = self._any_path()
-        await self._expect(self.kept[key][-1].content.data, key)
+        path = self._any_path()
+        await self._expect(self.kept[path][-1].content.data, path)
 
     async def _get_range(self) -> None:
-        key = self._any_path()
-        content = self.kept[key][-1].content
+        path = self._any_path()
+        content = self.kept[path][-1].content
         first, last = sorted(self._chance.choices(range(content.size), k=2))
-        await self._expect(content.data[first : last + 1], key, "--range", f"{first}-{last}")
+        await self._expect(content.data[first : last + 1], path, "--range", f"{first}-{last}")
 
     async def _expect(self, data: bytes, *words: str) -> None:
         target = self.machine.desk / f"{self.prefix}-got"
@@ -112,9 +112,9 @@ class Person:
         target.unlink()
 
     async def _remove(self) -> None:
-        key = self._any_path()
-        await insist(self.machine, self._account, "rm", key)
-        del self.kept[key]
+        path = self._any_path()
+        await insist(self.machine, self._account, "rm", path)
+        del self.kept[path]
 
     def _any_path(self) -> str:
         return self._chance.choice(list(self.kept))

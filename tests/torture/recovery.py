@@ -37,24 +37,24 @@ async def recover_now_and_then(net: Network, people: Sequence[Person], until: fl
             return
         async with recovered(net, person.machine.name, account) as home:
             listed = (await insist(net.laptop, account, "ls", person.prefix, home=home)).documents
-            for key in [line["key"] for line in listed[:1]]:
-                fetched = await _fetched(net, home, account, key, may_be_gone=True)
+            for path in [line["key"] for line in listed[:1]]:
+                fetched = await _fetched(net, home, account, path, may_be_gone=True)
                 # Looked up afterwards: the person may have put a new version meanwhile.
-                if fetched not in [None, *(content.data for content in person.given[key])]:
-                    raise WrongError(f"A fresh home got bytes of {key} that nobody ever put there.")
+                if fetched not in [None, *(content.data for content in person.given[path])]:
+                    raise WrongError(f"A fresh home got bytes of {path} that nobody ever put there.")
 
 
 async def all_comes_back(net: Network, home: Path, people: Sequence[Person], account: Account) -> None:
     """All files that these people keep, as they were last, and nothing else, come back bit for bit to a fresh home."""
-    kept = {key: versions[-1].content for person in people for key, versions in person.kept.items()}
+    kept = {path: versions[-1].content for person in people for path, versions in person.kept.items()}
     listed = {line["key"] for line in (await insist(net.laptop, account, "ls", home=home)).documents}
     if listed != set(kept):
         raise WrongError(f"A fresh home misses {set(kept) - listed}, and has {listed - set(kept)}, which was removed.")
     folder = net.laptop.desk / "back"
     await insist(net.laptop, account, "get", "-r", ".", "-o", folder, home=home)
-    for key, content in kept.items():
-        if (folder / key).read_bytes() != content.data:
-            raise WrongError(f"A fresh home got wrong bytes of {key}.")
+    for path, content in kept.items():
+        if (folder / path).read_bytes() != content.data:
+            raise WrongError(f"A fresh home got wrong bytes of {path}.")
     shutil.rmtree(folder)
     account.note("file that came back to a fresh home", len(kept))
 

@@ -20,7 +20,7 @@ from tests.walks.walking import walking
 
 
 @pytest.mark.full
-def test_a_newcomer_stores_and_fetches_by_key(tmp_path):
+def test_a_newcomer_stores_and_fetches_by_path(tmp_path):
     here = Machine(tmp_path / "here", answers=YES)
     (here.folder / "film.mkv").write_bytes(noise(3_000_000))
     try_the_readme(here)

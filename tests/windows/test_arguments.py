@@ -27,7 +27,7 @@ def test_a_failure_explains_an_escaped_quotation_mark(tmp_path: Path, capsys: py
 
 
 @pytest.mark.parametrize("command", [("backup",), ("put", "-r")])
-def test_a_folder_has_one_key_in_whatever_case_it_is_typed(
+def test_a_folder_has_one_path_in_whatever_case_it_is_typed(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, command: tuple[str, ...]
 ) -> None:
     (folder := tmp_path / "Documents").mkdir()

@@ -42,20 +42,20 @@ def home(tmp_path):
     return home
 
 
-def store(home, key):
-    run_well(home, "put", "-", "--as", key, stdin=key.encode())
+def store(home, path):
+    run_well(home, "put", "-", "--as", path, stdin=path.encode())
 
 
 def test_every_way_to_the_disk_escapes_names_and_says_so(home, tmp_path, monkeypatch):
-    keys = [f"top:/{name}/{name}" for name in NAMES]
-    for key in keys:
-        store(home, key)
-    expected = {"/".join(map(escaped, key.split("/"))): key.encode() for key in keys}
+    stored_paths = [f"top:/{name}/{name}" for name in NAMES]
+    for stored_path in stored_paths:
+        store(home, stored_path)
+    expected = {"/".join(map(escaped, stored_path.split("/"))): stored_path.encode() for stored_path in stored_paths}
     out = tmp_path / "out"
     fetched = run_well(home, "get", "-r", "top:", "-o", str(out / "1" / "get"))
-    assert sum(line.get("renamed", False) for line in fetched.documents) == len(keys)
+    assert sum(line.get("renamed", False) for line in fetched.documents) == len(stored_paths)
     restored = run_well(home, "restore", "top:", "-o", str(out / "1" / "restore"))
-    assert restored.last["restore"]["renamed"] == len(keys)
+    assert restored.last["restore"]["renamed"] == len(stored_paths)
     assert "substitutes" in fetched.stderr and "substitutes" in restored.stderr
     (out / "1" / "fsspec").mkdir()
     remote = CapsaFileSystem(home=home, skip_instance_cache=True)
@@ -65,8 +65,8 @@ def test_every_way_to_the_disk_escapes_names_and_says_so(home, tmp_path, monkeyp
     ways = ("get", "restore", "fsspec")
     assert files_in(out) == {f"1/{way}/{path}": data for way in ways for path, data in expected.items()}
     monkeypatch.chdir(out / "1")
-    assert run_well(home, "get", keys[0]).last["renamed"]
-    assert (out / "1" / escaped(NAMES[0])).read_bytes() == keys[0].encode()
+    assert run_well(home, "get", stored_paths[0]).last["renamed"]
+    assert (out / "1" / escaped(NAMES[0])).read_bytes() == stored_paths[0].encode()
 
 
 def test_an_escaped_name_is_stored_again_as_it_was(home, tmp_path):
@@ -96,10 +96,10 @@ async def test_another_name_of_a_folder_does_not_lead_into_it(tmp_path, alias):
     (tmp_path / "Documents of Ann").mkdir()
     (tmp_path / "Documents of Ann" / "file").write_bytes(b"mine")
     vault = Vault()
-    vault.file(key := f"{alias}/file", b"theirs")
+    vault.file(path := f"{alias}/file", b"theirs")
     is_alias = (tmp_path / alias).exists()  # short names can be switched off, and Wine forms others
     outcomes = await vault.restore(tmp_path, overwrite=True)
-    assert isinstance(outcomes[key].error, RefusedError) == is_alias
+    assert isinstance(outcomes[path].error, RefusedError) == is_alias
     assert (tmp_path / "Documents of Ann" / "file").read_bytes() == b"mine"
 
 
@@ -258,8 +258,8 @@ def make_link(monkeypatch):
 @pytest.mark.parametrize("tag", [stat.IO_REPARSE_TAG_MOUNT_POINT, stat.IO_REPARSE_TAG_SYMLINK])
 def test_no_restore_writes_or_deletes_behind_a_junction_or_a_link(home, tmp_path, make_link, tag):
     (tmp_path / "docs" / "link").mkdir(parents=True)
-    for key in ("docs/plain", "docs/link/file", "docs/link/new"):
-        (tmp_path / key).write_bytes(key.encode())
+    for path in ("docs/plain", "docs/link/file", "docs/link/new"):
+        (tmp_path / path).write_bytes(path.encode())
     run_well(home, "backup", str(tmp_path / "docs"))
     (docs := tmp_path / "out" / "docs").mkdir(parents=True)
     for name in ("link", "extra"):

@@ -666,7 +666,7 @@ def stored_file_of(stored: Stored) -> StoredFile:
         raise stored.error
     assert stored.cap is not None
     return StoredFile(
-        stored.key,
+        stored.path,
         format_cap(stored.cap),
         stored.size,
         stored.blocks,
@@ -683,8 +683,8 @@ def stored_file_of(stored: Stored) -> StoredFile:
 def removal_result(removed: Removed) -> RemovedFile | FailedFile:
     """Convert the outcome of removing a file to its public result type."""
     if removed.error is not None:
-        return FailedFile(removed.key, removed.error)
-    return RemovedFile(removed.key, removed.versions, removed.size)
+        return FailedFile(removed.path, removed.error)
+    return RemovedFile(removed.path, removed.versions, removed.size)
 
 
 def narrow(details: Struct, kind: type[_Result]) -> _Result:

@@ -67,20 +67,20 @@ class AccessKey:
                     f"The key {self.name} may not {right}.", at_terminal("Make one with --can {wanted}.", wanted=wanted)
                 )
 
-    def reaches(self, key: str) -> bool:
+    def reaches(self, path: str) -> bool:
         """Whether a stored path or path prefix is inside the folder that this access key may use."""
-        return key.startswith(self.folder + SEPARATOR) if self.folder else not is_reserved(key)
+        return path.startswith(self.folder + SEPARATOR) if self.folder else not is_reserved(path)
 
     def leads_to_folder(self, prefix: str) -> bool:
         """Whether every path in the access key's folder begins with the prefix, as with a parent folder."""
         return (self.folder and self.folder + SEPARATOR).startswith(prefix)
 
-    def check_reach(self, key: str, *, as_folder: bool = False) -> None:
+    def check_reach(self, path: str, *, as_folder: bool = False) -> None:
         """Raise `DeniedError` unless a stored path is inside the access key's folder.
 
         If `as_folder` is true, the path of that folder itself is allowed too.
         """
-        if not (key and self.reaches(key + SEPARATOR if as_folder else key)):
+        if not (path and self.reaches(path + SEPARATOR if as_folder else path)):
             where = f"the folder {self.folder}" if self.folder else "your own files"
             raise DeniedError(f"The key {self.name} reaches only {where}.")
 
@@ -108,9 +108,9 @@ class KeyFacts(Struct, frozen=True):
         return KeyFacts(key.name, key.id, key.folder or None, can, rfc3339(key.created), end, key.longest_lock or None)
 
 
-def is_reserved(key: str) -> bool:
+def is_reserved(path: str) -> bool:
     """Whether a path is forbidden to all access keys: an internal entry, a published folder or a cap."""
-    return key.startswith(_RESERVED) or looks_like_cap(key)
+    return path.startswith(_RESERVED) or looks_like_cap(path)
 
 
 def parse_rights(text: str) -> frozenset[Right]:

@@ -238,9 +238,9 @@ class DrillHistory(Struct, frozen=True):
             return DrillHistory(passed=self.passed, tried=self.tried)
         if drill.outcome in (Outcome.ALONE, Outcome.ABSENT):
             return replace(self, tries=0)
-        keys = [miss.key for miss in drill.missed if miss.reason is drill.outcome]
-        files = count_of(len(keys), "file") + (" or more" if len(keys) == NAMED_MAX else "")
-        what = "a catalog" if "" in keys else files
+        paths = [miss.key for miss in drill.missed if miss.reason is drill.outcome]
+        files = count_of(len(paths), "file") + (" or more" if len(paths) == NAMED_MAX else "")
+        what = "a catalog" if "" in paths else files
         if drill.outcome is Outcome.LOST:
             problem, suspects = (
                 f"{what} could not be recovered",

@@ -14,9 +14,9 @@ MB = 1_000_000
 class StagedBackup:
     """Notes progress as a backup does, by a clock that the test moves."""
 
-    def __init__(self, root, key, now):
+    def __init__(self, root, path, now):
         self.seconds = 0.0
-        self.notes = ProgressNotes(root, key, now, lambda: self.seconds)
+        self.notes = ProgressNotes(root, path, now, lambda: self.seconds)
 
     def work(self, seconds, speed):
         for _ in range(seconds):
@@ -25,8 +25,8 @@ class StagedBackup:
 
 
 @contextmanager
-def staged_backup(root, key="docs", now=lambda: 0.0):
+def staged_backup(root, path="docs", now=lambda: 0.0):
     (root / "snapshots").mkdir(exist_ok=True)
-    with (root / "snapshots" / lock_of(key)).open("ab") as lock:
+    with (root / "snapshots" / lock_of(path)).open("ab") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
-        yield StagedBackup(root, key, now)
+        yield StagedBackup(root, path, now)

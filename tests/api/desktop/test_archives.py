@@ -22,8 +22,8 @@ pytestmark = pytest.mark.gate
 FILM = noise(13_000_000, "film")
 
 
-async def download(connection, *keys, **options):
-    archive = await find_archive(connection, keys, **options)
+async def download(connection, *paths, **options):
+    archive = await find_archive(connection, paths, **options)
     return zipfile.ZipFile(io.BytesIO(b"".join([piece async for piece in archive.stream()])))
 
 
@@ -70,8 +70,8 @@ async def test_another_members_folder_cannot_lead_out_of_where_it_is_extracted(t
         ann, bob = await house.connect("ann"), await house.connect("bob")
         await put(ann, tmp_path / "album")
         await publish(ann, "album")
-        for key in ("@ann/album/", (await share(ann, ("album",), folders=True)).cap):
-            found = files_in(await download(bob, key))
+        for path in ("@ann/album/", (await share(ann, ("album",), folders=True)).cap):
+            found = files_in(await download(bob, path))
             assert found.keys() == {"album/a.txt", "album/..%5C..%5Cevil", REPORT_NAME}
             assert found[REPORT_NAME].startswith(b"album/out: ")
 

@@ -49,8 +49,8 @@ async def test_a_folder_is_added_once_and_never_takes_the_name_of_another(tmp_pa
     async with household(tmp_path) as house:
         ann = await house.connect("ann")
         (user / "link").symlink_to("Pictures")
-        keys = [await add_backup(ann, path) for path in ("~/Pictures", "~/link", "~/old/Pictures")]
-        assert keys == ["Pictures", "Pictures", "Pictures (ann)"]
+        stored_paths = [await add_backup(ann, path) for path in ("~/Pictures", "~/link", "~/old/Pictures")]
+        assert stored_paths == ["Pictures", "Pictures", "Pictures (ann)"]
         assert await add_backup(await house.recover("laptop"), "~/Pictures") == "Pictures (laptop)"
         for path, why in ((ann.home.root, "cannot be"), ("~/x", "cannot be")):
             with pytest.raises(CapsaError, match=why):

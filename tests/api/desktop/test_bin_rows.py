@@ -13,11 +13,11 @@ pytestmark = pytest.mark.gate
 
 
 @asynccontextmanager
-async def with_files(tmp_path, *keys):
+async def with_files(tmp_path, *paths):
     async with household(tmp_path) as house, AsyncClient(house.network.root / "ann") as client:
         connection = await house.connect("ann")
-        for number, key in enumerate(keys):
-            await client.write(key, b"%d" % number, new_version=True)
+        for number, path in enumerate(paths):
+            await client.write(path, b"%d" % number, new_version=True)
         yield client, connection
 
 
@@ -44,15 +44,15 @@ async def test_a_folder_is_one_row_and_comes_back_with_its_versions(tmp_path):
 
 async def test_what_has_taken_the_name_stays(tmp_path):
     async with with_files(tmp_path, "a.txt", "a (restored).txt", "trip/b") as (client, ann):
-        for key in ("a.txt", "trip"):
-            await client.remove(key, recursive=True)
-            await client.write(key, b"new")
-        assert [(await take_back(ann, key)).key for key, _ in await rows_of(ann)] == [
+        for path in ("a.txt", "trip"):
+            await client.remove(path, recursive=True)
+            await client.write(path, b"new")
+        assert [(await take_back(ann, path)).key for path, _ in await rows_of(ann)] == [
             "a (restored 2).txt",
             "trip (restored)",
         ]
-        keys = ("a.txt", "a (restored 2).txt", "trip", "trip (restored)/b")
-        assert [await client.read(key) for key in keys] == [b"new", b"0", b"new", b"2"]
+        paths = ("a.txt", "a (restored 2).txt", "trip", "trip (restored)/b")
+        assert [await client.read(path) for path in paths] == [b"new", b"0", b"new", b"2"]
 
 
 async def test_undo_leaves_in_the_bin_what_was_removed_before(tmp_path):

@@ -66,7 +66,7 @@ async def put(
     ann: CommandContext,
     folder: Path,
     *,
-    key: str | None = None,
+    path: str | None = None,
     exclude: Sequence[str] = (),
     borders: ScanLimits = ScanLimits(),  # noqa: B008 - immutable
     limit: str = "10%",
@@ -75,16 +75,16 @@ async def put(
 ) -> list[str]:
     """Store a folder, and mirror it; return the keys that went, and those that failed to with a `!`."""
     files = ann.files()
-    sources = PutSources([str(folder)], key, Exclusions(exclude, [str(folder)]), borders)
+    sources = PutSources([str(folder)], path, Exclusions(exclude, [str(folder)]), borders)
     run = PutRun(sources, options)
     async for _ in run.put(files, ignore_progress):
         pass
     mirror = Mirror(files, sources, parse_mirror_limit(limit))
-    return [f"{'!' if one.error else ''}{one.key}" async for one in mirror.carry_out(before)]
+    return [f"{'!' if one.error else ''}{one.path}" async for one in mirror.carry_out(before)]
 
 
 async def listed(ann: CommandContext) -> list[str]:
-    return [view.key async for view in (await ann.contents()).scan()]
+    return [view.path async for view in (await ann.contents()).scan()]
 
 
 @pytest.mark.gate
@@ -104,14 +104,14 @@ async def test_what_was_deleted_or_renamed_goes_and_comes_back_from_the_bin(ann:
 async def test_what_came_from_elsewhere_stays(ann: CommandContext, photos: Path, tmp_path: Path) -> None:
     fill(other := tmp_path / "other", "more", "1")
     await put(ann, photos)
-    assert await put(ann, other, key="photos") == []  # `1` has other bytes here, and is from this folder now
+    assert await put(ann, other, path="photos") == []  # `1` has other bytes here, and is from this folder now
     (photos / "1").unlink()
     [stored] = [one async for one in ann.files().put([Job("photos/2", lambda: FileSource(other / "more"))], NEW)]
     assert stored.error is None
     (photos / "2").unlink()  # its newest version was stored by itself
     assert await put(ann, photos) == []
     (other / "1").unlink()
-    assert await put(ann, other, key="photos") == ["photos/1"]
+    assert await put(ann, other, path="photos") == ["photos/1"]
 
 
 @pytest.mark.gate
@@ -168,7 +168,7 @@ async def test_what_is_retained_stays_and_is_named(ann: CommandContext, photos: 
 
 
 @pytest.mark.gate
-async def test_a_renamed_file_that_cannot_be_stored_keeps_its_old_key(
+async def test_a_renamed_file_that_cannot_be_stored_keeps_its_old_path(
     ann: CommandContext, photos: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     await put(ann, photos)
@@ -208,7 +208,7 @@ async def put_and_die(ann, folder, when):
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(ChangeSet, "publish", die)
         with pytest.raises(KilledError):
-            await put(ann, folder, key="photos")
+            await put(ann, folder, path="photos")
 
 
 @pytest.mark.gate
@@ -232,7 +232,7 @@ async def test_a_file_that_another_folder_has_taken_over_from_a_put_that_died_st
     (photos / "1").write_text("changed")
     shutil.copytree(photos, tmp_path / "after")
     await put_and_die(ann, photos, when)
-    await put(ann, tmp_path / when, key="photos")
+    await put(ann, tmp_path / when, path="photos")
     (photos / "1").unlink()
     assert await put(ann, photos) == []
 
@@ -243,4 +243,4 @@ async def test_a_put_from_another_folder_that_died_after_its_commit_has_taken_th
     (other / "1").write_text("changed")
     await put_and_die(ann, other, "after")
     (other / "1").unlink()
-    assert await put(ann, other, key="photos") == ["photos/1"]
+    assert await put(ann, other, path="photos") == ["photos/1"]

@@ -37,8 +37,8 @@ def stored(home, prefix=""):
 
 
 def fill(home, **files):
-    for key, data in files.items():
-        home.write(key.replace("_", "/"), data)
+    for path, data in files.items():
+        home.write(path.replace("_", "/"), data)
 
 
 @pytest.mark.gate
@@ -78,7 +78,7 @@ def test_a_copy_has_one_version_and_a_repeat_changes_nothing(home):
 
 
 @pytest.mark.gate
-def test_an_older_version_is_copied_onto_its_own_key(home):
+def test_an_older_version_is_copied_onto_its_own_path(home):
     for data in (b"old", b"new"):
         home.write("back", data, new_version=True)
     home.copy("back", "back", version=1, new_version=True)
@@ -160,7 +160,7 @@ def test_folders_are_merged_only_on_request_and_not_at_all_if_one_file_is_in_the
 
 
 @pytest.mark.gate
-def test_a_key_that_would_be_too_long_stops_the_move_before_it_begins(home):
+def test_a_path_that_would_be_too_long_stops_the_move_before_it_begins(home):
     fill(home, a_1=b"1", **{"a_" + "z" * 250: b"2"})
     with pytest.raises(UsageError, match="longer"):
         home.move("a", "/".join(["b" * 200] * 4))

@@ -15,8 +15,8 @@ async def test_what_another_command_stored_in_the_place_of_a_file_stays(tmp_path
     async with live(tmp_path, "ann", copies=0) as network, network.client("ann") as ann:
         await ann.put(source, "notes/today")
         told: list[RemovedFile] = []
-        way = WayMaker(ann.files.remover, lambda key: True, told.append)
+        way = WayMaker(ann.files.remover, lambda path: True, told.append)
         assert await way.left_of("notes/tomorrow", ClashError("notes/tomorrow", "notes")) is None
-        assert (way.keys, told) == ({"notes/tomorrow"}, [])
+        assert (way.paths, told) == ({"notes/tomorrow"}, [])
         view = await (await ann.files.catalog.contents()).look_up("notes/today")
         assert view.current is not None

@@ -71,9 +71,9 @@ async def until_silent(client):
 
 async def test_files_that_are_moved_changed_or_restored_from_the_bin_follow_a_lowered_number(tmp_path):
     async with live(tmp_path, "ann bob", copies=3), AsyncClient(tmp_path / "ann") as ann:
-        assert not any([(await ann.write(key, key.encode())).copies.complete for key in "abc"])
+        assert not any([(await ann.write(path, path.encode())).copies.complete for path in "abc"])
         await ann.copies(1)
         await ann.remove("c")
         stored = [*await ann.move("a", "d"), await ann.write("b", b"new", new_version=True), await ann.restore("c")]
         assert [(one.copies.durable, one.copies.wanted) for one in stored] == [(2, 2)] * 3
-        assert [(await ann.info(key)).copies.wanted for key in "bcd"] == [2] * 3
+        assert [(await ann.info(path)).copies.wanted for path in "bcd"] == [2] * 3

@@ -68,7 +68,7 @@ def test_the_node_keeps_what_a_command_recorded_while_another_folder_was_stored(
             return Run(1)
 
         await let_run(tmp_path, Folders(wall, record_a_new_schedule), 10)
-        assert [key for key, one in read_records(tmp_path).folders.items() if one.kept] == ["photos", "letters"]
+        assert [path for path, one in read_records(tmp_path).folders.items() if one.kept] == ["photos", "letters"]
 
     run(story())
 

@@ -58,13 +58,13 @@ async def after_the_loss(tmp_path):
         yield house, await house.recover("new"), format_id(ann.home.node)
 
 
-async def remove(connection, key, **how):
-    return [one async for one in Removal([key], version=None, recursive=False, **how).run(connection)]
+async def remove(connection, path, **how):
+    return [one async for one in Removal([path], version=None, recursive=False, **how).run(connection)]
 
 
 async def shown(connection):
     opened = [open_snapshot(connection.link, one) for one in await find_snapshots(connection)]
-    return [" ".join([view.key.removeprefix("docs/") async for view in one.scan()]) for one in opened]
+    return [" ".join([view.path.removeprefix("docs/") async for view in one.scan()]) for one in opened]
 
 
 async def claims_of(connection):
@@ -147,16 +147,16 @@ async def test_they_stay_as_they_are_while_new_claims_have_fewer_copies(tmp_path
             counts = await ask_copies(new.link, versions, home=new.home.node, prove=False)
             return all(one.durable == 2 for one in counts)
 
-        for key, left in (("docs/diary", "letter note"), ("docs/note", "letter")):
+        for path, left in (("docs/diary", "letter note"), ("docs/note", "letter")):
             await until(has_own_copies)
             before = await list_snapshots(new)
             await house.lose("bob")
             with pytest.raises(UnreachableError, match="was not changed"):
-                await remove(new, key, from_snapshots=True)
+                await remove(new, path, from_snapshots=True)
             assert await list_snapshots(new) == before
             await house.network.up("bob", bootstrap=(house.network.address("new"),))
             await house.connect("bob")
-            await remove(new, key, from_snapshots=True)
+            await remove(new, path, from_snapshots=True)
             assert await shown(new) == [left]
 
 

@@ -13,8 +13,8 @@ from capsa.errors import NotFoundError, UsageError
 def test_a_folder_is_read_compared_and_brought_back_as_a_snapshot_shows_it(tmp_path: Path) -> None:
     capsa.create_home(tmp_path / "ann", copies=0)
     with capsa.Client(tmp_path / "ann") as home:
-        for key, text in (("notes/a", b"one"), ("notes/b", b"gone"), ("notes/c", b"same"), ("film", b"x")):
-            home.write(key, text)
+        for path, text in (("notes/a", b"one"), ("notes/b", b"gone"), ("notes/c", b"same"), ("film", b"x")):
+            home.write(path, text)
         made = home.snapshot("notes", "before the holidays")
         assert (made.files, made.size, made.prefix, made.complete) == (3, 11, "notes", True)
         home.write("notes/a", b"longer", new_version=True)

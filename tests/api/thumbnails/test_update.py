@@ -51,14 +51,14 @@ async def ann(house):
 @pytest.fixture
 def originals(monkeypatch):
     """The keys of the photos that were read from the network or the store."""
-    keys, real = [], Renderer.render_stored
+    paths, real = [], Renderer.render_stored
 
     async def watched(self, connection, version, **options):
-        keys.append(version.key)
+        paths.append(version.key)
         return await real(self, connection, version, **options)
 
     monkeypatch.setattr(Renderer, "render_stored", watched)
-    return keys
+    return paths
 
 
 async def count_claims(connection, device=None):
@@ -251,10 +251,10 @@ async def test_all_of_a_large_album_gets_thumbnails_that_come_later(house, ann, 
     assert len(originals) == 2
 
 
-async def assert_not_decoded(client, key, **which):
+async def assert_not_decoded(client, path, **which):
     for large in (False, True):
         with pytest.raises(NotFoundError) as caught:
-            await client.thumbnail(key, large=large, **which)
+            await client.thumbnail(path, large=large, **which)
         assert "other members" in caught.value.hint
 
 
@@ -272,8 +272,8 @@ async def test_no_photo_of_another_member_is_decoded_nor_any_copy_of_it(house, a
     await ann.publish("saved")
     await ann.snapshot("saved")
     await ann.update_thumbnails()
-    for key in ("saved/a.jpg", "renamed.jpg", "again.jpg", "@ann/saved/a.jpg"):
-        await assert_not_decoded(ann, key)
+    for path in ("saved/a.jpg", "renamed.jpg", "again.jpg", "@ann/saved/a.jpg"):
+        await assert_not_decoded(ann, path)
     await assert_not_decoded(ann, "saved/a.jpg", at="latest")
     assert originals == ["Rome/a.jpg", "private/b.jpg"]
     assert (await ann.browse()).folders == ("Rome/", "private/", "saved/")

@@ -43,14 +43,14 @@ class Bench:
         for name in self.names:
             self.circle.change(name, timing=replace(TIMING, collect=COLLECT_SECONDS))
 
-    async def put(self, key: str, data: bytes, wish: PutOptions | None = None, *, at: str = "ann") -> Stored:
-        [stored] = (await self.circle.put(at, {key: data}, wish or PutOptions())).values()
+    async def put(self, path: str, data: bytes, wish: PutOptions | None = None, *, at: str = "ann") -> Stored:
+        [stored] = (await self.circle.put(at, {path: data}, wish or PutOptions())).values()
         assert stored.error is None, stored.error
         return stored
 
-    async def remove(self, *keys: str, at: str = "ann") -> None:
+    async def remove(self, *paths: str, at: str = "ann") -> None:
         async def work(client: SimulatedClient) -> None:
-            async for removed in client.files.remover.remove(keys):
+            async for removed in client.files.remover.remove(paths):
                 assert removed.error is None, removed.error
 
         await self.circle.run(at, work)
@@ -65,12 +65,12 @@ class Bench:
 
         return await self.circle.run("ann", work)
 
-    def restoring(self, *keys: str, to: str | None = None) -> Callable[[SimulatedClient], Awaitable[Stored]]:
+    def restoring(self, *paths: str, to: str | None = None) -> Callable[[SimulatedClient], Awaitable[Stored]]:
         """Bring the newest removed versions back; what became of the last."""
 
         async def work(client: SimulatedClient) -> Stored:
             contents = await client.files.catalog.contents()
-            versions = [pick_removed(await contents.look_up(key), None) for key in keys]
+            versions = [pick_removed(await contents.look_up(path), None) for path in paths]
             self.outcomes = await client.files.restorer.restore(
                 [RestoreRequest(one, to or one.key) for one in versions]
             )
@@ -78,11 +78,11 @@ class Bench:
 
         return work
 
-    async def restore(self, key: str, *, to: str | None = None, at: str = "ann") -> Stored:
-        return await self.circle.run(at, self.restoring(key, to=to))
+    async def restore(self, path: str, *, to: str | None = None, at: str = "ann") -> Stored:
+        return await self.circle.run(at, self.restoring(path, to=to))
 
-    async def restore_all(self, keys: Sequence[str]) -> list[Stored]:
-        await self.circle.run("ann", self.restoring(*keys))
+    async def restore_all(self, paths: Sequence[str]) -> list[Stored]:
+        await self.circle.run("ann", self.restoring(*paths))
         return self.outcomes
 
     async def keep(self, blocks: Sequence[BlockId]) -> None:
@@ -107,14 +107,14 @@ class Bench:
         for name in names or self.names:
             await self.circle.run(name, lambda client: client.link.ask(c.EmptyBin(), c.BinEmptied))
 
-    async def view(self, key: str) -> PathView:
+    async def view(self, path: str) -> PathView:
         async def work(client: SimulatedClient) -> PathView:
-            return await (await client.files.catalog.contents()).look_up(key)
+            return await (await client.files.catalog.contents()).look_up(path)
 
         return await self.circle.run("ann", work)
 
-    async def current(self, key: str) -> VersionEntry | None:
-        return (await self.view(key)).current
+    async def current(self, path: str) -> VersionEntry | None:
+        return (await self.view(path)).current
 
     async def blocks(self, cap: Cap, *, at: str = "ann") -> list[BlockId]:
         async def work(client: SimulatedClient) -> list[BlockId]:
@@ -249,7 +249,7 @@ def test_who_does_not_answer_may_have_what_is_missing() -> None:
 
 
 @pytest.mark.full
-def test_a_key_that_holds_other_bytes_is_refused_and_another_key_is_not() -> None:
+def test_a_path_that_holds_other_bytes_is_refused_and_another_path_is_not() -> None:
     async def story(bench: Bench) -> None:
         await bench.put("sea", LONG)
         await bench.remove("sea")
@@ -274,12 +274,12 @@ def test_many_come_back_with_one_head_and_what_fails_stops_nothing() -> None:
         await bench.remove(*contents)
         await bench.put("k07", b"other")
         stored = await bench.restore_all(list(contents))
-        assert [one.key for one in stored] == list(contents)
-        assert {one.key for one in stored if one.error} == {"k07"}
-        dots = {one.dot.sequence for key in contents if key != "k07" and (one := await bench.current(key))}
+        assert [one.path for one in stored] == list(contents)
+        assert {one.path for one in stored if one.error} == {"k07"}
+        dots = {one.dot.sequence for path in contents if path != "k07" and (one := await bench.current(path))}
         assert len(dots) == 1
-        for key in ("k00", "k01", "k20", "k39"):
-            assert await bench.circle.get_path("ann", key) == contents[key]
+        for path in ("k00", "k01", "k20", "k39"):
+            assert await bench.circle.get_path("ann", path) == contents[path]
 
     walk(story)
 
@@ -294,11 +294,11 @@ def test_another_device_brings_back_what_it_never_had() -> None:
         await bench.circle.met()
         await bench.remove("sea", at="desk")
         await bench.remove("song")
-        for key, data in (("sea", LONG), ("song", SHORT)):
-            back = await bench.restore(key, at="desk")
+        for path, data in (("sea", LONG), ("song", SHORT)):
+            back = await bench.restore(path, at="desk")
             assert (back.error, back.durable) == (None, 3)
             assert back.new_bytes >= len(data)
-            assert await bench.circle.get_path("ann", key) == data
+            assert await bench.circle.get_path("ann", path) == data
         await bench.circle.host("ann").stop()
         assert await bench.circle.get_path("desk", "sea") == LONG
 
@@ -306,14 +306,14 @@ def test_another_device_brings_back_what_it_never_had() -> None:
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("key", ["private", "linked"])
-def test_a_version_of_its_own_keys_comes_back_as_well(key: str) -> None:
+@pytest.mark.parametrize("path", ["private", "linked"])
+def test_a_version_of_its_own_paths_comes_back_as_well(path: str) -> None:
     async def story(bench: Bench) -> None:
-        await bench.put(key, LONG, PutOptions(private=key == "private", copies=1))
-        await bench.remove(key)
-        back = await bench.restore(key)
+        await bench.put(path, LONG, PutOptions(private=path == "private", copies=1))
+        await bench.remove(path)
+        back = await bench.restore(path)
         assert (back.error, back.durable, back.wanted) == (None, 2, 2)
-        assert await bench.circle.get_path("ann", key) == LONG
+        assert await bench.circle.get_path("ann", path) == LONG
 
     walk(story)
 
@@ -321,8 +321,8 @@ def test_a_version_of_its_own_keys_comes_back_as_well(key: str) -> None:
 @pytest.mark.full
 def test_the_bin_is_listed_with_times_and_without_what_is_there_again() -> None:
     async def story(bench: Bench) -> None:
-        for key in ("a", "b/c", "b/d"):
-            await bench.put(key, key.encode() * 500)
+        for path in ("a", "b/c", "b/d"):
+            await bench.put(path, path.encode() * 500)
         assert await bench.trashed() == []
         await asyncio.sleep(100)
         await bench.remove("b/c", "b/d")

@@ -78,7 +78,7 @@ def test_what_names_none_is_told_with_the_way_to_those_that_are(wanted: str, err
     assert "capsa history a" in caught.value.hint
 
 
-def test_a_key_without_versions_has_no_current_one() -> None:
+def test_a_path_without_versions_has_no_current_one() -> None:
     with pytest.raises(NotFoundError) as caught:
         pick(PathView.of("a", [OLD, removal(OLD)]), None)
     assert caught.value.message == "Nothing is stored under a."

@@ -61,7 +61,7 @@ async def test_a_catalog_that_has_forked_is_kept_apart(
         assert (await ann.put(source, "c")).error is None
         assert [head.folds for head in told] == [(GOOD,) if others else (Fold(BAD.head, KEPT_APART),)]
         contents = await ann.files.catalog.contents()
-        assert [view.key async for view in contents.scan()] == ["a", *["b"] * others, "c"]
+        assert [view.path async for view in contents.scan()] == ["a", *["b"] * others, "c"]
 
 
 @pytest.mark.gate
@@ -106,4 +106,4 @@ async def test_what_the_first_release_cannot_read_stays_where_it_is(
         [[fold]] = [head.folds for head in told]
         assert fold.entries == (KEPT_APART if apart else 1)
         contents = await ann.files.catalog.contents()
-        assert [view.key async for view in contents.scan()] == ["a", *["b"] * (not apart), "c"]
+        assert [view.path async for view in contents.scan()] == ["a", *["b"] * (not apart), "c"]

@@ -24,8 +24,8 @@ from tests.node.liar import lying
 from tests.node.network import SMALL, Client, job_of, live, noise, until, write
 
 
-async def remove(client: Client, *keys: str, version: str | None = None) -> list[Removed]:
-    return [removed async for removed in client.files.remover.remove(keys, version)]
+async def remove(client: Client, *paths: str, version: str | None = None) -> list[Removed]:
+    return [removed async for removed in client.files.remover.remove(paths, version)]
 
 
 async def remove_under(client: Client, prefix: str) -> list[Removed]:
@@ -33,7 +33,7 @@ async def remove_under(client: Client, prefix: str) -> list[Removed]:
 
 
 async def paths_of(client: Client) -> list[str]:
-    return [view.key async for view in (await client.files.catalog.contents()).scan()]
+    return [view.path async for view in (await client.files.catalog.contents()).scan()]
 
 
 async def put_all(client: Client, folder: Path, names: Sequence[str], wish: PutOptions | None = None) -> None:
@@ -42,7 +42,7 @@ async def put_all(client: Client, folder: Path, names: Sequence[str], wish: PutO
 
 
 @pytest.mark.gate
-async def test_a_key_that_holds_another_version_than_expected_keeps_all(tmp_path: Path) -> None:
+async def test_a_path_that_holds_another_version_than_expected_keeps_all(tmp_path: Path) -> None:
     async with live(tmp_path, "ann", copies=0) as network, network.client("ann") as ann:
         await put_all(ann, tmp_path, ["film"])
         [refused] = [one async for one in ann.files.remover.remove(["film"], expected=lambda version: version is None)]
@@ -103,7 +103,7 @@ async def test_many_go_with_few_heads_and_one_after_the_other(tmp_path: Path, mo
     async with live(tmp_path, "ann", copies=0) as network, network.client("ann") as ann:
         await put_all(ann, tmp_path, [*names, *beside[1:]])
         outcomes = await remove_under(ann, "a")
-        assert [one.key for one in outcomes] == names
+        assert [one.path for one in outcomes] == names
         assert await paths_of(ann) == beside[1:]
         [head] = (await ann.link.ask(c.Heads(), c.HeadsReply)).heads
         number = Head.parse(head, network.home("ann").network).sequence
@@ -128,7 +128,7 @@ async def test_a_large_folder_is_not_read_again_for_each_head(tmp_path: Path, mo
 
 
 @pytest.mark.full
-async def test_a_key_of_more_versions_than_one_head_takes(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_path_of_more_versions_than_one_head_takes(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(removal, "VERSIONS_MAX", 3)
     monkeypatch.setattr(changes, "VERSIONS_MAX", 3)
     async with live(tmp_path, "ann", copies=0) as network, network.client("ann") as ann:
@@ -139,7 +139,7 @@ async def test_a_key_of_more_versions_than_one_head_takes(tmp_path: Path, monkey
             ] == [None]
         await put_all(ann, tmp_path, ["b", "c"])
         outcomes = await remove(ann, "film", "b", "none", "c")
-        assert {one.key: (one.versions, one.size) for one in outcomes} == {
+        assert {one.path: (one.versions, one.size) for one in outcomes} == {
             "film": (8, 400),
             "b": (1, 50),
             "none": (0, 0),
@@ -165,7 +165,7 @@ async def test_a_preview_removes_nothing(tmp_path: Path) -> None:
         await put_all(ann, tmp_path, ["a/b", "a/c"])
         told = [one async for one in ann.files.remover.preview_under(Selection.of("a"))]
         told += [one async for one in ann.files.remover.preview(["a/b", "a"])]
-        assert [(one.key, one.versions, one.error is None) for one in told] == [
+        assert [(one.path, one.versions, one.error is None) for one in told] == [
             ("a/b", 1, True),
             ("a/c", 1, True),
             ("a/b", 1, True),

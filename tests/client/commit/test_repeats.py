@@ -166,14 +166,14 @@ async def test_links_and_folders_are_kept_as_such(tmp_path: Path, folder: Folder
     async with live(tmp_path, "ann ben", copies=1) as network, network.client("ann", clock=Later()) as ann:
         stored = await put(ann, jobs)
         assert [(one.error, one.size, one.blocks, one.durable) for one in stored] == [(None, 0, 1, 2)] * 2
-        caps = {one.key: one.cap for one in stored}
+        caps = {one.path: one.cap for one in stored}
         assert caps["link"] is not None and caps["empty"] is not None
         root = await ann.reader.open(caps["link"])
         assert (root.kind, root.link_target, root.media_type) == (Kind.LINK, "some/where", "inode/symlink")
         root = await ann.reader.open(caps["empty"])
         assert (root.kind, root.media_type) == (Kind.FOLDER, "inode/directory")
         contents = await ann.files.catalog.contents()
-        kinds = {view.key: view.current.kind async for view in contents.scan() if view.current}
+        kinds = {view.path: view.current.kind async for view in contents.scan() if view.current}
         assert kinds == {"link": Kind.LINK, "empty": Kind.FOLDER}
         for name in ("link", "empty"):
             os.utime(folder.root / name, ns=(0, 1), follow_symlinks=False)
@@ -186,13 +186,13 @@ async def test_links_and_folders_are_kept_as_such(tmp_path: Path, folder: Folder
 
 
 @pytest.mark.gate
-async def test_only_a_folder_can_hold_keys(tmp_path: Path, folder: Folder) -> None:
+async def test_only_a_folder_can_hold_paths(tmp_path: Path, folder: Folder) -> None:
     folder.write("file", b"x")
     (folder.root / "link").symlink_to("x")
     (folder.root / "empty").mkdir()
 
-    def job(key: str, name: str, make: Callable[[Path], Source]) -> Job:
-        return Job(key, lambda: make(folder.root / name))
+    def job(path: str, name: str, make: Callable[[Path], Source]) -> Job:
+        return Job(path, lambda: make(folder.root / name))
 
     file = partial(job, name="file", make=FileSource)
     link = partial(job, name="link", make=LinkSource)
@@ -206,11 +206,11 @@ async def test_only_a_folder_can_hold_keys(tmp_path: Path, folder: Folder) -> No
             assert [isinstance(seen.error, RefusedError) for seen in await preview(ann, [one], wish)] == [refused]
             assert [isinstance(stored.error, RefusedError) for stored in await put(ann, [one], wish)] == [refused]
         outcomes = await put(ann, [file("n/x"), file("n"), empty("m"), file("m/x")])
-        assert {one.key: one.error is None for one in outcomes} == {"n": True, "n/x": False, "m": True, "m/x": True}
+        assert {one.path: one.error is None for one in outcomes} == {"n": True, "n/x": False, "m": True, "m/x": True}
 
 
 @pytest.mark.gate
-async def test_a_further_version_takes_the_keys_place_and_leaves_the_old_one(tmp_path: Path, folder: Folder) -> None:
+async def test_a_further_version_takes_the_paths_place_and_leaves_the_old_one(tmp_path: Path, folder: Folder) -> None:
     folder.write("a", noise(5_000))
     async with live(tmp_path, "ann", copies=0) as network, network.client("ann", clock=Later()) as ann:
         [first] = await put(ann, [folder.job("a")])
@@ -241,7 +241,7 @@ async def test_a_preview_says_what_a_put_would_do_and_does_nothing(tmp_path: Pat
         jobs.append(Job("gone", lambda: FileSource(tmp_path / "gone")))
         for _ in range(2):  # the second finds all as it was: nothing was remembered either
             found = await preview(ann, jobs)
-            told = [(one.key, one.size, one.what, one.error is None) for one in found]
+            told = [(one.path, one.size, one.what, one.error is None) for one in found]
             assert told == [
                 ("same", 100, "unchanged", True),
                 ("touched", 100, "unchanged", True),
@@ -253,7 +253,7 @@ async def test_a_preview_says_what_a_put_would_do_and_does_nothing(tmp_path: Pat
         assert sorted(folder.opened) == ["other", "other", "touched", "touched"]
         assert [one.error for one in await preview(ann, jobs[:3], PutOptions(new_version=True))] == [None] * 3
         contents = await ann.files.catalog.contents()
-        assert [view.key async for view in contents.scan()] == ["other", "same", "touched"]
+        assert [view.path async for view in contents.scan()] == ["other", "same", "touched"]
 
 
 @pytest.mark.gate
@@ -294,14 +294,14 @@ async def test_unchanged_files_are_told_in_order_however_far_ahead_others_are_ju
         assert all(one.error is None for one in await put(ann, list(jobs())))
         taken, told = 0, list[str]()
         async for stored in ann.files.put(jobs()):
-            told.append(stored.key)
+            told.append(stored.path)
             assert stored.unchanged
             assert taken - len(told) < 3 * BATCH_FILES
         assert told == [f"{number:06}" for number in range(count)]
 
 
 @pytest.mark.full
-async def test_a_key_that_comes_again_meets_what_came_first_be_it_batches_before(tmp_path: Path) -> None:
+async def test_a_path_that_comes_again_meets_what_came_first_be_it_batches_before(tmp_path: Path) -> None:
     one, other = write(tmp_path / "one", b"1"), write(tmp_path / "other", b"2")
     same = [Job(f"a{number:06}", lambda: FileSource(one)) for number in range(BATCH_FILES)]
     async with live(tmp_path, "ann", copies=0) as network, network.client("ann", clock=Later()) as ann:

@@ -42,9 +42,9 @@ async def test_heads_are_numbered_upwards_over_restarts(tmp_path: Path) -> None:
     source = write(tmp_path / "note.bin", noise(10))
     sequences = []
     async with live(tmp_path, "ann", copies=0) as network:
-        for key in ("a", "b"):
+        for path in ("a", "b"):
             async with network.client("ann") as ann:
-                await ann.put(source, key)
+                await ann.put(source, path)
                 [head] = (await ann.link.ask(c.Heads(), c.HeadsReply)).heads
                 sequences.append(Head.parse(head, network.home("ann").network).sequence)
             await network.down("ann")
@@ -52,16 +52,16 @@ async def test_heads_are_numbered_upwards_over_restarts(tmp_path: Path) -> None:
         async with network.client("ann") as ann:
             taken = await ann.link.ask(c.TakeHeadLock(), c.HeadLockTaken)
             contents = await ann.files.catalog.contents()
-            assert [view.key async for view in contents.scan()] == ["a", "b"]
+            assert [view.path async for view in contents.scan()] == ["a", "b"]
     assert sequences[0] < sequences[1] < taken.sequence
 
 
 @pytest.mark.gate
 async def test_heads_that_are_outdone_leave_the_state_at_the_next_start(tmp_path: Path) -> None:
     async with live(tmp_path, "ann", copies=0) as network:
-        for key in "abc":
+        for path in "abc":
             async with network.client("ann") as ann:
-                await ann.put(write(tmp_path / key, noise(10)), key)
+                await ann.put(write(tmp_path / path, noise(10)), path)
         counts = []
         for _ in range(2):
             await network.down("ann")
@@ -69,7 +69,7 @@ async def test_heads_that_are_outdone_leave_the_state_at_the_next_start(tmp_path
                 counts.append(len(list(database.execute("SELECT 1 FROM heads"))))
             await network.up("ann")
         async with network.client("ann") as ann:
-            assert [view.key async for view in (await ann.files.catalog.contents()).scan()] == ["a", "b", "c"]
+            assert [view.path async for view in (await ann.files.catalog.contents()).scan()] == ["a", "b", "c"]
     assert counts == [3, 2]  # the newest, and the complete one before it
 
 

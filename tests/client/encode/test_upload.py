@@ -32,7 +32,7 @@ THIN = Shape(chunk_size=1024, fanout=1024, inline_max=256)
 SIZE = 1100 * 1024
 
 
-async def interrupted(client: Client, path: Path, key: str, *, after: int) -> None:
+async def interrupted(client: Client, path: Path, stored_path: str, *, after: int) -> None:
     """A put that dies once `after` bytes are sealed."""
     sealed = 0
 
@@ -43,7 +43,7 @@ async def interrupted(client: Client, path: Path, key: str, *, after: int) -> No
             task.cancel()
 
     async def put() -> None:
-        async for _ in client.files.put([job_of(path, key)], progress=count):
+        async for _ in client.files.put([job_of(path, stored_path)], progress=count):
             pass
 
     task = asyncio.create_task(put())

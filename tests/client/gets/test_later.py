@@ -35,7 +35,7 @@ def rewritten(vault: Vault, old: VersionEntry, /, *more: object, **fields: objec
     return changed
 
 
-def cut(vault: Vault, key: str, data: bytes, lengths: list[int]) -> VersionEntry:
+def cut(vault: Vault, path: str, data: bytes, lengths: list[int]) -> VersionEntry:
     """A file whose chunks have these lengths."""
     assert sum(lengths) == len(data) and len(lengths) <= SMALL.fanout
     entries, at = [], 0
@@ -44,7 +44,7 @@ def cut(vault: Vault, key: str, data: bytes, lengths: list[int]) -> VersionEntry
         vault.blocks[block_id(block)] = block
         entries.append(BlockRef(block_id(block), opener, length))
         at += length
-    return rewritten(vault, vault.file(key, data), height=0, entries=tuple(entries))
+    return rewritten(vault, vault.file(path, data), height=0, entries=tuple(entries))
 
 
 async def test_one_file_of_a_later_version_spoils_no_other(tmp_path: Path) -> None:
@@ -59,7 +59,7 @@ async def test_one_file_of_a_later_version_spoils_no_other(tmp_path: Path) -> No
     vault.file("all/plain.bin", noise(3000))
     vault.file("all/plain.txt", b"plain")
     outcomes = await vault.restore(tmp_path)
-    failed = {key: outcome.error for key, outcome in outcomes.items() if outcome.error}
+    failed = {stored_path: outcome.error for stored_path, outcome in outcomes.items() if outcome.error}
     assert sorted(failed) == ["all/codec.bin", "all/kind.txt", "all/version.txt"]
     assert all("newer capsa" in (error.hint or "") for error in failed.values())
     assert {path.name: path.read_bytes() for path in (tmp_path / "all").iterdir()} == {

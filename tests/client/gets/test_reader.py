@@ -22,10 +22,10 @@ SIZE = 40 * SMALL.chunk_size + 1000
 LONG = 5 * SIZE
 
 
-async def stored_by_bob(network: Network, source: Path, key: str) -> Stored:
+async def stored_by_bob(network: Network, source: Path, path: str) -> Stored:
     """A file that lies on bob alone, so that every block which ann reads crosses the wire."""
     async with network.client("bob") as bob:
-        return await bob.put(source, key, copies=0)
+        return await bob.put(source, path, copies=0)
 
 
 async def interrupted_get(client: Client, cap: Cap, target: Path, *, after: int) -> int:

@@ -73,7 +73,7 @@ def a_tree(vault: Vault) -> dict[str, object]:
 
 
 def failed(outcomes: dict[str, Restored]) -> dict[str, type[BaseException]]:
-    return {key: type(outcome.error) for key, outcome in outcomes.items() if outcome.error is not None}
+    return {path: type(outcome.error) for path, outcome in outcomes.items() if outcome.error is not None}
 
 
 @pytest.mark.parametrize("unnamed", [True, False])
@@ -127,7 +127,7 @@ async def test_odd_names_come_back(tmp_path: Path, name: str) -> None:
 
 
 @pytest.mark.full
-async def test_folders_may_be_as_deep_as_keys_allow(tmp_path: Path) -> None:
+async def test_folders_may_be_as_deep_as_paths_allow(tmp_path: Path) -> None:
     vault = Vault()
     vault.file("a/" * 511 + "x", b"deep")
     assert failed(await vault.restore(tmp_path)) == {}
@@ -281,8 +281,8 @@ async def test_a_file_of_another_kind_or_size_than_its_entry_is_refused(tmp_path
     vault = Vault()
     file, link = vault.file("file", b"1"), vault.link("link", "/etc")
     vault.versions = []
-    for key, entry, like in (("a", link, file), ("b", file, link), ("c", file, vault.file("d", b"22"))):
-        lie = {"key": key, "root": entry.root, "root_key": entry.root_key}
+    for path, entry, like in (("a", link, file), ("b", file, link), ("c", file, vault.file("d", b"22"))):
+        lie = {"key": path, "root": entry.root, "root_key": entry.root_key}
         vault.versions.append(type(like)(**{**{name: getattr(like, name) for name in like.__struct_fields__}, **lie}))
     outcomes = await vault.restore(tmp_path)
     assert failed(outcomes) == dict.fromkeys(("a", "b", "c"), IntegrityError)
@@ -332,15 +332,15 @@ def small_disk(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path
 async def test_a_full_disk_ends_all_at_once_and_keeps_what_is_whole(small_disk: Path) -> None:
     vault = Vault()
     contents = {f"f{index:04}": noise(2000, str(index)) for index in range(2000)}
-    for key, data in contents.items():
-        vault.file(key, data)
+    for path, data in contents.items():
+        vault.file(path, data)
     told: list[Restored] = []
     with pytest.raises(NoSpaceError):
         await vault.restore(small_disk, heard=told.append)
     assert vault.fetched < 1500  # two blocks a file
     whole = {restored.version.key for restored in told if restored.error is None}
     assert len(whole) > 50
-    assert all((small_disk / key).read_bytes() == contents[key] for key in whole)
+    assert all((small_disk / path).read_bytes() == contents[path] for path in whole)
 
 
 async def test_a_file_that_cannot_fit_says_so_before_it_is_fetched(
@@ -403,7 +403,7 @@ async def test_small_files_that_come_together_show_that_the_network_is_there(tmp
     vault = Slow()
     vault.silent.add(vault.file("a", b"silent").cap.root)
     contents = {f"f{index:04}": str(index).encode() for index in range(2 * BATCH_FILES)}
-    vault.near = {vault.file(key, data).cap.root for key, data in contents.items()}
+    vault.near = {vault.file(path, data).cap.root for path, data in contents.items()}
     assert failed(await vault.restore(tmp_path)) == {"a": UnreachableError}
     assert tree_of(tmp_path) == contents
 
@@ -412,8 +412,8 @@ async def test_small_files_that_come_together_show_that_the_network_is_there(tmp
 async def test_a_network_that_is_lost_ends_all_and_a_repeat_goes_on(tmp_path: Path) -> None:
     vault = Silent(after=60)
     contents = {f"f{index}": noise(LARGE, str(index)) for index in range(20)}
-    for key, data in contents.items():
-        vault.file(key, data)
+    for path, data in contents.items():
+        vault.file(path, data)
     with pytest.raises(UnreachableError) as caught:
         await vault.restore(tmp_path)
     assert caught.value.retryable
@@ -457,8 +457,8 @@ async def test_an_interrupted_restoring_is_taken_up(tmp_path: Path, moment: tupl
 
     vault = Interrupting()
     contents = {f"d{index % 5}/f{index}": noise(10 + 997 * index, str(index)) for index in range(60)}
-    for key, data in contents.items():
-        vault.file(key, data)
+    for path, data in contents.items():
+        vault.file(path, data)
     told: list[str] = []
 
     def interrupt(restored: Restored) -> None:
@@ -469,10 +469,10 @@ async def test_an_interrupted_restoring_is_taken_up(tmp_path: Path, moment: tupl
     running = asyncio.create_task(vault.restore(tmp_path, heard=interrupt))
     with pytest.raises(asyncio.CancelledError):
         await running
-    assert all((tmp_path / key).read_bytes() == contents[key] for key in told)
+    assert all((tmp_path / path).read_bytes() == contents[path] for path in told)
     outcomes = await vault.restore(tmp_path)
     assert failed(outcomes) == {}
-    assert {key for key, outcome in outcomes.items() if outcome.unchanged} >= {*told}
+    assert {path for path, outcome in outcomes.items() if outcome.unchanged} >= {*told}
     assert tree_of(tmp_path) == contents
 
 

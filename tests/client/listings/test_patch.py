@@ -20,4 +20,4 @@ from capsa.core.catalog.scan import PathRange, PathRanges
     ],
 )
 def test_a_range_has_changed_if_any_changed_one_overlaps_it(changed, asked, expected):
-    assert PathRanges(PathRange(*keys) for keys in changed).within(PathRange(*asked)) is expected
+    assert PathRanges(PathRange(*paths) for paths in changed).within(PathRange(*asked)) is expected

@@ -34,11 +34,11 @@ class Library:
         self._folder = folder
         self.publisher = Publisher(client.files.recorder, Notes())
 
-    async def put(self, key: str, size: int = 2000) -> None:
-        await self.client.put(write(self._folder / "source", noise(size, key)), key)
+    async def put(self, path: str, size: int = 2000) -> None:
+        await self.client.put(write(self._folder / "source", noise(size, path)), path)
 
-    async def remove(self, key: str) -> None:
-        [removed] = [one async for one in self.client.files.remover.remove([key])]
+    async def remove(self, path: str) -> None:
+        [removed] = [one async for one in self.client.files.remover.remove([path])]
         assert removed.error is None
 
     async def claims(self) -> set[ClaimId]:
@@ -62,7 +62,7 @@ async def seen(network: Network, client: Client, path: str, owner: str = "ann") 
 
 
 async def keys(network: Network, client: Client, path: str) -> list[str]:
-    return [view.key async for view in (await seen(network, client, path)).scan()]
+    return [view.path async for view in (await seen(network, client, path)).scan()]
 
 
 @pytest.mark.gate
@@ -70,13 +70,13 @@ async def test_members_read_a_published_folder_and_its_later_versions_until_it_i
     async with live(tmp_path, "ann ben cleo") as network, network.client("ben") as ben:
         async with network.client("ann") as client:
             ann = Library(client, tmp_path)
-            for key in ("media/films/sea", "media/films-b/no", "media/films/old/one", "letters/to-ben"):
-                await ann.put(key)
+            for path in ("media/films/sea", "media/films-b/no", "media/films/old/one", "letters/to-ben"):
+                await ann.put(path)
             await ann.publisher.publish("media/films", "films")
 
             async def shows(*expected: str) -> None:
                 async def there() -> bool:
-                    return await keys(network, ben, "@ann/films") == [f"@ann/films/{key}" for key in expected]
+                    return await keys(network, ben, "@ann/films") == [f"@ann/films/{path}" for path in expected]
 
                 await until(there)
 
@@ -127,9 +127,9 @@ async def test_a_renewal_writes_only_the_pages_around_what_changed(tmp_path: Pat
 async def test_a_listing_that_cannot_be_read_now_stays(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     async with live(tmp_path, "ann", copies=0) as network, network.client("ann") as client:
         ann = Library(client, tmp_path)
-        for key in ("films", "books"):
-            await ann.put(f"{key}/one")
-            await ann.publisher.publish(key, key)
+        for path in ("films", "books"):
+            await ann.put(f"{path}/one")
+            await ann.publisher.publish(path, path)
         books, _ = (await ann.publisher.published()).folders
         fetch = client.link.fetch
 
@@ -144,19 +144,19 @@ async def test_a_listing_that_cannot_be_read_now_stays(tmp_path: Path, monkeypat
         assert books.listing is not None and books.listing.claim in await ann.claims()
 
 
-def entry(key: str) -> VersionEntry:
+def entry(path: str) -> VersionEntry:
     device = NodeId(bytes(32))
     return VersionEntry(
-        *(key, Dot(device, 1, 0), 1, Kind.FILE, 1, "text/plain", 0, BlockId(bytes(32)), bytes(32), ClaimId(bytes(16))),
+        *(path, Dot(device, 1, 0), 1, Kind.FILE, 1, "text/plain", 0, BlockId(bytes(32)), bytes(32), ClaimId(bytes(16))),
         *(bytes(32), 1, 0, 0),
     )
 
 
-@pytest.mark.parametrize("key", ["letters/secret", "filmsb/x", "film"])
-async def test_a_listing_with_files_from_elsewhere_is_refused(key: str) -> None:
+@pytest.mark.parametrize("path", ["letters/secret", "filmsb/x", "film"])
+async def test_a_listing_with_files_from_elsewhere_is_refused(path: str) -> None:
     """Its owner may have made it by hand: what it names would be taken for something else."""
     writer = ListingWriter(bytes(32), lambda: ClaimId(bytes(16)), {})
-    writer.add(entry(key))
+    writer.add(entry(path))
     root = writer.finish()
     blocks = {page.id: memoryview(page.block) for page in writer.take_pages()}
 

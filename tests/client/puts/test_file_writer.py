@@ -26,12 +26,12 @@ M = TypeVar("M", bound=Message)
 
 
 async def put_all(client: Client, jobs: list[Job]) -> dict[str, Stored]:
-    return {stored.key: stored async for stored in client.files.put(jobs)}
+    return {stored.path: stored async for stored in client.files.put(jobs)}
 
 
 async def paths_of(client: Client) -> list[str]:
     contents = await client.files.catalog.contents()
-    return [view.key async for view in contents.scan()]
+    return [view.path async for view in contents.scan()]
 
 
 @pytest.mark.parametrize("size", [0, 1, 256, 257, 4096, 4097, 40_000])
@@ -44,7 +44,7 @@ async def test_a_file_of_any_size_comes_back_as_it_was(tmp_path: Path, size: int
 
 
 @pytest.mark.gate
-async def test_a_key_that_holds_other_bytes_is_refused_and_keeps_them(tmp_path: Path) -> None:
+async def test_a_path_that_holds_other_bytes_is_refused_and_keeps_them(tmp_path: Path) -> None:
     first, second = write(tmp_path / "1", noise(9000)), write(tmp_path / "2", noise(9000, "other"))
     async with live(tmp_path, "ann") as network, network.client("ann") as ann:
         stored = await ann.put(first, "film.bin", copies=0)
@@ -53,13 +53,13 @@ async def test_a_key_that_holds_other_bytes_is_refused_and_keeps_them(tmp_path: 
         assert (await ann.put(first, "film.bin", copies=0)).cap == stored.cap
 
 
-async def test_a_key_that_would_be_a_files_folder_is_refused(tmp_path: Path) -> None:
+async def test_a_path_that_would_be_a_files_folder_is_refused(tmp_path: Path) -> None:
     source = write(tmp_path / "film.bin", noise(10))
     async with live(tmp_path, "ann") as network, network.client("ann") as ann:
         await ann.put(source, "a/b", copies=0)
-        for key in ("a", "a/b/c"):
+        for path in ("a", "a/b/c"):
             with pytest.raises(RefusedError):
-                await ann.put(source, key, copies=0)
+                await ann.put(source, path, copies=0)
 
 
 @pytest.mark.gate
@@ -79,7 +79,7 @@ async def test_one_bad_file_does_not_stop_the_rest(tmp_path: Path) -> None:
     async with live(tmp_path, "ann", copies=0) as network, network.client("ann") as ann:
         jobs = [job_of(small, "a"), Job("b", missing), Job("c", torn), job_of(large, "d")]
         stored = await put_all(ann, jobs)
-        assert [type(stored[key].error) for key in "abcd"] == [type(None), NotFoundError, ChangedError, type(None)]
+        assert [type(stored[path].error) for path in "abcd"] == [type(None), NotFoundError, ChangedError, type(None)]
         assert await paths_of(ann) == ["a", "d"]
 
 
@@ -93,7 +93,7 @@ async def test_many_bad_files_leave_room_for_a_good_one(tmp_path: Path) -> None:
     async with live(tmp_path, "ann", copies=0) as network, network.client("ann") as ann, asyncio.timeout(60):
         bad = [Job(f"bad {number}", lambda: StreamSource(Torn())) for number in range(2 * BUFFERS)]
         stored = await put_all(ann, [*bad, job_of(good, "good")])
-        assert [key for key, one in stored.items() if one.error is None] == ["good"]
+        assert [path for path, one in stored.items() if one.error is None] == ["good"]
 
 
 @pytest.mark.gate
@@ -223,7 +223,7 @@ async def test_two_commands_of_one_home_at_once_lose_nothing(tmp_path: Path) -> 
 
 
 @pytest.mark.gate
-async def test_of_two_puts_of_one_key_at_once_one_wins_and_the_other_is_told(tmp_path: Path) -> None:
+async def test_of_two_puts_of_one_path_at_once_one_wins_and_the_other_is_told(tmp_path: Path) -> None:
     paths = [write(tmp_path / f"{n}.bin", noise(6000, str(n))) for n in range(2)]
     async with live(tmp_path, "ann", copies=0) as network:
 

@@ -151,7 +151,7 @@ async def test_folders_come_back_with_their_times_and_permissions(tmp_path: Path
     before = looks(tree)
     async with live(tmp_path, "ann", copies=0) as network, network.client("ann", clock=Later()) as ann:
         assert [one.error for one in await put_tree(ann, tree)] == [None] * 7
-        listed = [view.key async for view in (await ann.files.catalog.contents()).scan()]
+        listed = [view.path async for view in (await ann.files.catalog.contents()).scan()]
         assert listed == ["t/empty", "t/in-between", "t/in/deep/file", "t/in/file"]
         for _ in range(2):
             told = await restore(ann, tmp_path / "out")
@@ -188,7 +188,7 @@ async def test_what_is_known_of_a_folder_goes_with_its_last_file_and_comes_back_
 
         async def known() -> list[str]:
             contents = await ann.files.catalog.contents()
-            return [view.key async for view in contents.scan_all() if view.metadata]
+            return [view.path async for view in contents.scan_all() if view.metadata]
 
         assert await known() == ["t", "t/in", "t/in/deep"]
         assert [one.error async for one in ann.files.remover.remove(["t/in/deep/file"])] == [None]
@@ -198,7 +198,7 @@ async def test_what_is_known_of_a_folder_goes_with_its_last_file_and_comes_back_
         assert await restore(ann, tmp_path / "nothing") == []
         contents = await ann.files.catalog.contents()
         view = await contents.look_up("t/in/deep/file")
-        [back] = await ann.files.restorer.restore([RestoreRequest(view.removed[0], view.key)])
+        [back] = await ann.files.restorer.restore([RestoreRequest(view.removed[0], view.path)])
         assert back.error is None
         assert await known() == ["t", "t/in", "t/in/deep"]
         await restore(ann, tmp_path / "out")

@@ -36,7 +36,7 @@ def fill(folder: Path, *names: str) -> None:
 def places(tree: Path, prefix: str = "t") -> dict[str, str]:
     """What a put remembers of each file."""
     jobs = [found for found in walk(str(tree), prefix) if isinstance(found, Job) and not found.folder_metadata]
-    return {job.key: job.place for job in sorted(jobs, key=lambda job: job.key)}
+    return {job.path: job.place for job in sorted(jobs, key=lambda job: job.path)}
 
 
 def missing(
@@ -44,7 +44,7 @@ def missing(
 ) -> list[str]:
     """The keys whose files are missing from where they were found."""
     states = StoredFolder(str(tree), prefix, rules, borders=borders or ScanLimits()).look_up_all(known)
-    return [key for key, state in states.items() if state == known[key]]
+    return [path for path, state in states.items() if state == known[path]]
 
 
 @pytest.mark.parametrize("prefix", ["t", "deep/er", ""])
@@ -120,7 +120,7 @@ def test_a_disk_that_goes_while_folders_are_compared_has_lost_nothing(
     (tree / "b").mkdir()
     mounted.write_text("")
     folder.begin()
-    assert [key for key, state in folder.look_up_all(known).items() if state == known[key]] == ["t/a"]
+    assert [path for path, state in folder.look_up_all(known).items() if state == known[path]] == ["t/a"]
     (tree / "x.tmp").unlink()
     mounted.write_text(f"1 1 0:1 / {tree}/b rw - vfat stick rw\n")
     assert set(folder.look_up_all(known).values()) == {LocalState.UNKNOWN}

@@ -58,8 +58,8 @@ def found(tree: Path, rules: Rules = NO_RULES, prefix: str = "t") -> dict[str, s
     """What the walk says of each key: a kind of source, why it is skipped, or a kind of error."""
     said: dict[str, str] = {}
     for line in files_of(tree, rules, prefix):
-        assert line.key not in said
-        said[line.key] = _said_of(line)
+        assert line.path not in said
+        said[line.path] = _said_of(line)
     return said
 
 
@@ -75,7 +75,7 @@ def _said_of(line: Found) -> str:
 
 
 def jobs(tree: Path, prefix: str = "t") -> dict[str, Job]:
-    return {line.key: line for line in files_of(tree, prefix=prefix) if isinstance(line, Job)}
+    return {line.path: line for line in files_of(tree, prefix=prefix) if isinstance(line, Job)}
 
 
 def too_long(tree: Path) -> str:
@@ -99,24 +99,24 @@ def bytes_of(job: Job) -> bytes:
 
 def errors(tree: Path) -> dict[str, CapsaError]:
     lines = walk(str(tree), "t")
-    return {line.key: line.error for line in lines if isinstance(line, Stored) and line.error is not None}
+    return {line.path: line.error for line in lines if isinstance(line, Stored) and line.error is not None}
 
 
 # --- keys
 
 
-def test_files_come_under_their_paths_in_the_order_of_their_keys(tree: Path) -> None:
+def test_files_come_under_their_local_paths_in_the_order_of_their_stored_paths(tree: Path) -> None:
     fill(tree, "b", "a/x", "a/y/z", "a.txt", "a-b", "a0", "é", "z")
-    keys = list(found(tree))
-    assert keys == ["t/a-b", "t/a.txt", "t/a/x", "t/a/y/z", "t/a0", "t/b", "t/z", "t/é"]
-    assert keys == sorted(keys)
+    paths = list(found(tree))
+    assert paths == ["t/a-b", "t/a.txt", "t/a/x", "t/a/y/z", "t/a0", "t/b", "t/z", "t/é"]
+    assert paths == sorted(paths)
 
 
-@pytest.mark.parametrize(("prefix", "key"), [("", "a/x"), ("trip", "trip/a/x"), ("my/trip", "my/trip/a/x")])
-def test_keys_begin_with_the_prefix(tree: Path, prefix: str, key: str) -> None:
+@pytest.mark.parametrize(("prefix", "path"), [("", "a/x"), ("trip", "trip/a/x"), ("my/trip", "my/trip/a/x")])
+def test_paths_begin_with_the_prefix(tree: Path, prefix: str, path: str) -> None:
     fill(tree, "a/x")
-    assert found(tree, prefix=prefix) == {key: "file"}
-    assert found(tree, Rules.of(["/a/x"]), prefix) == {key.removesuffix("/x"): "folder"}
+    assert found(tree, prefix=prefix) == {path: "file"}
+    assert found(tree, Rules.of(["/a/x"]), prefix) == {path.removesuffix("/x"): "folder"}
 
 
 @pytest.mark.parametrize(
@@ -132,7 +132,7 @@ def test_odd_names_that_are_text_are_stored(tree: Path, name: str) -> None:
 
 
 @pytest.mark.parametrize(
-    ("name", "key"),
+    ("name", "stored_path"),
     [
         (b"caf\xe9", "t/caf\U0010fee9"),
         (b"a\nb", "t/a\U0010fe0ab"),
@@ -143,26 +143,26 @@ def test_odd_names_that_are_text_are_stored(tree: Path, name: str) -> None:
     ids=ascii,
 )
 @pytest.mark.parametrize("is_folder", [False, True])
-def test_names_that_are_no_text_are_spelled(tree: Path, name: bytes, key: str, is_folder: bool) -> None:
+def test_names_that_are_no_text_are_spelled(tree: Path, name: bytes, stored_path: str, is_folder: bool) -> None:
     path = tree / os.fsdecode(name)
     if is_folder:
         fill(path, "inside")
     else:
         path.write_text("x")
     if is_folder and len(name) == 255:
-        assert found(tree) == {key: "folder", shorten(f"{key}/inside"): "file"}
+        assert found(tree) == {stored_path: "folder", shorten(f"{stored_path}/inside"): "file"}
     else:
-        assert found(tree) == {f"{key}/inside" if is_folder else key: "file"}
+        assert found(tree) == {f"{stored_path}/inside" if is_folder else stored_path: "file"}
 
 
-def test_keys_that_are_too_long_are_shortened(tree: Path) -> None:
+def test_paths_that_are_too_long_are_shortened(tree: Path) -> None:
     deep = tree
     for _ in range(4):
         deep = deep / ("d" * 250)
     fill(deep, "short", "l" * 30, "e/f")
     (deep / ("g" * 30)).mkdir()
-    assert sorted(said for key, said in found(tree).items() if "/~long-path-" in key) == ["file", "folder"]
-    assert sorted(len(key) for key, said in found(tree).items() if said == "file") == [798, 1009, 1011]
+    assert sorted(said for path, said in found(tree).items() if "/~long-path-" in path) == ["file", "folder"]
+    assert sorted(len(path) for path, said in found(tree).items() if said == "file") == [798, 1009, 1011]
 
 
 @pytest.fixture
@@ -200,7 +200,7 @@ def test_a_tree_of_a_thousand_levels_is_walked_to_its_end(deep: Path) -> None:
     ids=["composed", "ascii", "neither"],
 )
 @pytest.mark.parametrize("folders", [(False, False), (True, True), (False, True), (True, False)])
-def test_names_that_differ_only_in_how_unicode_writes_them_have_keys_of_their_own(
+def test_names_that_differ_only_in_how_unicode_writes_them_have_paths_of_their_own(
     tree: Path, stored: str, other: str, folders: tuple[bool, bool]
 ) -> None:
     if stored == "\u1ecd\u0302":  # neither is in normal form C: the first in order is stored
@@ -208,18 +208,18 @@ def test_names_that_differ_only_in_how_unicode_writes_them_have_keys_of_their_ow
     for name, is_folder in zip((stored, other), folders, strict=True):
         fill(tree, f"{name}/in" if is_folder else name)
     plain, exact = unicodedata.normalize("NFC", stored), spell_exactly(other.encode())
-    keys = [
+    paths = [
         f"t/{name}/in" if is_folder else f"t/{name}" for name, is_folder in zip((plain, exact), folders, strict=True)
     ]
-    assert found(tree) == dict.fromkeys(keys, "file")
-    for key, name in zip(keys, (stored, other), strict=True):
-        assert bytes_of(jobs(tree)[key]).decode().startswith(name)
+    assert found(tree) == dict.fromkeys(paths, "file")
+    for path, name in zip(paths, (stored, other), strict=True):
+        assert bytes_of(jobs(tree)[path]).decode().startswith(name)
 
 
 def test_a_name_in_another_form_is_stored_in_normal_form_c(tree: Path) -> None:
     fill(tree, f"{NFD}/{NFD}")
-    [(key, job)] = jobs(tree).items()
-    assert key == f"t/{NFC}/{NFC}"
+    [(path, job)] = jobs(tree).items()
+    assert path == f"t/{NFC}/{NFC}"
     job.open().close()
 
 
@@ -250,8 +250,8 @@ def test_links_are_links_and_never_followed(tree: Path, tmp_path: Path) -> None:
         (tree / name).symlink_to(target)
     said = found(tree)
     assert said == {f"t/{name}": "link" for name in targets} | {"t/file": "file"}
-    links = {key: job.open() for key, job in jobs(tree).items() if said[key] == "link"}
-    assert {key: source.link_target for key, source in links.items()} == {
+    links = {path: job.open() for path, job in jobs(tree).items() if said[path] == "link"}
+    assert {path: source.link_target for path, source in links.items()} == {
         f"t/{name}": target for name, target in targets.items()
     }
 
@@ -286,7 +286,7 @@ def test_homes_are_skipped_whatever_they_are_called(tree: Path) -> None:
     home = folder_id(tree / "home")
     assert home is not None
     (tree / "home").rename(tree / "other" / "renamed")
-    said = {line.key: _said_of(line) for line in walk(str(tree), "t", borders=ScanLimits({home}))}
+    said = {line.path: _said_of(line) for line in walk(str(tree), "t", borders=ScanLimits({home}))}
     assert said == {"t": "folder", "t/other": "folder", "t/other/renamed": "skipped home", "t/other/file": "file"}
     assert folder_id(tree / "home") is None
 
@@ -302,9 +302,9 @@ def test_folders_outside_the_borders_are_named_and_not_entered(tree: Path) -> No
     fill(tree, "sub/file", "file")
     device = tree.stat().st_dev
     for borders, what in ((ScanLimits(made_up={device}), "kernel"), (ScanLimits(device=device + 1), "mount")):
-        said = {line.key: _said_of(line) for line in walk(str(tree), "t", borders=borders)}
+        said = {line.path: _said_of(line) for line in walk(str(tree), "t", borders=borders)}
         assert said == {"t": "folder", "t/sub": f"skipped {what}", "t/file": "file"}
-    assert "t/sub/file" in {line.key for line in walk(str(tree), "t", borders=ScanLimits(device=device))}
+    assert "t/sub/file" in {line.path for line in walk(str(tree), "t", borders=ScanLimits(device=device))}
 
 
 # --- empty folders
@@ -332,9 +332,9 @@ def test_a_folder_with_nothing_but_what_is_left_out_is_kept_as_an_empty_one(tree
 
 
 def test_a_folder_with_nothing_but_what_fails_is_not_taken_for_an_empty_one(tree: Path) -> None:
-    key = too_long(tree)
-    assert found(tree)[key] == "usage"
-    assert shorten(key.rpartition("/")[0]) not in found(tree)
+    path = too_long(tree)
+    assert found(tree)[path] == "usage"
+    assert shorten(path.rpartition("/")[0]) not in found(tree)
 
 
 def test_an_empty_folder_has_the_mode_and_time_it_had(tree: Path) -> None:
@@ -350,7 +350,7 @@ def test_a_folder_with_files_has_a_job_for_its_time_and_permissions_before_their
     (tree / "a").chmod(0o700)
     os.utime(tree / "a", ns=(7, 7))
     lines = [line for line in walk(str(tree), "t") if isinstance(line, Job)]
-    assert [(line.key, line.folder_metadata) for line in lines] == [
+    assert [(line.path, line.folder_metadata) for line in lines] == [
         ("t", True),
         ("t/a", True),
         ("t/a/b", True),
@@ -364,7 +364,7 @@ def test_a_folder_with_files_has_a_job_for_its_time_and_permissions_before_their
         7,
         lines[1].fingerprint,
     )
-    assert [line.key for line in walk(str(tree), "") if isinstance(line, Job)] == ["a", "a/b", "a/b/file", "a/empty"]
+    assert [line.path for line in walk(str(tree), "") if isinstance(line, Job)] == ["a", "a/b", "a/b/file", "a/empty"]
 
 
 # --- fingerprints
@@ -445,12 +445,12 @@ def test_nothing_is_stored_of_a_folder_whose_exclusions_cannot_be_told(
 # --- what changes meanwhile
 
 
-def _step_to(lines: Iterator[Found], key: str) -> Job:
+def _step_to(lines: Iterator[Found], path: str) -> Job:
     for line in lines:
-        if line.key == key:
+        if line.path == path:
             assert isinstance(line, Job)
             return line
-    raise AssertionError(f"the walk found no {key}")
+    raise AssertionError(f"the walk found no {path}")
 
 
 def test_a_file_that_vanishes_after_it_was_listed_fails_alone(tree: Path) -> None:
@@ -502,7 +502,7 @@ def test_a_folder_that_is_no_more_is_one_failure(tree: Path, change: Callable[[P
     lines = walk(str(tree), "t")
     _step_to(lines, "t/a")
     change(tree)
-    said = {line.key: _said_of(line) for line in lines}
+    said = {line.path: _said_of(line) for line in lines}
     assert said == {"t/b": "not_found", "t/c": "file"}
 
 
@@ -584,7 +584,7 @@ def test_only_the_listings_on_the_way_down_are_held(tree: Path) -> None:
     try:
         held = 0
         for line in lines:
-            assert list(folders_of(line.key))
+            assert list(folders_of(line.path))
             held = max(held, tracemalloc.get_traced_memory()[0])
     finally:
         tracemalloc.stop()
@@ -597,7 +597,7 @@ def test_folders_that_a_restore_has_not_finished_are_not_stored_but_their_files_
     for name in ("half", "unfilled"):
         (tree / name).chmod(UNFINISHED)
     found = list(walk(str(tree), ""))
-    assert [one.key for one in found if isinstance(one, Job)] == ["half/file", "private"]
+    assert [one.path for one in found if isinstance(one, Job)] == ["half/file", "private"]
     assert Skipped("unfilled", "part") in found
 
 

@@ -45,7 +45,7 @@ class Catalogs:
 async def find(home: Path, catalogs: Catalogs, query: Query, workers: ThreadWorkers) -> list[Hit]:
     """Return what the index of a home finds."""
     selector, found = Selector(query), list[Hit]()
-    async for part, types in NameIndex(home, KEYS, workers, catalogs.contents()).parts(query.keys):
+    async for part, types in NameIndex(home, KEYS, workers, catalogs.contents()).parts(query.paths):
         found += selector.select(part, types)
     return found
 
@@ -59,11 +59,11 @@ async def lines(home: Path, catalogs: Catalogs, workers: ThreadWorkers) -> list[
 
 
 def _lines_of(part: Part) -> Iterable[tuple[str, bytes, int, int, bool]]:
-    key = ""
+    path = ""
     for text, row in zip(part.text.split("\n"), map(Row._make, part.all_rows()), strict=True):
-        key = text or key
+        path = text or path
         if not row.state & UNKNOWN:
-            yield key, row.device, row.sequence, row.number, bool(row.state)
+            yield path, row.device, row.sequence, row.number, bool(row.state)
 
 
 async def scanned(catalogs: Catalogs) -> list[tuple[str, bytes, int, int, bool]]:
@@ -72,5 +72,5 @@ async def scanned(catalogs: Catalogs) -> list[tuple[str, bytes, int, int, bool]]
     async for view in catalogs.contents().scan_all():
         for removed, versions in ((False, view.versions), (True, view.removed)):
             for one in versions:
-                found.append((view.key, one.dot.device[:8], one.dot.sequence, one.dot.index, removed))
+                found.append((view.path, one.dot.device[:8], one.dot.sequence, one.dot.index, removed))
     return found

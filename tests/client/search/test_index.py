@@ -34,8 +34,8 @@ def workers() -> Iterator[ThreadWorkers]:
 
 def some_entries(chance: random.Random, device: NodeId, sequence: int, known: list[VersionEntry]) -> list[Entry]:
     """New versions and removals, also of what only another device has."""
-    keys = ["/".join(chance.choices(WORDS, k=chance.randint(1, 3))) for _ in range(chance.randint(1, 30))]
-    made = [version(key, sequence, place, device=device) for place, key in enumerate(keys)]
+    paths = ["/".join(chance.choices(WORDS, k=chance.randint(1, 3))) for _ in range(chance.randint(1, 30))]
+    made = [version(path, sequence, place, device=device) for place, path in enumerate(paths)]
     ended = chance.sample(known, min(len(known), chance.randint(0, 5)))
     known += made
     made.append(replace(version(".capsa-snapshots/a", sequence, 99, device=device), media_type=MEDIA_TYPE_SNAPSHOT))
@@ -61,11 +61,11 @@ async def test_it_says_what_a_scan_of_the_catalog_says(
         every = [] if pattern.only_folders else await scanned(catalogs)
         wanted = [(one[0], one[4]) for one in every if pattern.fits(pattern.fold(one[0]))]
         hits = await find(tmp_path, catalogs, query, workers)
-        assert [(hit.key, hit.removed) for hit in hits if not hit.key.endswith("/")] == wanted
+        assert [(hit.path, hit.removed) for hit in hits if not hit.path.endswith("/")] == wanted
         current = [one[0] for one in await scanned(catalogs) if not one[4]]
-        folders = {key[: place + 1] for key in current for place, sign in enumerate(key) if sign == "/"}
+        folders = {path[: place + 1] for path in current for place, sign in enumerate(path) if sign == "/"}
         fitting = sorted(folder for folder in folders if pattern.fits(pattern.fold(folder[:-1])))
-        assert sorted(hit.key for hit in hits if hit.key.endswith("/")) == fitting
+        assert sorted(hit.path for hit in hits if hit.path.endswith("/")) == fitting
 
 
 @pytest.mark.gate
@@ -84,7 +84,7 @@ async def test_only_new_leaves_are_read(tmp_path: Path, workers: ThreadWorkers) 
     assert await lines(tmp_path, catalogs, workers) == await scanned(catalogs)
     catalogs.fetched.clear()
     catalogs.add(LAPTOP, version("01000", 2))
-    assert "01000" in [hit.key for hit in await find(tmp_path, catalogs, Query(), workers)]
+    assert "01000" in [hit.path for hit in await find(tmp_path, catalogs, Query(), workers)]
     assert not leaves & set(catalogs.fetched)
 
 
@@ -152,7 +152,7 @@ async def test_types_sizes_times_and_scopes_narrow_it_down(tmp_path: Path, worke
     catalogs.add(LAPTOP, version("a.txt"), version("a.txt", 2), gone, removal(gone), folder)
 
     async def keys(query: Query) -> list[str]:
-        return [hit.key for hit in await find(tmp_path, catalogs, query, workers)]
+        return [hit.path for hit in await find(tmp_path, catalogs, query, workers)]
 
     everything = ["a.txt", "old/empty", "old/gone.txt"]
     assert await keys(Query()) == everything

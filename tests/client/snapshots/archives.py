@@ -33,18 +33,18 @@ class Archive:
         self._folder = folder
         self.service = SnapshotService(client.files, notes, shape=SMALL)
 
-    async def put(self, key: str, seed: str, size: int = 30_000) -> None:
-        await self.client.put(write(self._folder / "source", noise(size, seed)), key)
+    async def put(self, path: str, seed: str, size: int = 30_000) -> None:
+        await self.client.put(write(self._folder / "source", noise(size, seed)), path)
 
-    async def remove(self, key: str) -> None:
-        [removed] = [one async for one in self.client.files.remover.remove([key])]
+    async def remove(self, path: str) -> None:
+        [removed] = [one async for one in self.client.files.remover.remove([path])]
         assert removed.error is None
 
     async def keys(self, snapshot: StoredSnapshot) -> list[str]:
-        return [view.key async for view in open_snapshot(self.client.link, snapshot).scan()]
+        return [view.path async for view in open_snapshot(self.client.link, snapshot).scan()]
 
-    async def read(self, snapshot: StoredSnapshot, key: str) -> bytes:
-        [version] = (await open_snapshot(self.client.link, snapshot).look_up(key)).versions
+    async def read(self, snapshot: StoredSnapshot, path: str) -> bytes:
+        [version] = (await open_snapshot(self.client.link, snapshot).look_up(path)).versions
         cap = Cap(version.root, version.root_key)
         target = self._folder / "target"
         await self.client.reader.fetch_to(cap, await self.client.reader.open(cap), target, overwrite=True)

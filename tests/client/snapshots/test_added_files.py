@@ -38,14 +38,14 @@ async def undo(ann, meanwhile=None):
     """Restore `docs` and remove what was added; return the error message, or None, for each added file."""
 
     async def work(client):
-        async def confirm(keys):
+        async def confirm(paths):
             if meanwhile:
                 await meanwhile(client)
 
         past, _ = await read_past(client.link, client.files.recorder.owner, ann.good)
         assert not [one async for one in rewind(client.files, past, "docs", ignore_progress) if one.error]
         outcomes = remove_added(client.files, past, ann.good, "docs", confirm)
-        return {one.key: one.error and one.error.message async for one in outcomes}
+        return {one.path: one.error and one.error.message async for one in outcomes}
 
     return await ann.circle.run("ann", work)
 
@@ -54,14 +54,14 @@ async def listed(ann):
     return set((await ann.read("ann"))[0])
 
 
-async def remove(client, *keys):
-    assert not [one async for one in client.files.remover.remove(keys) if one.error]
+async def remove(client, *paths):
+    assert not [one async for one in client.files.remover.remove(paths) if one.error]
 
 
-async def hide(client, key):
-    marker = Marker(key, UNPLACED, 0, client.files.recorder.new_claim(), 1)
-    change = Change(key, lambda view: Edit(marker=marker))
-    assert key in await ChangeSet(client.files.recorder, [change]).publish()
+async def hide(client, path):
+    marker = Marker(path, UNPLACED, 0, client.files.recorder.new_claim(), 1)
+    change = Change(path, lambda view: Edit(marker=marker))
+    assert path in await ChangeSet(client.files.recorder, [change]).publish()
 
 
 async def pass_the_time(ann):
@@ -94,7 +94,7 @@ async def test_the_entries_of_capsa_itself_are_not_counted(world):
     async def work(client):
         await client.put({"new": b"new", ".capsa-published/list": b"ours"})
         past, _ = await read_past(client.link, client.files.recorder.owner, ann.good)
-        return [view.key async for view in find_added(await client.files.catalog.contents(), past, "")]
+        return [view.path async for view in find_added(await client.files.catalog.contents(), past, "")]
 
     assert await ann.circle.run("ann", work) == ["new"]
 
@@ -118,7 +118,7 @@ async def test_retained_files_and_those_that_change_after_the_question_stay(worl
     retained = PutOptions(retain_until=int(ann.good) + 86400)
     await ann.circle.run("ann", lambda client: client.put({"docs/retained": b"locked"}, retained))
     done = await undo(ann, lambda client: client.put({"docs/changed": b"second", "docs/later": b"later"}, FURTHER))
-    assert {key for key, error in done.items() if error} == {"docs/changed", "docs/retained"}
+    assert {path for path, error in done.items() if error} == {"docs/changed", "docs/retained"}
     assert await listed(ann) == KEPT | {"docs/changed", "docs/later", "docs/retained"}
 
 
@@ -129,8 +129,8 @@ async def test_hidden_versions_are_kept(world):
     await pass_the_time(ann)
     await ann.circle.run("ann", lambda client: client.put({"docs/note": b"again", "docs/lock": b"brief"}, FURTHER))
     await ann.circle.run("ann", lambda client: hide(client, "docs/lock"))
-    [(key, error)] = (await undo(ann)).items()
-    assert key == "docs/note" and "hidden at that time" in error
+    [(path, error)] = (await undo(ann)).items()
+    assert path == "docs/note" and "hidden at that time" in error
 
 
 @story
@@ -183,7 +183,7 @@ def test_an_upload_by_webdav_is_removed_whatever_time_its_program_gave_it(tmp_pa
         await asyncio.sleep(5)
         await (await drive_of(program)).write("b/photo", pieces_of(b"photo"), mtime_ns=10**9)
         past, _ = await read_past(program.connection.link, files.recorder.owner, good)
-        return {one.key: one.error async for one in remove_added(files, past, good, "b", lambda _: asyncio.sleep(0))}
+        return {one.path: one.error async for one in remove_added(files, past, good, "b", lambda _: asyncio.sleep(0))}
 
     assert with_bob(tmp_path, lambda street: street.run("ann", work)) == {"b/photo": None}
 

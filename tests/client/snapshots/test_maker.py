@@ -29,7 +29,7 @@ async def test_a_snapshot_shows_what_was_there_and_keeps_it(tmp_path: Path) -> N
         assert (first.record.files, first.record.size, first.record.lacking) == (2, 30_100, 0)
         contents = await home.client.files.catalog.contents()
         assert await read_snapshots(home.client.link, contents) == [first, second]
-        assert [view.key async for view in contents.scan()] == ["a/three", "a/two"]
+        assert [view.path async for view in contents.scan()] == ["a/three", "a/two"]
 
 
 @pytest.mark.gate
@@ -78,8 +78,8 @@ async def test_a_snapshot_is_complete_once_its_copies_are_made(tmp_path: Path) -
 @pytest.mark.gate
 async def test_what_snapshots_share_is_counted_once(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     async with archive(tmp_path, "ann") as (network, home):
-        for key in ("one", "two"):
-            await home.put(key, key)
+        for path in ("one", "two"):
+            await home.put(path, path)
         made = [await home.service.make() for _ in range(3)]
         link, asked = home.client.link, list[bytes]()
         ask = link.ask

@@ -116,13 +116,13 @@ class Story:
 
         async def work(client):
             versions = {
-                view.key: [(one.number, await client.get(one.version.cap)) for one in number_versions(view)]
+                view.path: [(one.number, await client.get(one.version.cap)) for one in number_versions(view)]
                 async for view in (await client.files.catalog.contents()).scan()
             }
             snapshots = []
             for one in await self.snapshots(client):
                 views = open_snapshot(client.link, one).scan()
-                snapshots.append((one.name, {view.key: await client.get(view.current.cap) async for view in views}))
+                snapshots.append((one.name, {view.path: await client.get(view.current.cap) async for view in views}))
             return versions, snapshots
 
         return await self.circle.run(name, work)

@@ -143,7 +143,7 @@ def test_places_that_a_record_alone_may_not_choose(path, home, delicate):
     ],
 )
 def test_which_folders_are_restored_if_none_is_named(folders, has_replaced, chosen):
-    candidates = [Candidate(key, state == "paused", state == "online", time) for key, state, time in folders]
+    candidates = [Candidate(path, state == "paused", state == "online", time) for path, state, time in folders]
     assert choose_for_restore(candidates, has_replaced=has_replaced) == chosen
 
 

@@ -24,7 +24,7 @@ DESKTOP = NodeId(b"\x02" * 32)
 
 
 def version(
-    key: str,
+    path: str,
     sequence: int = 1,
     index: int = 0,
     *,
@@ -33,9 +33,9 @@ def version(
     kind: Kind = Kind.FILE,
 ) -> VersionEntry:
     """A version whose ids follow from its name."""
-    seed = blake3(f"{key} {device.hex()} {sequence} {index}".encode()).digest()
+    seed = blake3(f"{path} {device.hex()} {sequence} {index}".encode()).digest()
     return VersionEntry(
-        key=key,
+        key=path,
         dot=Dot(device, sequence, index),
         lamport=sequence if lamport is None else lamport,
         kind=kind,
@@ -59,9 +59,9 @@ def removal(
     return RemovalEntry(of.key, Dot(device, sequence, index), lamport, (of.dot,))
 
 
-def later(key: str, sequence: int = 1, index: int = 0, *more: object) -> NewerEntry:
+def later(path: str, sequence: int = 1, index: int = 0, *more: object) -> NewerEntry:
     """An entry of a kind that this capsa does not know."""
-    entry = read_entry(msgspec.msgpack.encode([9, key, [LAPTOP, sequence, index], *more]))
+    entry = read_entry(msgspec.msgpack.encode([9, path, [LAPTOP, sequence, index], *more]))
     assert isinstance(entry, NewerEntry) and entry.known is None
     return entry
 
@@ -109,9 +109,9 @@ class Shelf:
         self.blocks.update((page.id, page.block) for page in update.pages)
         return update
 
-    def read(self, root: PageRef | None, keys: PathRange | None = None) -> list[StoredEntry]:
+    def read(self, root: PageRef | None, paths: PathRange | None = None) -> list[StoredEntry]:
         """All entries of a range, in order."""
-        cursor = Cursor(root, keys or PathRange())
+        cursor = Cursor(root, paths or PathRange())
         found: list[StoredEntry] = []
         while entries := self.drive(cursor.next_leaf()):
             found += entries
@@ -122,9 +122,9 @@ class Shelf:
         return ClaimId(self._claims.to_bytes(16, "big"))
 
 
-def lookup(root: PageRef | None, key: str) -> Steps[tuple[StoredEntry, ...]]:
+def lookup(root: PageRef | None, path: str) -> Steps[tuple[StoredEntry, ...]]:
     """Return all entries of one key in the tree at `root`. Raises as `Cursor.next_leaf`."""
-    cursor = Cursor(root, PathRange.only(key))
+    cursor = Cursor(root, PathRange.only(path))
     found: list[StoredEntry] = []
     while entries := (yield from cursor.next_leaf()):
         found += entries

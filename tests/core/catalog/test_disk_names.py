@@ -18,11 +18,11 @@ ANCHOR = "top/" + "/".join(["d" * 238] * 4)
 REST = "e/" + "f" * 100
 
 
-def named(key, name):
-    return describe(version(key), with_name(PLAIN.encode(), name))
+def named(path, name):
+    return describe(version(path), with_name(PLAIN.encode(), name))
 
 
-def test_names_and_long_keys_are_written_as_ever():
+def test_names_and_long_paths_are_written_as_ever():
     assert with_name(PLAIN.encode(), "e\u0301".encode()).hex() == VECTORS["named"]
     assert shorten(f"{ANCHOR}/{REST}") == f"{ANCHOR}/{VECTORS['shortened']}"
     assert shorten("k" * 1024) == "k" * 1024
@@ -30,7 +30,7 @@ def test_names_and_long_keys_are_written_as_ever():
 
 
 @pytest.mark.parametrize("name", ["e\u0301".encode(), b"..", b"../renamed", b"renamed\0"])
-def test_a_name_counts_only_under_its_own_key(name):
+def test_a_name_counts_only_under_its_own_path(name):
     assert exact_names(named("top/renamed", name)) == [b"renamed"]
 
 

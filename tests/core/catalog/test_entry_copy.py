@@ -29,9 +29,9 @@ def union(shelf: Shelf, *roots: PageRef | None) -> list[PathView]:
 @given(mine, silent, st.sets(names, max_size=9), st.integers(1, 5))
 def test_the_union_stays_the_same_after_each_share(own: set[str], other: set[str], gone: set[str], leaves: int) -> None:
     shelf = Shelf()
-    entries = [version(key, device=DESKTOP) for key in sorted(other)]
+    entries = [version(path, device=DESKTOP) for path in sorted(other)]
     source = shelf.insert(None, [*entries, *(removal(e, device=DESKTOP) for e in entries if e.key in gone)])
-    into = shelf.insert(None, [version(key) for key in own]).root
+    into = shelf.insert(None, [version(path) for path in own]).root
     whole = union(shelf, into, source.root)
     taken = 0
     while taken < source.entries:
@@ -62,11 +62,11 @@ def test_the_work_of_one_share_is_bounded() -> None:
 
 def test_a_share_begins_behind_what_was_taken_without_reading_it() -> None:
     shelf = Shelf()
-    keys = [f"{number:05}" for number in range(3000)]
-    source = shelf.insert(None, [version(key) for key in keys]).root
+    paths = [f"{number:05}" for number in range(3000)]
+    source = shelf.insert(None, [version(path) for path in paths]).root
     shelf.forget()
     share = shelf.drive(next_share(None, source, 2345, 1))
-    assert share.entries[0].key == keys[2345]
+    assert share.entries[0].key == paths[2345]
     assert len(shelf.asked) < 10
 
 

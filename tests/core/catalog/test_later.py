@@ -40,7 +40,7 @@ def sealed(shelf: Shelf, page: Page) -> PageRef:
 
 def shown(shelf: Shelf, *roots: PageRef | None) -> list[str]:
     cursor = UnionCursor(roots, PathRange())
-    return [view.key for view in iter(lambda: shelf.drive(cursor.next_path()), None) if view.versions]
+    return [view.path for view in iter(lambda: shelf.drive(cursor.next_path()), None) if view.versions]
 
 
 @pytest.mark.parametrize("vector", VECTORS["read"], ids=lambda vector: vector["why"])
@@ -66,7 +66,7 @@ def test_pages_that_the_first_version_refused_are_read(vector: dict[str, str]) -
     assert parse_page(bytes.fromhex(vector["plaintext"])).entries == 3
 
 
-def test_putting_and_removing_go_on_at_the_key_of_a_later_entry() -> None:
+def test_putting_and_removing_go_on_at_the_path_of_a_later_entry() -> None:
     shelf = Shelf()
     old, new = version("b"), version("b", 3)
     root = sealed(shelf, Leaf((version("a"), later("b", 0), longer(old), later("b", 2, 0, {"x": 1}), later("b/c"))))
@@ -135,7 +135,7 @@ def test_any_mixture_is_kept_whole_through_any_updates(
         model |= {order_of(entry): encode_entry(entry) for entry in new.values()}
         assert update.entries == len(model)
     assert [encode_entry(entry) for entry in shelf.read(root)] == [model[order] for order in sorted(model)]
-    ordinary = {key for key, _ in model if key not in ("x/../y", "z\n", "e\u0301")}
+    ordinary = {path for path, _ in model if path not in ("x/../y", "z\n", "e\u0301")}
     seen = set(shown(shelf, root))
     assert seen == {e.key for e in map(read_entry, model.values()) if not isinstance(e, NewerEntry) or e.known}
     assert seen <= ordinary

@@ -35,12 +35,12 @@ PARTS = [
 ]
 
 
-def listed(shelf, roots, keys, spent):
+def listed(shelf, roots, paths, spent):
     shelf.forget()
-    return [view.key for view in shelf.drive(LiveCursor(roots, keys, spent).next_paths(10**6))]
+    return [view.path for view in shelf.drive(LiveCursor(roots, paths, spent).next_paths(10**6))]
 
 
-def test_the_second_listing_reads_few_pages_however_many_keys_were_removed():
+def test_the_second_listing_reads_few_pages_however_many_paths_were_removed():
     shelf, spent = Shelf(), set()
     gone = [version(f"gone/{number:05}", index=number) for number in range(1500)]
     ends = [removal(one, index=index) for index, one in enumerate(gone)]
@@ -53,29 +53,29 @@ def test_the_second_listing_reads_few_pages_however_many_keys_were_removed():
 
 
 @pytest.mark.parametrize("seed", range(6))
-def test_spent_pages_never_hide_a_key_whatever_two_devices_do(seed):
+def test_spent_pages_never_hide_a_path_whatever_two_devices_do(seed):
     chance, shelf, spent = random.Random(seed), Shelf(), set()
     roots, versions, hidden = {LAPTOP: None, DESKTOP: None}, {}, {}
     for step in range(1, 25):
         device, first, entries = chance.choice([LAPTOP, DESKTOP]), chance.randrange(60), []
         deed, count = chance.choice(["put", "remove", "remove", "hide", "show"]), chance.choice([1, 40])
-        for key in (f"{number:02}" for number in range(first, first + count)):
+        for path in (f"{number:02}" for number in range(first, first + count)):
             place = partial(removal, sequence=step, device=device, lamport=step)
             if deed == "put":
-                entries.append(version(key, step, len(entries), device=device))
-                versions.setdefault(key, []).append(entries[-1])
-                hidden.pop(key, None)
+                entries.append(version(path, step, len(entries), device=device))
+                versions.setdefault(path, []).append(entries[-1])
+                hidden.pop(path, None)
             elif deed == "remove":
-                entries += [place(one, index=len(entries) + n) for n, one in enumerate(versions.pop(key, ()))]
-            elif deed == "hide" and key not in hidden:
-                hidden[key] = Marker(key, Dot(device, step, len(entries)), step, bytes(16), 0)
-                entries.append(hidden[key].as_entry())
-            elif deed == "show" and key in hidden:
-                entries.append(place(hidden.pop(key), index=len(entries)))
+                entries += [place(one, index=len(entries) + n) for n, one in enumerate(versions.pop(path, ()))]
+            elif deed == "hide" and path not in hidden:
+                hidden[path] = Marker(path, Dot(device, step, len(entries)), step, bytes(16), 0)
+                entries.append(hidden[path].as_entry())
+            elif deed == "show" and path in hidden:
+                entries.append(place(hidden.pop(path), index=len(entries)))
         roots[device] = shelf.insert(roots[device], entries).root
-        for keys in (PathRange.under(str(chance.randrange(9))), PathRange()):
-            wanted = sorted(key for key in versions if key not in hidden and key in keys)
-            assert listed(shelf, roots.values(), keys, spent) == wanted
+        for paths in (PathRange.under(str(chance.randrange(9))), PathRange()):
+            wanted = sorted(path for path in versions if path not in hidden and path in paths)
+            assert listed(shelf, roots.values(), paths, spent) == wanted
 
 
 @pytest.mark.parametrize("seed", range(8))
@@ -86,8 +86,8 @@ def test_names_come_in_the_order_of_their_bytes_from_any_place(seed):
         return "/".join(chance.choices(PARTS, k=chance.randint(1, 3))) + chance.choice(["", "", "/"])
 
     names = {path_of_name(name): name for name in (any_name() for _ in range(60))}
-    kinds = {key: Kind.FOLDER if name.endswith("/") else Kind.FILE for key, name in names.items()}
-    root = shelf.insert(None, [version(key, index=n, kind=kinds[key]) for n, key in enumerate(names)]).root
+    kinds = {path: Kind.FOLDER if name.endswith("/") else Kind.FILE for path, name in names.items()}
+    root = shelf.insert(None, [version(path, index=n, kind=kinds[path]) for n, path in enumerate(names)]).root
     for _ in range(25):
         prefix, low, later = any_name()[: chance.randrange(4)], *sorted(any_name()[: chance.randrange(9)] for _ in "12")
         cursor = NameCursor(
@@ -109,6 +109,6 @@ def test_a_name_comes_back_byte_for_byte(name):
 
 
 @pytest.mark.parametrize("name", ["a//b", "/a", "a/./b", "a/..", "a\n", "a\x85", "x" * 256, "a\U0010fe80", "a//"])
-def test_a_name_that_no_key_stands_for_is_refused(name):
+def test_a_name_that_no_path_stands_for_is_refused(name):
     with pytest.raises(UsageError):
         path_of_name(name)

@@ -28,14 +28,14 @@ catalogs = st.lists(versions | removals, unique_by=lambda entry: (entry.key, ent
 
 @settings(max_examples=some(60))
 @given(catalogs, catalogs, st.sets(st.sampled_from(PATHS)))
-def test_many_keys_stand_as_each_alone(one: list[Entry], two: list[Entry], keys: set[str]) -> None:
+def test_many_paths_stand_as_each_alone(one: list[Entry], two: list[Entry], keys: set[str]) -> None:
     shelf = Shelf()
     roots = [shelf.insert(None, entries).root for entries in (one, two)]
     together = shelf.drive(survey(roots, keys))
     assert together.keys() == keys
-    for key, standing in together.items():
-        assert shelf.drive(survey(roots, [key])) == {key: standing}
-        assert standing.current == shelf.drive(look_up(roots, key)).current
+    for path, standing in together.items():
+        assert shelf.drive(survey(roots, [path])) == {path: standing}
+        assert standing.current == shelf.drive(look_up(roots, path)).current
 
 
 def test_a_survey_reads_each_page_at_most_once_and_those_that_matter_only() -> None:
@@ -48,10 +48,15 @@ def test_a_survey_reads_each_page_at_most_once_and_those_that_matter_only() -> N
     shelf.forget()
     found = shelf.drive(survey([root], ["k/0100", "k/0101", "k/0399", "j", "l/1"]))
     assert len(shelf.asked) < pages // 4
-    assert [found[key].current is not None for key in ("k/0100", "k/0101", "k/0399", "j")] == [True, True, True, False]
+    assert [found[path].current is not None for path in ("k/0100", "k/0101", "k/0399", "j")] == [
+        True,
+        True,
+        True,
+        False,
+    ]
 
 
-def test_an_empty_catalog_has_nothing_against_a_key() -> None:
+def test_an_empty_catalog_has_nothing_against_a_path() -> None:
     assert Shelf().drive(survey([None], ["a"])) == {"a": PathStatus(PathView.of("a", ()))}
 
 
@@ -71,13 +76,13 @@ CLASHES = [
 ]
 
 
-@pytest.mark.parametrize(("key", "kind", "clash"), CLASHES)
-def test_a_key_that_is_anothers_folder_is_found(key: str, kind: Kind, clash: str | None) -> None:
+@pytest.mark.parametrize(("path", "kind", "clash"), CLASHES)
+def test_a_path_that_is_anothers_folder_is_found(path: str, kind: Kind, clash: str | None) -> None:
     shelf = Shelf()
     gone = version("gone")
     laptop = [version("a/b"), version("empty", kind=Kind.FOLDER), version("link", kind=Kind.LINK), gone]
-    if key == "a":
+    if path == "a":
         laptop = laptop[1:]
     one = shelf.insert(None, laptop).root
     two = shelf.insert(None, [version("x/y/z", device=DESKTOP), removal(gone, device=DESKTOP)]).root
-    assert shelf.drive(survey([one, two], [key]))[key].clash(kind) == clash
+    assert shelf.drive(survey([one, two], [path]))[path].clash(kind) == clash

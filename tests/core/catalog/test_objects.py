@@ -78,7 +78,7 @@ def test_the_records_of_uploads_are_frozen_and_open_only_in_their_place(name, ki
             open_record(KEYS, place, kind, data)
 
 
-def test_a_marker_hides_a_key_until_a_later_version_comes_or_it_is_removed():
+def test_a_marker_hides_a_path_until_a_later_version_comes_or_it_is_removed():
     hidden = view_of(stored(1), marker(2))
     assert (hidden.current, hidden.versions, hidden.removed) == (None, (stored(1),), ())
     assert view_of(stored(1), marker(2), stored(3)).current == stored(3)

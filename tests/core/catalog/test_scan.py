@@ -22,14 +22,14 @@ CLAIM = ClaimId(bytes(16))
 
 def test_a_prefix_touches_only_its_pages() -> None:
     shelf = Shelf()
-    root = shelf.insert(None, [version(key) for key in PATHS]).root
+    root = shelf.insert(None, [version(path) for path in PATHS]).root
     shelf.forget()
     found = shelf.read(root, PathRange.under("photos/2022/01"))
     assert [entry.key for entry in found] == [f"photos/2022/01{digit}" for digit in range(10)]
     assert len(shelf.asked) <= 14 < len(shelf.blocks) // 5
 
 
-def test_a_key_is_found_with_all_its_versions_over_many_leaves() -> None:
+def test_a_path_is_found_with_all_its_versions_over_many_leaves() -> None:
     shelf = Shelf()
     versions = [version("same", number) for number in range(1, 30)]
     root = shelf.insert(None, [version("saint"), *versions, version("same/no"), version("samf")]).root
@@ -44,15 +44,17 @@ def test_a_key_is_found_with_all_its_versions_over_many_leaves() -> None:
     st.text("ab", max_size=3),
 )
 def test_ranges_are_what_their_names_say(keys: set[str], prefix: str, after: str) -> None:
-    assert {key for key in keys if key in PathRange.under(prefix)} == {key for key in keys if key.startswith(prefix)}
-    assert {key for key in keys if key in PathRange.only(prefix)} == keys & {prefix}
+    assert {path for path in keys if path in PathRange.under(prefix)} == {
+        path for path in keys if path.startswith(prefix)
+    }
+    assert {path for path in keys if path in PathRange.only(prefix)} == keys & {prefix}
     continued = PathRange.under(prefix).after(after)
-    assert {key for key in keys if key in continued} == {k for k in keys if k.startswith(prefix) and k > after}
+    assert {path for path in keys if path in continued} == {k for k in keys if k.startswith(prefix) and k > after}
 
 
 def test_reading_continues_after_a_failure() -> None:
     shelf = Shelf()
-    root = shelf.insert(None, [version(key) for key in PATHS]).root
+    root = shelf.insert(None, [version(path) for path in PATHS]).root
     cursor = Cursor(root, PathRange())
     first = shelf.drive(cursor.next_leaf())
     failing = cursor.next_leaf()
@@ -63,8 +65,8 @@ def test_reading_continues_after_a_failure() -> None:
     assert [entry.key for entry in (*first, *rest)] == PATHS
 
 
-def leaf(*keys: str) -> Leaf:
-    return Leaf(tuple(version(key) for key in keys))
+def leaf(*paths: str) -> Leaf:
+    return Leaf(tuple(version(path) for path in paths))
 
 
 def sealed(shelf: Shelf, page: Page) -> Child:
@@ -73,13 +75,13 @@ def sealed(shelf: Shelf, page: Page) -> Child:
     return child
 
 
-def moved(child: Child, *, key: str | None = None, entries: int | None = None) -> Child:
+def moved(child: Child, *, path: str | None = None, entries: int | None = None) -> Child:
     """A child that its parent describes wrongly."""
-    return Child(key or child.key, child.dot, child.page, entries or child.entries)
+    return Child(path or child.key, child.dot, child.page, entries or child.entries)
 
 
 LIES: dict[str, Callable[[Shelf], Inner]] = {
-    "another first key": lambda s: Inner(1, (moved(sealed(s, leaf("b")), key="a"), sealed(s, leaf("c")))),
+    "another first key": lambda s: Inner(1, (moved(sealed(s, leaf("b")), path="a"), sealed(s, leaf("c")))),
     "another count": lambda s: Inner(1, (moved(sealed(s, leaf("b")), entries=2), sealed(s, leaf("c")))),
     "another height": lambda s: Inner(2, (sealed(s, leaf("b")), sealed(s, leaf("c")))),
     "reaches into its sibling": lambda s: Inner(1, (sealed(s, leaf("a", "d")), sealed(s, leaf("c")))),
@@ -123,7 +125,7 @@ def test_a_page_opens_only_with_its_key() -> None:
 
 def test_no_representation_shows_a_key() -> None:
     shelf = Shelf()
-    update = shelf.insert(None, [version(key, device=DESKTOP) for key in PATHS])
+    update = shelf.insert(None, [version(path, device=DESKTOP) for path in PATHS])
     assert update.root is not None
     page = parse_page(unseal(update.root.key, Label.SEAL_CATALOG_PAGE, shelf.blocks[update.root.id]))
     assert isinstance(page, Inner)
@@ -133,8 +135,8 @@ def test_no_representation_shows_a_key() -> None:
 
 
 @pytest.mark.parametrize(
-    ("folder", "key", "expected"),
+    ("folder", "path", "expected"),
     [("a", "a", True), ("a", "a/b", True), ("a", "a.txt", False), ("a", "ab/c", False), ("", "any/key", True)],
 )
-def test_a_folder_has_its_own_key_and_those_below_it(folder, key, expected):
-    assert any(key in keys for keys in PathRange.of_folder(folder)) is expected
+def test_a_folder_has_its_own_path_and_those_below_it(folder, path, expected):
+    assert any(path in paths for paths in PathRange.of_folder(folder)) is expected

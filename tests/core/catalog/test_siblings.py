@@ -24,25 +24,25 @@ def names(shelf: Shelf, siblings: Siblings) -> list[str]:
 @given(
     st.sets(keys, max_size=12), st.sets(keys, max_size=12), st.sets(keys), st.sampled_from(["", "a", "b", "b/", "x"])
 )
-def test_names_are_those_of_all_keys_cut_at_the_next_slash(
+def test_names_are_those_of_all_paths_cut_at_the_next_slash(
     here: set[str], there: set[str], gone: set[str], prefix: str
 ) -> None:
     shelf = Shelf()
-    entries: list[Entry] = [version(key) for key in here]
-    entries += [removal(version(key)) for key in gone & here]
+    entries: list[Entry] = [version(path) for path in here]
+    entries += [removal(version(path)) for path in gone & here]
     roots = [
         shelf.insert(None, entries).root,
-        shelf.insert(None, [version(key, device=DESKTOP) for key in there]).root,
+        shelf.insert(None, [version(path, device=DESKTOP) for path in there]).root,
     ]
-    left = [key for key in (here - gone) | there if key.startswith(prefix)]
-    expected = {prefix + "".join(key[len(prefix) :].partition("/")[:2]) for key in left}
+    left = [path for path in (here - gone) | there if path.startswith(prefix)]
+    expected = {prefix + "".join(path[len(prefix) :].partition("/")[:2]) for path in left}
     assert names(shelf, Siblings(roots, prefix)) == sorted(expected)
 
 
 @pytest.mark.gate
 def test_a_large_folder_is_leapt_over() -> None:
     shelf = Shelf()
-    root = shelf.insert(None, [version(key) for key in ("a", *(f"b/{n:05}" for n in range(5000)), "c")]).root
+    root = shelf.insert(None, [version(path) for path in ("a", *(f"b/{n:05}" for n in range(5000)), "c")]).root
     shelf.forget()
     assert names(shelf, Siblings([root], "")) == ["a", "b/", "c"]
     assert len(shelf.asked) < 20

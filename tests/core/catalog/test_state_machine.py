@@ -121,7 +121,7 @@ class CatalogMachine(RuleBasedStateMachine):
             assert {entry.dot for view in views.values() for entry in view.versions} == seen.keys()
             siblings = Siblings(device.roots, "")
             names = list(iter(lambda siblings=siblings: self.shelf.drive(siblings.next_name()), None))  # type: ignore[misc]
-            assert names == sorted({key[: key.find("/") + 1] or key for key, _ in seen.values()})
+            assert names == sorted({path[: path.find("/") + 1] or path for path, _ in seen.values()})
 
     def teardown(self) -> None:
         """Once all have heard of everything, all see everything that was added and not removed, anywhere."""
@@ -170,13 +170,13 @@ class CatalogMachine(RuleBasedStateMachine):
         sequence = gap + (before.sequence if before else 0)
         lamport = 1 + max((head.lamport for head in newest(device.heads).values()), default=0)
         entries: list[Entry] = []
-        for key in names:
-            view = self.shelf.drive(look_up(device.roots, key))
+        for path in names:
+            view = self.shelf.drive(look_up(device.roots, path))
             if removing and view.versions:
                 dots = tuple(sorted(entry.dot for entry in view.versions))
-                entries.append(RemovalEntry(key, Dot(device.node, sequence, len(entries)), lamport, dots))
+                entries.append(RemovalEntry(path, Dot(device.node, sequence, len(entries)), lamport, dots))
             if adding:
-                entries.append(version(key, sequence, len(entries), device=device.node, lamport=lamport))
+                entries.append(version(path, sequence, len(entries), device=device.node, lamport=lamport))
         if not entries:
             return
         root = open_root(before, KEYS) if before else None

@@ -71,9 +71,9 @@ def test_one_more_file_reads_and_writes_one_page_a_level() -> None:
     tree = a_million_like_tree(shelf)
     height = height_of(shelf, tree.root)
     assert height >= 3
-    for key in ("a", "photos/025/002500a", "z"):
+    for path in ("a", "photos/025/002500a", "z"):
         shelf.forget()
-        update = shelf.insert(tree.root, [version(key)], 2048)
+        update = shelf.insert(tree.root, [version(path)], 2048)
         assert len(shelf.asked) == len(update.replaced) == height + 1
         assert len(update.pages) == height + 1
         assert sum(len(page.block) for page in update.pages) < (height + 1) * 2300
@@ -102,14 +102,14 @@ def test_pages_of_full_size_keep_to_their_bound() -> None:
 def test_the_largest_entries_fit_into_pages() -> None:
     shelf = Shelf()
     dots = tuple(Dot(LAPTOP, 2**63 - 1, 2**32 - REMOVES_MAX + index) for index in range(REMOVES_MAX))
-    keys = [f"{number:04}".rjust(PATH_SIZE_MAX, "k") for number in range(200)]
-    entries = [RemovalEntry(key, Dot(LAPTOP, 2**63 - 1, 2**32 - 1), 2**63 - 1, dots) for key in keys]
+    paths = [f"{number:04}".rjust(PATH_SIZE_MAX, "k") for number in range(200)]
+    entries = [RemovalEntry(path, Dot(LAPTOP, 2**63 - 1, 2**32 - 1), 2**63 - 1, dots) for path in paths]
     update = shelf.insert(None, entries, PAGE_SIZE_MAX)
     assert all(len(page.block) <= PAGE_SIZE_MAX + SEAL_OVERHEAD for page in update.pages)
     assert shelf.read(update.root) == entries
 
 
-def test_keys_longer_than_small_pages_still_make_a_tree() -> None:
+def test_paths_longer_than_small_pages_still_make_a_tree() -> None:
     shelf = Shelf()
     entries = [version(f"{number:04}".rjust(PATH_SIZE_MAX, "k")) for number in range(33)]
     update = shelf.insert(None, entries, 1024)
@@ -147,10 +147,10 @@ def test_one_dot_cannot_name_two_things() -> None:
         shelf.insert(root, [version("a", lamport=7)])
 
 
-@pytest.mark.parametrize("key", ["", "/a", "a//b", "../a", "a\n"])
-def test_an_entry_with_an_impossible_key_is_refused(key: str) -> None:
+@pytest.mark.parametrize("path", ["", "/a", "a//b", "../a", "a\n"])
+def test_an_entry_with_an_impossible_path_is_refused(path: str) -> None:
     with pytest.raises(FormatError):
-        Shelf().insert(None, [version(key)])
+        Shelf().insert(None, [version(path)])
 
 
 @pytest.mark.parametrize("fields", [{"size": -1}, {"claim": b""}, {"media_type": "text"}, {"lamport": 2**63}])

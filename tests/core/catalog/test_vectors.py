@@ -25,11 +25,11 @@ def a_dot(fields: list[Any]) -> Dot:
 
 
 def an_entry(fields: dict[str, Any]) -> Entry:
-    key, dot, lamport = fields["key"], a_dot(fields["dot"]), fields["lamport"]
+    path, dot, lamport = fields["key"], a_dot(fields["dot"]), fields["lamport"]
     if "removes" in fields:
-        return RemovalEntry(key, dot, lamport, tuple(a_dot(removed) for removed in fields["removes"]))
+        return RemovalEntry(path, dot, lamport, tuple(a_dot(removed) for removed in fields["removes"]))
     return VersionEntry(
-        key=key,
+        key=path,
         dot=dot,
         lamport=lamport,
         kind=Kind(fields["kind"]),

@@ -24,8 +24,8 @@ removals = st.builds(removal, versions, st.integers(4, 6), device=st.sampled_fro
 catalogs = st.lists(versions | removals, unique_by=lambda entry: (entry.key, entry.dot), max_size=20)
 
 
-def union(shelf: Shelf, *roots: PageRef | None, keys: PathRange | None = None) -> list[PathView]:
-    cursor = UnionCursor(roots, keys or PathRange())
+def union(shelf: Shelf, *roots: PageRef | None, paths: PathRange | None = None) -> list[PathView]:
+    cursor = UnionCursor(roots, paths or PathRange())
     return list(iter(lambda: shelf.drive(cursor.next_path()), None))
 
 
@@ -40,9 +40,9 @@ def test_union_is_commutative_associative_and_idempotent(a: list[Entry], b: list
     together = {(entry.key, entry.dot): entry for entry in (*a, *b)}
     if all(together[entry.key, entry.dot] == entry for entry in (*a, *b)):  # no forks
         assert union(shelf, shelf.insert(two, a).root, three) == whole
-    assert [view.key for view in whole] == sorted({entry.key for entry in (*a, *b, *c)})
+    assert [view.path for view in whole] == sorted({entry.key for entry in (*a, *b, *c)})
     assert whole == [
-        PathView.of(view.key, [entry for entry in (*c, *b, *a) if entry.key == view.key]) for view in whole
+        PathView.of(view.path, [entry for entry in (*c, *b, *a) if entry.key == view.path]) for view in whole
     ]
 
 
@@ -80,7 +80,7 @@ def test_a_prefix_of_the_union() -> None:
     shelf = Shelf()
     one = shelf.insert(None, [version("a/1"), version("b/1")]).root
     two = shelf.insert(None, [version("a/2", device=DESKTOP), version("a/1", device=DESKTOP)]).root
-    assert [(v.key, len(v.versions)) for v in union(shelf, one, two, keys=PathRange.under("a/"))] == [
+    assert [(v.path, len(v.versions)) for v in union(shelf, one, two, paths=PathRange.under("a/"))] == [
         ("a/1", 2),
         ("a/2", 1),
     ]

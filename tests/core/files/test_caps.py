@@ -81,7 +81,7 @@ def test_the_key_is_not_shown() -> None:
     assert repr(CAP.key)[2:-1] not in repr(CAP)
 
 
-def test_a_key_of_a_file_does_not_look_like_a_cap() -> None:
+def test_a_path_of_a_file_does_not_look_like_a_cap() -> None:
     assert not any(map(looks_like_cap, ("", "photos/x", "capsa-card:abc", "capsa-cap", "x capsa-cap:")))
 
 

@@ -47,7 +47,7 @@ def test_what_spells_no_name_stands_for_itself(vector: dict[str, str]) -> None:
 
 
 @given(BYTES)
-def test_every_name_has_a_key_and_comes_back(name: bytes) -> None:
+def test_every_name_has_a_path_and_comes_back(name: bytes) -> None:
     exact, usual = spell_exactly(name), spell(name)
     assert unspell(exact) == name
     assert unspell(usual) == (name if has_spelling(usual) else usual.encode())
@@ -89,7 +89,7 @@ def test_patterns_are_matched_with_what_is_spelled() -> None:
         (r"a\ud800", (r"a\ud800",)),
     ],
 )
-def test_a_key_can_be_typed_as_it_is_shown(typed: str, forms: tuple[str, ...]) -> None:
+def test_a_path_can_be_typed_as_it_is_shown(typed: str, forms: tuple[str, ...]) -> None:
     assert spellings(typed) == forms
 
 

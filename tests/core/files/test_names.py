@@ -30,12 +30,12 @@ VECTORS = json.loads((Path(__file__).parents[2] / "vectors" / "names.json").read
 
 
 @pytest.mark.parametrize("vector", VECTORS["keys"], ids=lambda vector: vector["why"])
-def test_keys(vector: dict[str, str]) -> None:
+def test_paths(vector: dict[str, str]) -> None:
     assert check_path(vector["in"]).encode().hex() == vector["utf8"]
 
 
 @pytest.mark.parametrize("vector", VECTORS["refused"], ids=lambda vector: vector["why"])
-def test_refused_keys(vector: dict[str, str]) -> None:
+def test_refused_paths(vector: dict[str, str]) -> None:
     with pytest.raises(UsageError) as caught:
         check_path(vector["in"])
     assert caught.value.hint
@@ -49,7 +49,7 @@ def test_reserved_characters_are_read_and_not_written(vector: dict[str, str]) ->
 
 
 @pytest.mark.parametrize("vector", VECTORS["not reserved"] + VECTORS["keys"], ids=lambda vector: vector["why"])
-def test_all_other_keys_can_be_written(vector: dict[str, str]) -> None:
+def test_all_other_paths_can_be_written(vector: dict[str, str]) -> None:
     assert check_new_path(vector["in"]) == check_path(vector["in"])
 
 
@@ -63,7 +63,7 @@ def test_all_other_keys_can_be_written(vector: dict[str, str]) -> None:
         ("e\u0301" * 500, ("\u00e9" * 500,)),  # as it is typed it is too long for a key
     ],
 )
-def test_a_typed_key_is_looked_for_to_the_byte_first_and_then_in_its_normal_form(
+def test_a_typed_path_is_looked_for_to_the_byte_first_and_then_in_its_normal_form(
     typed: str, forms: tuple[str, ...]
 ) -> None:
     assert spellings(typed) == forms
@@ -84,7 +84,7 @@ def test_names_that_all_might_have_twins_are_looked_for_in_few_forms() -> None:
 
 
 @pytest.mark.parametrize(
-    ("path", "key"),
+    ("path", "stored_path"),
     [
         ("./photos/x", "photos/x"),
         ("/photos/x", "photos/x"),
@@ -92,14 +92,14 @@ def test_names_that_all_might_have_twins_are_looked_for_in_few_forms() -> None:
         ("photos/.x", "photos/.x"),
     ],
 )
-def test_a_key_may_be_typed_as_a_path(path: str, key: str) -> None:
-    assert spellings(path) == prefix_spellings(path) == (key,)
-    assert prefix_spellings(f"{path}/") == (f"{key}/",)
+def test_a_stored_path_may_be_typed_as_a_local_path(path: str, stored_path: str) -> None:
+    assert spellings(path) == prefix_spellings(path) == (stored_path,)
+    assert prefix_spellings(f"{path}/") == (f"{stored_path}/",)
     with pytest.raises(UsageError, match="names a folder"):
         spellings(f"{path}/")
 
 
-def test_a_new_key_may_be_typed_as_a_path() -> None:
+def test_a_new_stored_path_may_be_typed_as_a_local_path() -> None:
     assert typed_new_path("./photos/x", folder=False) == typed_new_path("/photos/x/", folder=True) == "photos/x"
     with pytest.raises(UsageError, match="names a folder"):
         typed_new_path("photos/", folder=False)
@@ -109,7 +109,7 @@ def test_a_new_key_may_be_typed_as_a_path() -> None:
 
 
 @pytest.mark.parametrize("path", ["", ".", "./", "/"])
-def test_a_path_to_all_keys_is_a_prefix_and_no_key(path: str) -> None:
+def test_a_local_path_to_all_stored_paths_is_a_prefix_and_no_stored_path(path: str) -> None:
     assert as_stored_path(path) == ""
     assert prefix_spellings(path) == ("",)
     with pytest.raises(UsageError):
@@ -117,13 +117,13 @@ def test_a_path_to_all_keys_is_a_prefix_and_no_key(path: str) -> None:
 
 
 @pytest.mark.parametrize("path", ["../x", "photos/../x", "..", "//x", "photos//x"])
-def test_a_path_that_leads_elsewhere_is_no_key(path: str) -> None:
+def test_a_local_path_that_leads_elsewhere_is_no_stored_path(path: str) -> None:
     with pytest.raises(UsageError):
         prefix_spellings(path)
 
 
 @given(st.text(max_size=40))
-def test_stored_keys_are_sound_if_any_python_could_have_written_them(text: str) -> None:
+def test_stored_paths_are_sound_if_any_python_could_have_written_them(text: str) -> None:
     """The same rules but for the normal form, which is the only one that depends on tables."""
     try:
         assert is_sound(check_path(text))
@@ -135,11 +135,11 @@ def test_stored_keys_are_sound_if_any_python_could_have_written_them(text: str) 
 @given(st.text(max_size=40))
 def test_the_normal_form_is_its_own(text: str) -> None:
     try:
-        key = check_path(text)
+        path = check_path(text)
     except UsageError:
         return
-    assert check_path(key) == key
-    assert check_path("/".join((*list(folders_of(key))[-1:], last_part(key)))) == key
+    assert check_path(path) == path
+    assert check_path("/".join((*list(folders_of(path))[-1:], last_part(path)))) == path
 
 
 def test_a_huge_text_is_refused_without_being_normalised() -> None:

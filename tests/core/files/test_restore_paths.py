@@ -9,7 +9,7 @@ from capsa.errors import RefusedError, UsageError
 
 
 @pytest.mark.parametrize(
-    ("typed", "key", "path"),
+    ("typed", "stored_path", "path"),
     [
         ("photos", "photos/a.jpg", "photos/a.jpg"),
         ("photos/", "photos/2024/a.jpg", "photos/2024/a.jpg"),
@@ -21,32 +21,32 @@ from capsa.errors import RefusedError, UsageError
         ("cafe\u0301", "caf\u00e9/x", "caf\u00e9/x"),
     ],
 )
-def test_a_key_lies_where_put_found_it(typed: str, key: str, path: str) -> None:
-    assert str(Selection.of(typed).place(key)) == path
+def test_a_path_lies_where_put_found_it(typed: str, stored_path: str, path: str) -> None:
+    assert str(Selection.of(typed).place(stored_path)) == path
 
 
 @pytest.mark.parametrize("typed", ["//a", "a//b", "..", "a/../b", "a//"])
-def test_what_is_no_key_is_no_prefix(typed: str) -> None:
+def test_what_is_no_path_is_no_prefix(typed: str) -> None:
     with pytest.raises(UsageError):
         Selection.of(typed)
 
 
 @pytest.mark.parametrize(
-    "key", ["..", "../x", "a/../x", "./x", "a//x", "/x", "a/", "a\0b", "a/.x.capsa-part", ".x.capsa-part/a"]
+    "path", ["..", "../x", "a/../x", "./x", "a//x", "/x", "a/", "a\0b", "a/.x.capsa-part", ".x.capsa-part/a"]
 )
-def test_a_key_that_is_no_path_below_a_folder_is_refused(key: str) -> None:
+def test_a_stored_path_that_is_no_local_path_below_a_folder_is_refused(path: str) -> None:
     """No catalog page with such a key is parsed; this is the last line."""
     with pytest.raises(RefusedError):
-        Selection.of(".").place(key)
+        Selection.of(".").place(path)
 
 
 def test_windows_names_and_what_only_resembles_a_way_out_are_fine() -> None:
-    for key in ("CON", "a:b", "end.", "...", "..x", "-rf", "a\\..\\b", "x.capsa-part"):
-        assert str(Selection.of(".").place(f"d/{key}")) == f"d/{key}"
+    for path in ("CON", "a:b", "end.", "...", "..x", "-rf", "a\\..\\b", "x.capsa-part"):
+        assert str(Selection.of(".").place(f"d/{path}")) == f"d/{path}"
 
 
 @pytest.mark.parametrize(
-    ("prefix", "key", "target", "good"),
+    ("prefix", "path", "target", "good"),
     [
         ("t", "t/link", "file", True),
         ("t", "t/link", "./a//b/", True),
@@ -72,8 +72,8 @@ def test_windows_names_and_what_only_resembles_a_way_out_are_fine() -> None:
         ("t/u", "t/u/a/link", "../../b", False),
     ],
 )
-def test_a_link_stays_within_the_restored_folder(prefix: str, key: str, target: str, good: bool) -> None:
-    place = Selection.of(prefix).place(key)
+def test_a_link_stays_within_the_restored_folder(prefix: str, path: str, target: str, good: bool) -> None:
+    place = Selection.of(prefix).place(path)
     if good:
         check_link(place, target)
     else:

@@ -21,7 +21,7 @@ def test_a_move_to_a_temporary_name_makes_way(target, makes_way):
 
 
 @pytest.mark.parametrize(
-    ("draft", "key", "makes_way"),
+    ("draft", "path", "makes_way"),
     [
         ("d/a.kdbx.tmp", "d/a.kdbx", True),
         ("a.tmp", "a", True),
@@ -35,17 +35,17 @@ def test_a_move_to_a_temporary_name_makes_way(target, makes_way):
         ("d/notes.bak", "d/a", False),
     ],
 )
-def test_a_deleted_file_makes_way_while_its_own_new_draft_lies_beside_it(draft, key, makes_way):
+def test_a_deleted_file_makes_way_while_its_own_new_draft_lies_beside_it(draft, path, makes_way):
     (saves := SafeSaves()).note_written(draft, "word", 100)
-    assert [saves.makes_way(key, target, 101) for target in (None, "d/any")] == [makes_way, False]
-    assert not saves.makes_way(key, None, 101 + FRESH_SECONDS)
+    assert [saves.makes_way(path, target, 101) for target in (None, "d/any")] == [makes_way, False]
+    assert not saves.makes_way(path, None, 101 + FRESH_SECONDS)
     saves.note_gone(draft)
-    assert not saves.makes_way(key, None, 101)
+    assert not saves.makes_way(path, None, 101)
 
 
 def test_what_was_deleted_is_taken_back_once_and_only_within_a_minute():
     saves = SafeSaves()
-    for key in "ab":
-        saves.note_deleted(key, frozenset({1, 2}), 100)
+    for path in "ab":
+        saves.note_deleted(path, frozenset({1, 2}), 100)
     assert [saves.take_deleted("a", 101) for _ in range(2)] == [{1, 2}, set()]
     assert not saves.take_deleted("b", 101 + FRESH_SECONDS)

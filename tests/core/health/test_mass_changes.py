@@ -20,18 +20,18 @@ NOW = 20_000 * DAY
 WATCH = ChangeWatch(since=2, then=2, at=NOW)
 
 
-def view(key, history):
+def view(path, history):
     """A history has a character for each Lamport time from 1: a content, - to remove, > to move, . for nothing."""
     entries, dots = [], []
     for lamport, what in enumerate(history, start=1):
         dot, digest = Dot(b"d" * 32, lamport, 0), what.encode() * 32
         if what in "->":
-            entries.append(RemovalEntry(key, dot, lamport, (*[MOVED] * (what == ">"), *dots)))
+            entries.append(RemovalEntry(path, dot, lamport, (*[MOVED] * (what == ">"), *dots)))
         elif what != ".":
             fields = (Kind.FILE, 1, "text/plain", 0, digest, digest, bytes(16), digest, 1, 1, 0)
-            entries.append(VersionEntry(key, dot, lamport, *fields))
+            entries.append(VersionEntry(path, dot, lamport, *fields))
             dots.append(dot)
-    return PathView.of(key, entries)
+    return PathView.of(path, entries)
 
 
 def after(histories, watch=WATCH, now=NOW, lamport=9):

@@ -37,12 +37,12 @@ from capsa.errors import UsageError
         ("**/*.txt", "a.txt b/c/a.txt", "a.txt/b"),
     ],
 )
-def test_a_pattern_finds_keys(pattern: str, fitting: str, others: str) -> None:
+def test_a_pattern_finds_paths(pattern: str, fitting: str, others: str) -> None:
     parsed = parse_pattern(pattern)
-    texts = [parsed.fold(key) for key in fitting.split()]
+    texts = [parsed.fold(path) for path in fitting.split()]
     assert [text for text in texts if not parsed.fits(text)] == []
     assert [text for text in texts if parsed.literal not in text] == []
-    assert [key for key in others.split() if parsed.fits(parsed.fold(key))] == []
+    assert [path for path in others.split() if parsed.fits(parsed.fold(path))] == []
 
 
 @pytest.mark.parametrize("pattern", ["", "  ", "/", "[b-a]*", "[]", "x" * 2000])
@@ -60,12 +60,12 @@ PARTS = st.text("ab.*?", min_size=1, max_size=4).filter(lambda part: "**" not in
 
 
 @given(st.lists(PARTS | st.just("**"), min_size=1, max_size=4), st.lists(st.text("ab.", min_size=1), min_size=1))
-def test_keys_are_compared_as_gitignore_compares_paths(parts: list[str], path: list[str]) -> None:
-    pattern, key = "/".join(parts), "/".join(path)
+def test_stored_paths_are_compared_as_gitignore_compares_local_paths(parts: list[str], path: list[str]) -> None:
+    pattern, stored_path = "/".join(parts), "/".join(path)
     if any(part in (".", "..") for part in path) or not set(pattern) & set("*?") or set(parts) == {"**"}:
         return
     ours = parse_pattern(pattern)
-    assert ours.fits(ours.fold(key)) == Rules.of([pattern]).fits(key, is_folder=False)
+    assert ours.fits(ours.fold(stored_path)) == Rules.of([pattern]).fits(stored_path, is_folder=False)
 
 
 def test_an_evil_pattern_does_not_take_years() -> None:

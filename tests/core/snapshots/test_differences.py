@@ -19,18 +19,18 @@ from tests.core.catalog.samples import DESKTOP, Shelf, removal, version
 
 def stored(files: dict[str, int]) -> list[VersionEntry]:
     """Versions of these keys, whose content follows from their numbers."""
-    return [version(key, number) for key, number in files.items()]
+    return [version(path, number) for path, number in files.items()]
 
 
 def differing(
-    shelf: Shelf, before: Iterable[PageRef | None], after: Iterable[PageRef | None], keys: PathRange | None = None
+    shelf: Shelf, before: Iterable[PageRef | None], after: Iterable[PageRef | None], paths: PathRange | None = None
 ) -> list[tuple[str, int | None, int | None]]:
     """The keys that differ, with the numbers of their versions."""
-    differences = Differences([*before], [*after], keys or PathRange())
+    differences = Differences([*before], [*after], paths or PathRange())
     found = []
     while (one := shelf.drive(differences.next_one())) is not None:
         was, is_now = (None if each is None else each.dot.sequence for each in (one.before, one.after))
-        found.append((one.key, was, is_now))
+        found.append((one.path, was, is_now))
     return found
 
 
@@ -43,9 +43,9 @@ def test_exactly_what_differs_is_found(before: dict[str, int], after: dict[str, 
     shelf = Shelf()
     one, other = (shelf.insert(None, stored(files)).root for files in (before, after))
     expected = [
-        (key, before.get(key), after.get(key))
-        for key in sorted(before.keys() | after.keys())
-        if before.get(key) != after.get(key)
+        (path, before.get(path), after.get(path))
+        for path in sorted(before.keys() | after.keys())
+        if before.get(path) != after.get(path)
     ]
     assert differing(shelf, [one], [None, other] if united else [other]) == expected
     assert differing(shelf, [one], [one]) == []
@@ -64,7 +64,7 @@ def test_only_a_range_is_compared() -> None:
     shelf = Shelf()
     root = shelf.insert(None, stored({f"{folder}/{number}": 1 for folder in "abc" for number in range(99)})).root
     found = differing(shelf, [None], [root], PathRange.under("b/"))
-    assert [key for key, _, _ in found] == sorted(f"b/{number}" for number in range(99))
+    assert [path for path, _, _ in found] == sorted(f"b/{number}" for number in range(99))
 
 
 def test_removals_count_and_folders_do_not() -> None:

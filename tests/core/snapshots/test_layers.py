@@ -13,10 +13,10 @@ def _told(prefixes: list[str]) -> list[str | None]:
     """By which folder's snapshot each of the keys is told."""
     found = layers(prefixes)
     assert all(one.high is not None and one.high <= other.low for (one, _), (other, _) in pairwise(found))
-    return [next((prefixes[place] for keys, place in found if key in keys), None) for key in PATHS]
+    return [next((prefixes[place] for paths, place in found if path in paths), None) for path in PATHS]
 
 
-def test_the_last_that_has_a_key_tells_of_it() -> None:
+def test_the_last_that_has_a_path_tells_of_it() -> None:
     other, docs, sub = "", "docs", "docs/sub"
     assert _told([other, docs, sub]) == [other, docs, other, docs, sub, sub, docs, other, other, other, other]
     assert _told([docs, sub]) == [None, docs, None, docs, sub, sub, docs, None, None, None, None]

@@ -25,8 +25,8 @@ def test_a_listing_depends_on_its_versions_alone_and_a_change_rewrites_little() 
     root = listings.write(_versions(entries))
     whole = listings.written
     for night in range(2, 6):
-        for key in chance.sample(sorted(entries), 5):
-            del entries[key]
+        for path in chance.sample(sorted(entries), 5):
+            del entries[path]
         for _ in range(5):
             entries[f"{chance.randrange(10**6):06}"] = night
         root = listings.write(_versions(entries), root)
@@ -48,7 +48,7 @@ def test_compact_leaves_are_of_about_one_size_and_an_insertion_rewrites_few() ->
     assert listings.written < 10
 
 
-def test_no_page_is_too_large_whatever_the_keys() -> None:
+def test_no_page_is_too_large_whatever_the_paths() -> None:
     listings = Listings()
     entries = [version(f"{number:04}" + "k" * 1020) for number in range(1500)]
     root = listings.write(entries)
@@ -56,4 +56,4 @@ def test_no_page_is_too_large_whatever_the_keys() -> None:
 
 
 def _versions(entries: dict[str, int]) -> list[VersionEntry]:
-    return [version(key, sequence) for key, sequence in sorted(entries.items())]
+    return [version(path, sequence) for path, sequence in sorted(entries.items())]

@@ -61,5 +61,5 @@ def test_marks_and_filters_are_written_as_ever():
     assert SnapshotRecord.parse(bytes.fromhex(VECTORS["filtered_run"])).run == run
 
 
-def test_folders_stand_for_keys_that_do_not_fit():
+def test_folders_stand_for_paths_that_do_not_fit():
     assert covering(["top/one", *(f"top/volume/{number}/file" for number in range(2000))]) == ("top/one", "top/volume")

@@ -85,7 +85,7 @@ def test_a_cap_is_taken_from_a_file_or_stdin(network: Network, film: Path, tmp_p
 
 @pytest.mark.steady
 @pytest.mark.parametrize(
-    ("name", "key", "content", "media_type", "path"),
+    ("name", "stored_path", "content", "media_type", "path"),
     [
         ("a.png", "x/y/a.png", PNG, "image/png", "a.png"),
         ("a.png", "x/y/picture", PNG, "image/png", "picture.png"),
@@ -97,14 +97,14 @@ def test_a_cap_is_taken_from_a_file_or_stdin(network: Network, film: Path, tmp_p
     ],
 )
 def test_files_come_back_under_their_own_name_and_type(
-    network: Network, tmp_path: Path, name: str, key: str, content: bytes, media_type: str, path: str
+    network: Network, tmp_path: Path, name: str, stored_path: str, content: bytes, media_type: str, path: str
 ) -> None:
     source = tmp_path / "from" / name
     source.parent.mkdir()
     source.write_bytes(content)
     argument = "-" if name == "-" else str(source)
-    assert run_well(network.ann, "put", argument, "--as", key, stdin=content).last["key"] == key
-    got = run_well(network.ann, "get", key, "-o", str(tmp_path)).last
+    assert run_well(network.ann, "put", argument, "--as", stored_path, stdin=content).last["key"] == stored_path
+    got = run_well(network.ann, "get", stored_path, "-o", str(tmp_path)).last
     assert (got["path"], got["media_type"]) == (str(tmp_path / path), media_type)
     assert (tmp_path / path).read_bytes() == content
 
@@ -151,7 +151,7 @@ def test_nothing_is_overwritten_unasked(network: Network, film: Path, tmp_path: 
 
 
 @pytest.mark.steady
-def test_other_bytes_under_the_same_key_are_refused(network: Network, film: Path) -> None:
+def test_other_bytes_under_the_same_path_are_refused(network: Network, film: Path) -> None:
     put(network, film)
     film.write_bytes(b"something else")
     outcome = run(network.ann, "put", str(film), "--as", own_key(film))
@@ -184,7 +184,7 @@ def test_more_copies_than_there_are_nodes_are_not_reached(network: Network, film
 
 @pytest.mark.steady
 @pytest.mark.parametrize("words", [["get"], ["info"]], ids=" ".join)
-def test_an_unknown_key_is_not_found(network: Network, words: list[str]) -> None:
+def test_an_unknown_path_is_not_found(network: Network, words: list[str]) -> None:
     failed(run(network.ann, *words, "no/such/key"), 3, "not_found")
 
 

@@ -41,7 +41,7 @@ def test_every_file_outlives_the_home_and_two_holders(tmp_path: Path, nodes: dic
         run_well(ann, "wait")  # for what the catalog is written in, too
         *waited, _ = run_well(ann, "wait", *contents).documents
         assert {line["key"]: line["copies"] for line in waited} == {
-            key: {"durable": 4, "wanted": 4, "offline": 0} for key in contents
+            path: {"durable": 4, "wanted": 4, "offline": 0} for path in contents
         }
 
         for name in ("ann", "ben", "cleo"):
@@ -53,8 +53,8 @@ def test_every_file_outlives_the_home_and_two_holders(tmp_path: Path, nodes: dic
 
         nodes["ann"] = start(ann)  # with nothing but her keys, her state and one holder left
         until_alive(ann, 3)
-        for key, content in contents.items():
-            run_well(ann, "get", "-o", str(tmp_path / "by-key"), "--force", key)
+        for path, content in contents.items():
+            run_well(ann, "get", "-o", str(tmp_path / "by-key"), "--force", path)
             assert (tmp_path / "by-key").read_bytes() == content
     finally:
         stop_all(list(nodes.values()))

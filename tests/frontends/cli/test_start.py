@@ -154,7 +154,7 @@ async def test_commands_that_start_at_once_share_one_node(tmp_path: Path, count:
             tasks.create_task(command(source))
     async with at_home(options_of(home.root), keys=True) as context:
         contents = await context.contents()
-        assert [view.key async for view in contents.scan()] == sorted(source.name for source in sources)
+        assert [view.path async for view in contents.scan()] == sorted(source.name for source in sources)
 
 
 async def test_up_waits_for_a_command_that_holds_the_home(tmp_path: Path) -> None:

@@ -20,8 +20,8 @@ def changes(drive, name, other):
 
 def test_a_key_reaches_nothing_outside_its_folder(drive):
     with capsa.Client(drive.home) as client:
-        for key in (outside := f"{drive.folder}x/secret", "top"):
-            client.write(key, b"secret")
+        for stored_path in (outside := f"{drive.folder}x/secret", "top"):
+            client.write(stored_path, b"secret")
     drive(201, "PUT", "own", b"")
     assert drive.names("/") == [f"{drive.folder}/"]
     for path in (f"/{outside}", f"/{drive.folder}x", "/top", "/missing"):

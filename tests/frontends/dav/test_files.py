@@ -43,7 +43,7 @@ def test_a_folder_is_found_with_and_without_its_slash_and_is_made_once(drive):
     drive(200, "HEAD", "d")
 
 
-def test_a_folder_is_listed_once_wherever_its_files_stand_among_the_keys(drive):
+def test_a_folder_is_listed_once_wherever_its_files_stand_among_the_paths(drive):
     for name in ("a", "b"):
         drive(201, "MKCOL", name)
     with capsa.Client(drive.home) as client:

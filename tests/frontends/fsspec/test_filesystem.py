@@ -258,7 +258,7 @@ def test_appending_keeps_the_bytes_and_the_protection_and_loses_no_other_append(
         file.write(b"first")
     assert fs.cat("log/*") == {"log/a": b"one\ntwo\nthree\n", "log/new": b"first"}
     with capsa.Client(root) as home:
-        assert [home.details(key).private for key in ("log/a", "log/new")] == [True, False]
+        assert [home.details(path).private for path in ("log/a", "log/new")] == [True, False]
         assert home.details("log/a").copies == 2
 
 

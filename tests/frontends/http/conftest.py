@@ -66,9 +66,9 @@ class Site:
         """Ask as a browser that `capsa web` logged in."""
         return self.call(method, path, body, Authorization="", Cookie=self.cookie(self.local_link()), **headers)
 
-    def file(self, method: str, key: str, body: bytes | None = None, query: str = "", **headers: str) -> Answer:
+    def file(self, method: str, path: str, body: bytes | None = None, query: str = "", **headers: str) -> Answer:
         """Ask for a file by its key."""
-        return self.call(method, f"/files/{quote(key)}{query}", body, **headers)
+        return self.call(method, f"/files/{quote(path)}{query}", body, **headers)
 
 
 @pytest.fixture(scope="module")

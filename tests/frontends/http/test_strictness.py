@@ -45,7 +45,10 @@ def test_every_request_that_changes_something_refuses_what_it_does_not_know(site
 @pytest.mark.parametrize(
     ("method", "path", "body"),
     [
-        *(("DELETE", f"/files/{key}?recursive=true", None) for key in ("", ".", "./", "%2F", "/", "%2E", "//", "/.")),
+        *(
+            ("DELETE", f"/files/{stored_path}?recursive=true", None)
+            for stored_path in ("", ".", "./", "%2F", "/", "%2E", "//", "/.")
+        ),
         ("DELETE", "/files/dear/file?version=1&version=2", None),
         ("DELETE", "/files/dear/file?version=", None),
         ("DELETE", "/files/dear/file?version=1&recursive=true", None),

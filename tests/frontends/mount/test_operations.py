@@ -180,10 +180,10 @@ def test_a_walk_is_listed_ahead_and_sees_changes_and_a_lost_folder_harms_no_othe
         client.write_several([capsa.api.NewFile(f"{folder[5:]}/f", b"") for folder in names])
     children = volume.Tree.children
 
-    async def losing(tree, key, *arguments):
-        if key == "f/x":
+    async def losing(tree, path, *arguments):
+        if path == "f/x":
             raise capsa.errors.NotFoundError("Lost.")
-        return await children(tree, key, *arguments)
+        return await children(tree, path, *arguments)
 
     def walk(kernel):
         with (

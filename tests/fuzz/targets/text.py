@@ -92,11 +92,11 @@ def _key(data: bytes) -> None:
     text = typed(data)
     with suppress(CapsaError):
         assert check_prefix(text).rstrip("/") == unicodedata.normalize("NFC", text).rstrip("/")
-    key = check_path(text)
-    assert check_path(key) == key == unicodedata.normalize("NFC", text)
-    assert 0 < len(key.encode()) <= PATH_SIZE_MAX
-    assert all(check_path(folder) == folder for folder in folders_of(key))
-    assert last_part(key) not in ("", ".", "..") and not any(ord(character) < ord(" ") for character in key)
+    path = check_path(text)
+    assert check_path(path) == path == unicodedata.normalize("NFC", text)
+    assert 0 < len(path.encode()) <= PATH_SIZE_MAX
+    assert all(check_path(folder) == folder for folder in folders_of(path))
+    assert last_part(path) not in ("", ".", "..") and not any(ord(character) < ord(" ") for character in path)
 
 
 def _file_name(data: bytes) -> None:
@@ -108,8 +108,8 @@ def _file_name(data: bytes) -> None:
             if len(part.encode()) <= PATH_SIZE_MAX:
                 assert check_new_path(part) == part
                 assert b"\\" in name or part in spellings(safe_line(part))
-    key = data.decode(errors="replace")
-    assert unspell(key).count(b"/") == key.count("/")
+    path = data.decode(errors="replace")
+    assert unspell(path).count(b"/") == path.count("/")
 
 
 def _address(data: bytes) -> None:

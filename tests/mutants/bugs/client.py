@@ -77,14 +77,14 @@ CLIENT: Final[tuple[Mutant, ...]] = (
         Edit(
             "client/commit/removal.py",
             """
-    check_unretained(view.key, chosen, now)
+    check_unretained(view.path, chosen, now)
 """,
             "\n",
         ),
         Edit(
             "client/commit/changes.py",
             """
-    check_unretained(change.key, edit.ended, now)
+    check_unretained(change.path, edit.ended, now)
 """,
             "\n",
         ),

@@ -89,13 +89,13 @@ SECRETS: Final[tuple[Mutant, ...]] = (
         Edit(
             "client/claim/journal.py",
             """
-        hasher = blake3(key.encode(), key=self._name_key)
+        hasher = blake3(path.encode(), key=self._name_key)
         if private:
             hasher.update(length_prefixed(b"", _PRIVATE))  # no path has a zero byte
         return hasher.digest()
 """,
             """
-        return key.encode().ljust(32)[:32]
+        return path.encode().ljust(32)[:32]
 """,
         ),
     ),

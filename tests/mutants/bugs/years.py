@@ -99,10 +99,10 @@ YEARS: Final[tuple[Mutant, ...]] = (
         Edit(
             "client/puts/mirror.py",
             """
-            if view.key not in found:
+            if view.path not in found:
 """,
             """
-            if view.key not in found and view.key not in own:
+            if view.path not in found and view.path not in own:
 """,
         ),
         needs=_a_successor_mirrors_without_restoring,

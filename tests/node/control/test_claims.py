@@ -62,9 +62,9 @@ def claim_again(network: Network, name: str, covered: Iterable[list[tuple[BlockI
     return make_part(owner_keys(home).signing, home.network, home.node, 0, items)
 
 
-async def claims_of(client: Client, *keys: str) -> list[ClaimId]:
+async def claims_of(client: Client, *paths: str) -> list[ClaimId]:
     contents = await client.files.catalog.contents()
-    versions = [(await contents.look_up(key)).current for key in keys]
+    versions = [(await contents.look_up(path)).current for path in paths]
     return [version.claim for version in versions if version is not None]
 
 
@@ -78,7 +78,10 @@ async def test_blocks_are_claimed_again_without_their_data_and_survive_the_first
     sizes = {"film": 60_000, "note": 100}
     paths = {name: write(tmp_path / name, noise(size, name)) for name, size in sizes.items()}
     async with live(tmp_path, "ann bob cid", copies=1) as network, network.client("ann") as ann:
-        stored = {done.key: done async for done in ann.files.put([job_of(path, key) for key, path in paths.items()])}
+        stored = {
+            done.path: done
+            async for done in ann.files.put([job_of(path, stored_path) for stored_path, path in paths.items()])
+        }
         claims = await claims_of(ann, *sizes)
         covered = await tell(ann, [*claims, ClaimId(bytes(16))])
         assert set(covered) == set(claims)

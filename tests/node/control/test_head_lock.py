@@ -18,7 +18,7 @@ M = TypeVar("M", bound=Message)
 
 
 async def paths_of(client: Client) -> list[str]:
-    return [view.key async for view in (await client.files.catalog.contents()).scan()]
+    return [view.path async for view in (await client.files.catalog.contents()).scan()]
 
 
 @pytest.mark.gate

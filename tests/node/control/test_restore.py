@@ -29,8 +29,8 @@ async def test_a_folder_comes_from_whoever_keeps_its_word(tmp_path: Path, lie: s
         async with lying(network, "eve", KeepsNothing(network, GETS[lie])) as eve:
             await network.acquainted("ann", "bob", "cid", "eve")
             async with network.client("ann") as ann:
-                for key, data in CONTENTS.items():
-                    await ann.put(write(tmp_path / "source", data), key)
+                for path, data in CONTENTS.items():
+                    await ann.put(write(tmp_path / "source", data), path)
                 contents = await ann.files.catalog.contents()
                 versions = [version async for version in selected(contents, Selection.of("t"))]
             assert [version.key for version in versions] == sorted(CONTENTS)
@@ -48,4 +48,4 @@ async def test_a_folder_comes_from_whoever_keeps_its_word(tmp_path: Path, lie: s
             workers.close()
             assert any(isinstance(message, Get) for message in eve.asked)
     assert not [restored.error for restored in told if restored.error is not None]
-    assert {key: (tmp_path / "out" / key).read_bytes() for key in CONTENTS} == CONTENTS
+    assert {path: (tmp_path / "out" / path).read_bytes() for path in CONTENTS} == CONTENTS

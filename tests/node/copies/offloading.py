@@ -11,10 +11,10 @@ PAGE_SIZE = 2_000
 """Above the pages of these small trees, and below their chunks."""
 
 
-async def offload(client: Client, home: NodeId, *keys: str, undo: bool = False) -> list[Offloaded]:
+async def offload(client: Client, home: NodeId, *paths: str, undo: bool = False) -> list[Offloaded]:
     contents = await client.files.catalog.contents()
     offloader = FileOffloader(client.link, contents, home=home, undo=undo, small=PAGE_SIZE)
-    return [one async for one in offloader.offload(keys)]
+    return [one async for one in offloader.offload(paths)]
 
 
 def timed(**seconds: float) -> Timing:

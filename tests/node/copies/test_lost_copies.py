@@ -18,9 +18,9 @@ def timing(repair_after: float) -> Timing:
     return Timing(**{name: getattr(FAST, name) for name in FAST.__struct_fields__} | {"repair_after": repair_after})
 
 
-async def copies_of(client: Client, network: Network, key: str) -> VersionCopies:
+async def copies_of(client: Client, network: Network, path: str) -> VersionCopies:
     """How the home's node counts the copies of a file."""
-    view = await (await client.files.catalog.contents()).look_up(key)
+    view = await (await client.files.catalog.contents()).look_up(path)
     [copies] = await ask_copies(client.link, view.versions, home=network.node("ann"))
     return copies
 

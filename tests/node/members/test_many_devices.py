@@ -68,4 +68,4 @@ async def test_a_machine_that_recovers_each_night_for_years_does_not_end_signing
                 [own] = [head for head in left if head.device == home.node]
                 assert len(own.seen) == SEEN_MAX if round_ == 1 else len(own.seen) <= SEEN_MAX
             contents = await ann.files.catalog.contents()
-            assert [view.key async for view in contents.scan()] == ["key 1", "key 2"]
+            assert [view.path async for view in contents.scan()] == ["key 1", "key 2"]

@@ -104,7 +104,7 @@ async def test_a_home_that_lost_its_store_opens_empty_and_refills(tmp_path: Path
             await network.down("cid")
             assert await ann.get(stored, tmp_path / "out") == noise(60_000)
             contents = await ann.files.catalog.contents()
-            assert [view.key async for view in contents.scan()] == ["film.bin"]
+            assert [view.path async for view in contents.scan()] == ["film.bin"]
 
 
 @pytest.mark.full

@@ -50,13 +50,13 @@ def test_a_removed_file_may_be_listed_on_a_former_members_disk_once_its_removal_
         await asyncio.sleep(HEARD_SECONDS)
         await cast.cut_power("cat")
         assert await troubles.revoke_one(Command("home1"), "cat")
-        [put] = book.ledger.puts(key := book.ledger.keys[0])
-        with mock.patch.object(chance, "sample", return_value=[key]):
+        [put] = book.ledger.puts(path := book.ledger.paths[0])
+        with mock.patch.object(chance, "sample", return_value=[path]):
             assert await files.remove(Command("home1"), chance)
         await troubles.lose(Command("home1"), chance)
         assert put.status is PutStatus.REMOVED, "ben still has the removal"
         assert await troubles.wipe(Command("ben"), chance)
-        assert cast.look(["ben", "cat"]).view(key).current
+        assert cast.look(["ben", "cat"]).view(path).current
         book.check()
 
     play(steps, friends=("ben", "cat"))
@@ -65,11 +65,11 @@ def test_a_removed_file_may_be_listed_on_a_former_members_disk_once_its_removal_
 def test_an_unchanged_file_may_rely_on_a_lost_computer_until_that_is_revoked():
     async def steps(cast, book, troubles, chance):
         def report_unchanged():
-            book.acknowledge_unchanged(key, book.begin_put("home2", key, book.ledger.puts(key)[0].content))
+            book.acknowledge_unchanged(path, book.begin_put("home2", path, book.ledger.puts(path)[0].content))
 
         assert await Files(cast, book).put(Command("home1"), chance)
         await asyncio.sleep(HEARD_SECONDS)
-        key = book.ledger.keys[0]
+        path = book.ledger.paths[0]
         await troubles.lose(Command("home1"), chance)
         assert await troubles.recover("home")
         assert await troubles.wipe(Command("ben"), chance)
@@ -87,11 +87,11 @@ def test_a_mirror_may_keep_a_file_whose_version_from_another_computer_is_removed
     async def steps(cast, book, troubles, chance):
         async def back_up_and_remove(connection, *arguments):
             summary = await backup(connection, *arguments)
-            _, theirs = cast.look(cast.members).view(key).versions
-            await remove(connection, key, version=version_id(theirs), recursive=False, expected=None)
+            _, theirs = cast.look(cast.members).view(stored_path).versions
+            await remove(connection, stored_path, version=version_id(theirs), recursive=False, expected=None)
             return summary
 
-        backups, key = Backups(cast, book), "kanarie/kanarie 0"
+        backups, stored_path = Backups(cast, book), "kanarie/kanarie 0"
         for number, home in enumerate(("work1", "home1")):
             (path := backups.folder(home).path).mkdir(parents=True)
             for name in ("kanarie 0", "kanarie 1"):
@@ -99,9 +99,9 @@ def test_a_mirror_may_keep_a_file_whose_version_from_another_computer_is_removed
             assert await backups.by_hand(Command(home), chance, change=False)
             await asyncio.sleep(HEARD_SECONDS)
         (path / "kanarie 0").unlink()
-        backups.folder("home1").deleted.add(key)
+        backups.folder("home1").deleted.add(stored_path)
         with mock.patch("capsa.testing.swarm.years.backups.backup", back_up_and_remove):
             assert await backups.by_hand(Command("home1"), chance, change=False)
-        assert [one.dot.device for one in cast.look(cast.members).view(key).versions] == [cast.node("home1")]
+        assert [one.dot.device for one in cast.look(cast.members).view(stored_path).versions] == [cast.node("home1")]
 
     play(steps, desks=("home", "work"))

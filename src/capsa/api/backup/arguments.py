@@ -120,17 +120,23 @@ def parse_past_time(time: str | datetime, now: float) -> int:
     return int(seconds)
 
 
-def default_settings(path: Path, key: str) -> BackupSettings:
+def default_settings(path: Path, stored_path: str) -> BackupSettings:
     """Return the settings of a folder that is backed up for the first time."""
-    return BackupSettings(str(path), key, named=True, mirror=ALL_MAY_GO, caches=False, local_copy="auto")
+    return BackupSettings(str(path), stored_path, named=True, mirror=ALL_MAY_GO, caches=False, local_copy="auto")
 
 
 def apply_arguments(
-    saved: BackupSettings | None, path: Path, key: str, options: BackupArguments, now: float, *, is_scheduled: bool
+    saved: BackupSettings | None,
+    path: Path,
+    stored_path: str,
+    options: BackupArguments,
+    now: float,
+    *,
+    is_scheduled: bool,
 ) -> BackupSettings:
     """Return the settings of a folder with those that were given; `UsageError` if one cannot be used."""
     given: dict[str, Any] = {name: value for name, value in options.items() if name in _AS_GIVEN}
-    settings = saved or default_settings(path, key)
+    settings = saved or default_settings(path, stored_path)
     given = {"stdin_from": settings.stdin_from if settings.folder == str(path) else ""} | given
     for name, values in _exclusions(path, options).items():
         given[name] = (*(one for one in getattr(settings, name) if not is_scheduled and one not in values), *values)

@@ -70,13 +70,13 @@ async def _log_forgetting(preview: RetentionPreview) -> bool:
 async def backup(
     connection: CommandContext,
     folder: str | os.PathLike[str],
-    key: str | None,
+    stored_path: str | None,
     options: BackupArguments,
     *,
     report: Callable[[PutResult], None] = lambda result: None,
     progress: Progress = ignore_progress,
-    begin: Callable[[str], None] = lambda key: None,
-    on_busy: Callable[[str], None] = lambda key: None,
+    begin: Callable[[str], None] = lambda stored_path: None,
+    on_busy: Callable[[str], None] = lambda stored_path: None,
     on_target: Callable[[AddedTarget], None] = lambda added: None,
     on_copying: Progress = ignore_progress,
     exclude_files: ExcludeFiles | None = None,
@@ -96,17 +96,17 @@ async def backup(
     check_keywords(options, BackupArguments.__annotations__)
     check_conflicts(options)
     root, dry_run, began = connection.home.root, options.get("dry_run", False), connection.clock.now()
-    path, key, saved = find_job(root, os.fspath(folder), key)
+    path, stored_path, saved = find_job(root, os.fspath(folder), stored_path)
     is_scheduled = any(options.get(name) for name in ("daily", "every", "watch"))
     settings = apply_arguments(
-        None if "time" in options else saved, path, key, options, began, is_scheduled=is_scheduled
+        None if "time" in options else saved, path, stored_path, options, began, is_scheduled=is_scheduled
     )
     flags: dict[str, Any] = {name: options.get(name, False) for name in ("dry_run", "reread", "verbose")}
     flags["acknowledged"] = options.get("acknowledge", False) or options.get("meant", False)
     flags["exclude_files"] = exclude_files or ExcludeFiles()
     request = BackupRequest(settings, report=report, progress=progress, begin=begin, on_copying=on_copying, **flags)
     if "time" in options:
-        async with named_lock(root, lock_of(key)):  # a put of the same keys would take its claims for stale
+        async with named_lock(root, lock_of(stored_path)):  # a put of the same keys would take its claims for stale
             time = parse_past_time(options["time"], began)
             request, target_warnings = await _with_target(connection, request, options, on_target)
             done = await import_folder(connection, request, time)
@@ -120,7 +120,7 @@ async def backup(
         await check_first_run(connection, saved)
     if (saved is None or is_moved) and not options.get("adopt"):
         await _check_stored_path_is_free(connection, settings, saved)
-    warnings = await check_backup_folder(connection, key)
+    warnings = await check_backup_folder(connection, stored_path)
     if is_scheduled and not dry_run:
         has_new_rules = saved is None or saved.forget != settings.forget
         preview = await preview_retention(connection, settings) if has_new_rules else RetentionPreview()
@@ -133,36 +133,38 @@ async def backup(
         await save_schedule(connection, settings, is_new=saved is None)
     elif saved and (is_moved or not saved.movable) and not dry_run:
         place = (
-            {"folder": abbreviated(settings.folder), "key": key, "stdin_from": settings.stdin_from or None}
+            {"folder": abbreviated(settings.folder), "key": stored_path, "stdin_from": settings.stdin_from or None}
             if is_moved
             else {}
         )
-        await change_job(connection, key, {**place, "movable": True})
+        await change_job(connection, stored_path, {**place, "movable": True})
     if settings.forget is None and saved:
         settings = replace(settings, forget=read_settings(root).forget)
-    if is_taken(root, lock_of(key)) and not dry_run:
-        on_busy(key)
+    if is_taken(root, lock_of(stored_path)) and not dry_run:
+        on_busy(stored_path)
     if options.get("local_copy") == "auto" and not dry_run:
-        note_choice(root, key, "auto")
+        note_choice(root, stored_path, "auto")
     done = await run_with_hooks(connection, replace(request, settings=settings))
     done.warnings += (*warnings, *target_warnings, *warn_if_source_is_excluded(path, options))
     if dropped := [
         one for name in EXCLUSIONS for one in getattr(saved, name, ()) if one not in getattr(settings, name)
     ]:
-        done.warnings += (f"The new exclusions of {key} replace these, which no longer apply: {', '.join(dropped)}",)
+        done.warnings += (
+            f"The new exclusions of {stored_path} replace these, which no longer apply: {', '.join(dropped)}",
+        )
     if "local_copy" in options and not dry_run:  # only now, since a full disk could not have recorded it before
-        await choose_local_copy(connection, key, options["local_copy"])
+        await choose_local_copy(connection, stored_path, options["local_copy"])
     if request.acknowledged and not dry_run:
-        await accept_changes(connection, key)  # pins stay: an earlier change may not have been meant
+        await accept_changes(connection, stored_path)  # pins stay: an earlier change may not have been meant
     done.schedule = describe_schedule(FolderRecord.of(settings)) if is_scheduled else ""
     is_as_scheduled = is_scheduled or is_moved or (saved and saved.folder == settings.folder)
     if is_as_scheduled and not dry_run:  # the node need not do the same again
         records = read_records(root)
         history = run_of(done).after(history_of(settings, records.folders, began), began)
-        write_records(root, replace(records, folders={**records.folders, key: history}))
+        write_records(root, replace(records, folders={**records.folders, stored_path: history}))
     if not dry_run:
         await _store_and_copy_settings(connection)  # as each scheduled run does: the stored settings may be lost
-        if any((one.key, one.state) == (key, "paused") for one in known_backups(root).folders):
+        if any((one.key, one.state) == (stored_path, "paused") for one in known_backups(root).folders):
             with suppress(CapsaError):  # this run may have continued it, which a status with locked keys cannot see
                 await list_backups(connection)
     return done

@@ -48,26 +48,26 @@ async def import_folder(connection: CommandContext, request: BackupRequest, time
     )
     sources.exclusions.reads_ignore_files = False  # the other program has chosen the files already
 
-    def fail(key: str, error: CapsaError | None) -> None:
+    def fail(stored_path: str, error: CapsaError | None) -> None:
         assert error is not None
         done.failed += 1
-        request.report(FailedFile(key, error))
+        request.report(FailedFile(stored_path, error))
 
     def jobs() -> Iterator[Job]:
         for found in sources.find():
             if isinstance(found, Placeholder):
-                fail(found.key, only_in_cloud(found.key))
+                fail(found.path, only_in_cloud(found.path))
             elif isinstance(found, Skipped):
-                request.report(SkippedFile(found.key, found.what))
+                request.report(SkippedFile(found.path, found.what))
             elif isinstance(found, Stored):
-                fail(found.key, found.error)
+                fail(found.path, found.error)
             else:
                 yield found
 
     sequence, entries = _SEQUENCE_MIN + int.from_bytes(connection.entropy.take(7), "big"), list[VersionEntry]()
     async for draft in files.put_unlisted(jobs(), PutOptions(settings.copies, movable=True), request.progress):
         if isinstance(draft, Stored):
-            fail(draft.key, draft.error)
+            fail(draft.path, draft.error)
             continue
         entries.append(replace(draft.entry, dot=Dot(files.device, sequence, len(entries))))
         done.sent += draft.new_bytes
@@ -100,12 +100,14 @@ async def import_folder(connection: CommandContext, request: BackupRequest, time
 
 
 async def _compare(
-    connection: CommandContext, key: str, contents: CatalogView, time: int, *, verbose: bool
+    connection: CommandContext, stored_path: str, contents: CatalogView, time: int, *, verbose: bool
 ) -> tuple[StoredSnapshot | None, Tally]:
     """Return the last imported snapshot up to a time, if it can be read, and how the contents differ from it."""
-    earlier = [one for one in await find_snapshots(connection) if one.imported and one.prefix == key]
+    earlier = [one for one in await find_snapshots(connection) if one.imported and one.prefix == stored_path]
     for before in [one for one in earlier if one.created <= time][-1:]:
         with unless_unreadable():
             shown = open_snapshot(connection.link, before)
-            return before, await count_changes(shown, contents, key, current_of, verbose=verbose)
-    return None, await count_changes(CatalogView(connection.link, {}), contents, key, current_of, verbose=verbose)
+            return before, await count_changes(shown, contents, stored_path, current_of, verbose=verbose)
+    return None, await count_changes(
+        CatalogView(connection.link, {}), contents, stored_path, current_of, verbose=verbose
+    )

@@ -82,14 +82,14 @@ async def look_for_changes(
     return watch
 
 
-async def accept_changes(connection: CommandContext, key: str) -> int:
+async def accept_changes(connection: CommandContext, stored_path: str) -> int:
     """Stop counting the removals and changes so far, in a stored folder or in everything. Pinned snapshots stay.
 
     Returns how many files in other folders still count as a mass change.
     """
     contents, root = await connection.contents(), connection.home.root
     watch = WATCH.get(root) or await _first_watch(connection, contents)
-    watch = await _compare(connection, contents, watch.accepting(key, contents.lamport))
+    watch = await _compare(connection, contents, watch.accepting(stored_path, contents.lamport))
     await connection.workers.run(Lane.DISK, WATCH.put, root, watch)
     return watch.hit
 

@@ -28,7 +28,7 @@ from capsa.shell import quote
 _SAMPLE: Final = 100
 
 
-async def find_clash(connection: CommandContext, folder: str, key: str) -> RefusedError | None:
+async def find_clash(connection: CommandContext, folder: str, stored_path: str) -> RefusedError | None:
     """Return the refusal if a key has the files of another folder; None if it is new, or this folder's.
 
     A folder that was moved, or restored to a successor, is recognised by the names in it. The output of a command has
@@ -36,7 +36,7 @@ async def find_clash(connection: CommandContext, folder: str, key: str) -> Refus
     """
     roster, here, path = await connection.roster(), connection.home.node, absolute(folder)
     own = roster.predecessors(here) | {here}
-    last = last_backup(one for one in await find_recorded_snapshots(connection) if one.prefix == key)
+    last = last_backup(one for one in await find_recorded_snapshots(connection) if one.prefix == stored_path)
     other: NodeId | None
     if last and last.run:
         other, before = None if last.maker in own else last.maker, local(last.run.folder)
@@ -44,25 +44,29 @@ async def find_clash(connection: CommandContext, folder: str, key: str) -> Refus
             return None
         may_have_moved = other is None and (last.maker != here or not status_of(before))
         with unless_unreadable():
-            if may_have_moved and _resembles(path, key, await _sample(open_snapshot(connection.link, last), key)):
+            if may_have_moved and _resembles(
+                path, stored_path, await _sample(open_snapshot(connection.link, last), stored_path)
+            ):
                 return None
         what = f"the backup of {shown(str(before))}" if other is None and last.run.folder else "a backup"
     else:
-        sample, what = await _sample(await connection.contents(), key), "a folder with other files"
+        sample, what = await _sample(await connection.contents(), stored_path), "a folder with other files"
         other = next((one.dot.device for one in sample if one.dot.device not in own), None)
-        if other is None and (find_place(connection.home.root, path) == (path, key) or _resembles(path, key, sample)):
+        if other is None and (
+            find_place(connection.home.root, path) == (path, stored_path) or _resembles(path, stored_path, sample)
+        ):
             return None
     apart = roster.device_name(here) if other else path.parent.name
     if other is not None:
         what = f"a folder of another computer, {roster.device_name(other) or format_id(other)[:12]}"
-    return taken(key, what, apart)
+    return taken(stored_path, what, apart)
 
 
-def taken(key: str, what: str, apart: str) -> RefusedError:
+def taken(stored_path: str, what: str, apart: str) -> RefusedError:
     """Return the refusal of a key that is `what`; `apart` is a word that tells this folder from that one."""
-    free = f"{part_of(apart.replace(SEPARATOR, '-')) if apart.strip('.') else 'other'}-{key}"
+    free = f"{part_of(apart.replace(SEPARATOR, '-')) if apart.strip('.') else 'other'}-{stored_path}"
     return RefusedError(
-        f"{key} is {what}.",
+        f"{stored_path} is {what}.",
         at_terminal(
             "Add --as {free} to use another name, or --adopt to continue the existing backup from this folder.",
             free=quote(free),
@@ -70,15 +74,15 @@ def taken(key: str, what: str, apart: str) -> RefusedError:
     )
 
 
-async def _sample(contents: CatalogView, key: str) -> list[VersionEntry]:
+async def _sample(contents: CatalogView, stored_path: str) -> list[VersionEntry]:
     """Return the first files under a key, with their folders."""
-    inner = (one async for one in selected(contents, Selection(key)) if one.key != key)
+    inner = (one async for one in selected(contents, Selection(stored_path)) if one.key != stored_path)
     return await anext(abatched(inner, _SAMPLE), [])
 
 
-def _resembles(folder: Path, key: str, sample: list[VersionEntry]) -> bool:
+def _resembles(folder: Path, stored_path: str, sample: list[VersionEntry]) -> bool:
     """Whether a folder has at least half of some stored files."""
-    names, depth = DiskNames(), key.count(SEPARATOR) + 1
+    names, depth = DiskNames(), stored_path.count(SEPARATOR) + 1
     for one in sample:
         names.learn(one)
     files = [one for one in sample if not one.is_folder_metadata] or sample

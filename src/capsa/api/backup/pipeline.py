@@ -133,7 +133,7 @@ class _Ending(Struct):
         if not request.policy.waits_for_each_file and (tally.differs or summary.stored):
             await self._wait_for_copies()
         if tally.is_mass_change and not request.acknowledged:
-            change = FolderChange(snapshot.key, tally.changed + tally.gone, tally.files)
+            change = FolderChange(snapshot.stored_path, tally.changed + tally.gone, tally.files)
             note_folder_change(self.connection.home.root, change)
             summary.pinned = await snapshot.pin_before()
         await self._repair()  # first, since the new snapshot builds on the last one

@@ -38,8 +38,8 @@ class BackupProgress(Struct, frozen=True):
 class ProgressNotes:
     """Notes the progress of one backup, whose lock is held. `now` returns Unix time, and `ticks` a monotonic one."""
 
-    def __init__(self, root: Path, key: str, now: Callable[[], float], ticks: Callable[[], float]) -> None:
-        self._root, self._key, self._now, self._ticks = root, key, now, ticks
+    def __init__(self, root: Path, stored_path: str, now: Callable[[], float], ticks: Callable[[], float]) -> None:
+        self._root, self._stored_path, self._now, self._ticks = root, stored_path, now, ticks
         self.enter("preparing", None)
 
     def follow(self, request: BackupRequest) -> BackupRequest:
@@ -73,8 +73,8 @@ class ProgressNotes:
     def _write(self) -> None:
         self._written = self._ticks()
         left = self._time_left.estimate(self._done, self._written)
-        note = BackupProgress(self._key, self._stage, self._now(), self._done, self._total, left)
-        note_in_lock(self._root, lock_of(self._key), msgspec.json.encode(note))
+        note = BackupProgress(self._stored_path, self._stage, self._now(), self._done, self._total, left)
+        note_in_lock(self._root, lock_of(self._stored_path), msgspec.json.encode(note))
 
 
 def running_backups(root: Path, now: float) -> tuple[BackupProgress, ...]:

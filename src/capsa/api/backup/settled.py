@@ -49,7 +49,7 @@ class SettledSources(PutSources, frozen=True, kw_only=True):
         """Yield all files to put that have settled."""
         for found in PutSources.find(self, select):
             if isinstance(found, Job) and self._is_busy(found):
-                self.busy.add(found.key)
+                self.busy.add(found.path)
                 if found.fingerprint is not None:
                     self.unstored.add((found.fingerprint.size, found.fingerprint.mtime_ns))
             else:

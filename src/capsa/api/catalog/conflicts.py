@@ -38,5 +38,5 @@ async def acknowledge_conflicts(connection: CommandContext, path: str = "") -> i
 
 async def _record(views: Sequence[PathView], transaction: CatalogTransaction) -> None:
     for view in views:
-        transaction.add_removal(view.key, note_for_acknowledgement(view))
+        transaction.add_removal(view.path, note_for_acknowledgement(view))
     await transaction.publish()

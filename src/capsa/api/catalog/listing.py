@@ -59,25 +59,25 @@ async def browse(connection: CommandContext, prefix: str, *, delimiter: str, aft
     check_limit(limit)
     contents = await connection.shown()
     begin = await contents.spelling(prefix_spellings(prefix), prefix=True)
-    keys = PathRange.under(begin)
+    paths = PathRange.under(begin)
     if after:
         is_folder = delimiter and after.endswith(delimiter)
-        beyond = max(keys.low, PathRange.under(after).high or "")
-        keys = PathRange(beyond, keys.high) if is_folder else keys.after(after)
-    cursor = contents.live(keys)
+        beyond = max(paths.low, PathRange.under(after).high or "")
+        paths = PathRange(beyond, paths.high) if is_folder else paths.after(after)
+    cursor = contents.live(paths)
     views: list[PathView] = []
     folders: list[str] = []
     last = ""
     while (view := await contents.drive(cursor.next_path())) is not None:
         if len(views) + len(folders) == limit:
             break
-        name, found, _ = view.key[len(begin) :].partition(delimiter) if delimiter else ("", "", "")
+        name, found, _ = view.path[len(begin) :].partition(delimiter) if delimiter else ("", "", "")
         if found:
             last = f"{begin}{name}{delimiter}"
             folders.append(last)
             cursor.skip_to(PathRange.under(last).high or "")
         else:
-            last = view.key
+            last = view.path
             views.append(view)
     versions = [one.versions[0] for one in views]
     home, watched = connection.home.node, connection.facts.serving
@@ -85,9 +85,9 @@ async def browse(connection: CommandContext, prefix: str, *, delimiter: str, aft
     return Listing(tuple(file_of(one.version, one) for one in copies), tuple(folders), last if view else None)
 
 
-async def look_up(connection: CommandContext, key: str, version: str | None) -> File:
+async def look_up(connection: CommandContext, path: str, version: str | None) -> File:
     """Return the metadata of one version of a file, without asking other computers."""
-    view = await find_history(connection, spellings(key))
+    view = await find_history(connection, spellings(path))
     found = pick(view, version)
     [copies] = with_conflicts(
         await ask_copies(connection.link, [found], home=connection.home.node, prove=False), [view]
@@ -95,11 +95,11 @@ async def look_up(connection: CommandContext, key: str, version: str | None) -> 
     return file_of(found, copies)
 
 
-async def list_versions(connection: CommandContext, key: Spellings) -> list[tuple[Version, VersionCopies]]:
+async def list_versions(connection: CommandContext, path: Spellings) -> list[tuple[Version, VersionCopies]]:
     """Return the versions of a file, newest first, each with its copies as the members prove them."""
     from capsa.client.copies.verification import find_copies  # here, since `capsa ls` walks no file's tree
 
-    view = await find_view(await connection.shown(), key)
+    view = await find_view(await connection.shown(), path)
     found = with_conflicts(await find_copies(connection.link, view.versions, home=connection.home.node), [view])
     return [
         (

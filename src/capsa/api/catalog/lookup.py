@@ -16,14 +16,14 @@ from capsa.core.files.names import Spellings, nothing_under, usual
 from capsa.errors import NotFoundError, UsageError
 
 
-async def find_version(connection: CommandContext, key: Spellings, wanted: str | None = None) -> VersionEntry:
+async def find_version(connection: CommandContext, path: Spellings, wanted: str | None = None) -> VersionEntry:
     """Return a file's current version, or the version given as `wanted`. Raises `NotFoundError`."""
-    return pick(await find_history(connection, key), wanted)
+    return pick(await find_history(connection, path), wanted)
 
 
-async def find_history(connection: CommandContext, key: Spellings) -> PathView:
+async def find_history(connection: CommandContext, path: Spellings) -> PathView:
     """Return all versions of one of the owner's files, or of a published file. Raises `NotFoundError`."""
-    return await find_view(await (await view_now(connection, key)).shown(), key)
+    return await find_view(await (await view_now(connection, path)).shown(), path)
 
 
 async def view_now(connection: CommandContext, asked: Spellings = ("",)) -> CommandContext:
@@ -40,12 +40,12 @@ async def view_now(connection: CommandContext, asked: Spellings = ("",)) -> Comm
     return replace(connection, view=await connection.shown())
 
 
-async def find_paths(connection: CommandContext, keys: Sequence[Spellings]) -> list[str]:
+async def find_paths(connection: CommandContext, paths: Sequence[Spellings]) -> list[str]:
     """Return, for each path, the Unicode spelling under which a file is or was stored."""
-    if all(len(spellings) == 1 for spellings in keys):  # as nearly always: the catalog need not be read
-        return [spellings[0] for spellings in keys]
+    if all(len(spellings) == 1 for spellings in paths):  # as nearly always: the catalog need not be read
+        return [spellings[0] for spellings in paths]
     contents = await connection.contents()
-    return [await contents.spelling(spellings) for spellings in keys]
+    return [await contents.spelling(spellings) for spellings in paths]
 
 
 async def find_view(contents: CatalogView, spellings: Spellings) -> PathView:
@@ -53,25 +53,25 @@ async def find_view(contents: CatalogView, spellings: Spellings) -> PathView:
 
     Raises `UsageError` if the path is a cap. The message omits the cap, because it is a secret.
     """
-    key = await contents.spelling(spellings)
-    view = await contents.look_up(key)
+    path = await contents.spelling(spellings)
+    view = await contents.look_up(path)
     if not view.versions:
-        if await contents.is_folder(key):
+        if await contents.is_folder(path):
             hint = at_terminal(
-                "Fetch it with `capsa get -r {key}`; `capsa ls {folder}` lists it.", key=key, folder=f"{key}/"
+                "Fetch it with `capsa get -r {path}`; `capsa ls {folder}` lists it.", path=path, folder=f"{path}/"
             )
-            raise NotFoundError(f"{key} is a folder, not a file.", hint)
-        if looks_like_cap(key):
+            raise NotFoundError(f"{path} is a folder, not a file.", hint)
+        if looks_like_cap(path):
             raise UsageError(
                 "This is a cap, but the path of a stored file is needed.", advise("Use caps with `capsa get`.")
             )
-        raise nothing_under(key)
+        raise nothing_under(path)
     return view
 
 
-def refuse_caps(*keys: str) -> None:
+def refuse_caps(*paths: str) -> None:
     """Raise `UsageError` if a cap is given instead of a path. The message omits the cap, which is a secret."""
-    if any(map(looks_like_cap, keys)):
+    if any(map(looks_like_cap, paths)):
         raise UsageError(
             "This is a cap, but the path of a stored file is needed.", at_terminal("`capsa ls` lists the paths.")
         )

@@ -63,14 +63,14 @@ async def inspect_node(root: Path) -> ClusterNode:
     )
 
 
-async def locate_blocks(nodes: Sequence[ClusterNode], key: str) -> Holders:
+async def locate_blocks(nodes: Sequence[ClusterNode], path: str) -> Holders:
     """Return which nodes prove that they hold blocks of a file; `UnreachableError` if no node is running."""
     failure: CapsaError = UnreachableError("No node of the cluster is running.", advise("Run `capsa cluster start`."))
     for node in nodes:
         if node.state == "running":
             try:
                 async with connect_home(Path(node.home), unlock=unlock_with(only_unlocked)) as connection:
-                    return await find_holders(connection, key, None)
+                    return await find_holders(connection, path, None)
             except NotFoundError as error:  # in the demo's cluster, each node has an owner of its own
                 failure = error
     raise failure

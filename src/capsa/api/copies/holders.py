@@ -72,18 +72,18 @@ class FileProof(Struct, frozen=True):
     """The names of the nodes that did not answer, if fewer copies were proven than are wanted."""
 
 
-async def describe(connection: CommandContext, key: str) -> File:
+async def describe(connection: CommandContext, path: str) -> File:
     """Return a file's metadata and copy counts. Holders are asked only if the node has no record of the copies."""
-    view = await find_history(connection, spellings(key))
+    view = await find_history(connection, spellings(path))
     version = pick(view, None)
     [copies] = with_conflicts(await find_copies(connection.link, [version], home=connection.home.node), [view])
     return file_of(version, copies)
 
 
-async def prove_file(connection: CommandContext, key: Spellings, version: str | None = None) -> FileProof:
+async def prove_file(connection: CommandContext, path: Spellings, version: str | None = None) -> FileProof:
     """Ask all members to prove now what they have of a file."""
     link, home = connection.link, connection.home.node
-    view = await find_history(connection, key)
+    view = await find_history(connection, path)
     found = pick(view, version)
     holdings, own = await find_holdings(link, found), found.dot.device == home
     [recorded] = await ask_copies(link, [found], home=home, prove=own, watched=True)
@@ -117,9 +117,9 @@ async def _find_targets(connection: CommandContext, version: VersionEntry) -> tu
     return tuple(line.name for line in lines if line.id in found.targets), bool(found.has_enough_targets)
 
 
-async def find_holders(connection: CommandContext, key: str, version: str | None) -> Holders:
+async def find_holders(connection: CommandContext, path: str, version: str | None) -> Holders:
     """Ask all members to prove their copies of a file, and return the nodes that store it."""
-    proof = await prove_file(connection, spellings(key), version)
+    proof = await prove_file(connection, spellings(path), version)
     proven = sorted(proof.proven, key=lambda one: (not one.here, -(one.blocks or 0), one.name))
-    key, holders = proof.copies.version.key, (*proven, *proof.silent)
-    return Holders(key, proof.blocks, holders, proof.unchecked, proof.targets, proof.only_on_targets)
+    path, holders = proof.copies.version.key, (*proven, *proof.silent)
+    return Holders(path, proof.blocks, holders, proof.unchecked, proof.targets, proof.only_on_targets)

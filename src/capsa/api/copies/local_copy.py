@@ -48,32 +48,32 @@ async def wants_local_copy(
     the files, if known.
     """
     root = connection.home.root
-    earlier = {StateFiles(root).read(_note_of(key)) for key in sources.keys}
+    earlier = {StateFiles(root).read(_note_of(path)) for path in sources.stored_paths}
     if choice == "auto" and _DECLINED in earlier:
         return False
     wants = await _choose(connection, sources, size, earlier) if choice == "auto" else choice == "yes"
-    for key in sources.keys:
+    for path in sources.stored_paths:
         if choice != "auto":
-            note_choice(root, key, choice)
+            note_choice(root, path, choice)
         elif not (wants and _RETURNS in earlier):
-            _write_note(root, key, _KEEPS if wants else _DROPS)
+            _write_note(root, path, _KEEPS if wants else _DROPS)
     return wants
 
 
-def note_choice(root: Path, key: str, choice: str) -> None:
+def note_choice(root: Path, path: str, choice: str) -> None:
     """Remember that the owner has chosen auto, yes or no for the local copy of a folder."""
-    earlier = StateFiles(root).read(_note_of(key))
+    earlier = StateFiles(root).read(_note_of(path))
     if choice == "no":
-        _write_note(root, key, _DECLINED)
+        _write_note(root, path, _DECLINED)
     elif choice == "yes":
-        _write_note(root, key, _RETURNS if earlier in (_DROPS, _DECLINED, _RETURNS) else _KEEPS)
+        _write_note(root, path, _RETURNS if earlier in (_DROPS, _DECLINED, _RETURNS) else _KEEPS)
     elif earlier == _DECLINED:
-        _write_note(root, key, _DROPS)
+        _write_note(root, path, _DROPS)
 
 
-def keeps_local_copy(root: Path, key: str, choice: str) -> bool:
+def keeps_local_copy(root: Path, path: str, choice: str) -> bool:
     """Whether a folder's backups keep a local copy under the given setting. For `auto`, the last backup decides."""
-    return StateFiles(root).read(_note_of(key)) not in (_DROPS, _DECLINED) if choice == "auto" else choice == "yes"
+    return StateFiles(root).read(_note_of(path)) not in (_DROPS, _DECLINED) if choice == "auto" else choice == "yes"
 
 
 async def find_other_places(connection: CommandContext) -> tuple[str, ...]:
@@ -83,49 +83,49 @@ async def find_other_places(connection: CommandContext) -> tuple[str, ...]:
     return tuple(dict.fromkeys(one.name for one in (await ask_status(connection.link)).holders))
 
 
-async def drop_local_copy(connection: CommandContext, key: str) -> int:
+async def drop_local_copy(connection: CommandContext, path: str) -> int:
     """Delete the local copy of a stored folder as far as its other copies are verified; return the bytes that stay."""
-    return await connection.files().dropper.drop_folder(key)
+    return await connection.files().dropper.drop_folder(path)
 
 
-async def fetch_local_copy(connection: CommandContext, key: str, progress: Progress) -> bool:
+async def fetch_local_copy(connection: CommandContext, path: str, progress: Progress) -> bool:
     """Fetch the local copy of a folder if the owner has asked for it back; return whether it was asked for.
 
     Raises `NoSpaceError` before anything is fetched if it would not fit, and the first error if a file is out of reach.
     The next call then tries again.
     """
     link, home = connection.link, connection.home
-    if StateFiles(home.root).read(_note_of(key)) != _RETURNS:
+    if StateFiles(home.root).read(_note_of(path)) != _RETURNS:
         return False
     contents = await connection.contents()
     preview = FileOffloader(link, contents, home=home.node, undo=True, dry_run=True)
-    size = sum([one.size async for one in preview.offload_under(Selection(key))])
+    size = sum([one.size async for one in preview.offload_under(Selection(path))])
     if (room := await ask_room(link)) and size > room.room:
         raise NoSpaceError(
             f"It needs up to {show_size(size)}, but only {show_size(room.room)} fit on this computer.",
             at_terminal("To do without it, back up with --local-copy no."),
         )
     fetcher = FileOffloader(link, contents, home=home.node, undo=True, progress=progress)
-    if errors := [one.error async for one in fetcher.offload_under(Selection(key)) if one.error is not None]:
+    if errors := [one.error async for one in fetcher.offload_under(Selection(path)) if one.error is not None]:
         raise errors[0]
-    _write_note(home.root, key, _KEEPS)
+    _write_note(home.root, path, _KEEPS)
     return True
 
 
-def _write_note(root: Path, key: str, value: bytes) -> None:
-    if (notes := StateFiles(root)).read(_note_of(key)) != value:
-        notes.write(_note_of(key), value)
+def _write_note(root: Path, path: str, value: bytes) -> None:
+    if (notes := StateFiles(root)).read(_note_of(path)) != value:
+        notes.write(_note_of(path), value)
 
 
-def _note_of(key: str) -> str:
+def _note_of(path: str) -> str:
     """Return the name of the state file that records whether a folder's last backup kept a local copy."""
-    return f"local-copy-{blake3(key.encode()).hexdigest()[:16]}"
+    return f"local-copy-{blake3(path.encode()).hexdigest()[:16]}"
 
 
 async def _choose(connection: CommandContext, sources: PutSources, size: int | None, earlier: set[bytes]) -> bool:
     """Decide automatically whether to keep a local copy. `earlier` has the recorded decisions for the folders."""
     contents = await connection.contents()
-    sample = [version for key in sources.keys for version in await _first_versions(contents, key)][:BATCH_MAX]
+    sample = [version for path in sources.stored_paths for version in await _first_versions(contents, path)][:BATCH_MAX]
     if (room := await ask_room(connection.link, [version.claim for version in sample])) is None:
         return True
     if room.without_local_copy and _RETURNS not in earlier:
@@ -138,8 +138,8 @@ async def _choose(connection: CommandContext, sources: PutSources, size: int | N
     return fits or await _fits(sources, room.room // 2, contents)
 
 
-async def _first_versions(contents: CatalogView, key: str) -> list[VersionEntry]:
-    files = (view.current async for view in contents.scan_folder(key) if view.current)
+async def _first_versions(contents: CatalogView, path: str) -> list[VersionEntry]:
+    files = (view.current async for view in contents.scan_folder(path) if view.current)
     droppable = (one async for one in files if one.packing or one.size > TINY_SIZE_MAX)
     async for versions in abatched(droppable, _SAMPLE):
         return versions
@@ -153,8 +153,8 @@ async def _fits(sources: PutSources, size: int, stored: CatalogView | None = Non
     """
     batches = Batches(job for job in sources.find() if isinstance(job, Job) and job.size)
     while size >= 0 and (batch := await batches.next()):
-        views = await stored.look_up_all(job.key for job in batch) if stored else {}
-        size -= sum(job.size or 0 for job in batch if not (views and _is_same(job, views[job.key].current)))
+        views = await stored.look_up_all(job.path for job in batch) if stored else {}
+        size -= sum(job.size or 0 for job in batch if not (views and _is_same(job, views[job.path].current)))
     return size >= 0
 
 

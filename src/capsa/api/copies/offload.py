@@ -17,7 +17,7 @@ from capsa.core.files.restore_paths import Selection
 
 async def offload(
     connection: CommandContext,
-    keys: Sequence[str],
+    paths: Sequence[str],
     *,
     recursive: bool = False,
     undo: bool = False,
@@ -29,9 +29,9 @@ async def offload(
     If `recursive` is set, the paths are folders, and a folder without files yields a `FailedFile`. Raises `UsageError`
     for an empty path or a cap.
     """
-    for key in keys:
-        Selection.check_named(key)
-    refuse_caps(*keys)
+    for path in paths:
+        Selection.check_named(path)
+    refuse_caps(*paths)
     await wait_for_inheritance(connection.link)
     contents = await connection.contents()
     offloader = FileOffloader(
@@ -40,21 +40,21 @@ async def offload(
 
     def result_of(one: Offloaded) -> OffloadedFile | FailedFile:
         if one.error is not None:
-            return FailedFile(one.key, one.error)
-        return OffloadedFile(one.key, one.size, not (dry_run or undo or one.stays), one.stays)
+            return FailedFile(one.path, one.error)
+        return OffloadedFile(one.path, one.size, not (dry_run or undo or one.stays), one.stays)
 
     if not recursive:
-        async for outcome in offloader.offload([await contents.spelling(spellings(key)) for key in keys]):
+        async for outcome in offloader.offload([await contents.spelling(spellings(path)) for path in paths]):
             yield result_of(outcome)
         return
-    for prefix in dict.fromkeys(keys):
+    for prefix in dict.fromkeys(paths):
         selection, found = Selection(await contents.spelling(Selection.spellings(prefix))), False
         async for outcome in offloader.offload_under(selection):
             found = True
             yield result_of(outcome)
         if not found:
-            yield FailedFile(selection.key, nothing_under(selection.key))
+            yield FailedFile(selection.path, nothing_under(selection.path))
         elif undo and not dry_run:  # or the next backup would drop these copies again
             for folder in await find_backed_up(connection):
-                if not selection.key or is_under(folder, selection.key):
+                if not selection.path or is_under(folder, selection.path):
                     note_choice(connection.home.root, folder, "auto")

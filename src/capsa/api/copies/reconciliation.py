@@ -47,7 +47,7 @@ _log = logging.getLogger(__name__)
 
 
 async def verify_and_count(
-    connection: CommandContext, key: str = "", *, deep: bool = False, **observers: Unpack[Observers]
+    connection: CommandContext, stored_path: str = "", *, deep: bool = False, **observers: Unpack[Observers]
 ) -> CopyReport:
     """Verify the copies on nodes and targets, and update the health status with the findings.
 
@@ -58,14 +58,14 @@ async def verify_and_count(
     """
     targets = await update_targets(connection, check=deep, progress=observers.get("progress", ignore_progress))
     repair = (await ask_coverage(connection)).replace_members
-    report = await verify_copies(connection, key, deep=deep, repair=repair, **observers)
-    may_renew = repair and report.missing and not as_stored_path(key)
+    report = await verify_copies(connection, stored_path, deep=deep, repair=repair, **observers)
+    may_renew = repair and report.missing and not as_stored_path(stored_path)
     if may_renew and (await cached_summary(connection.link)).suspects_loss:
         report.renewed = await renew_claims(connection)
     if report.renewed:
         targets = [one.after(targets) for one in await update_targets(connection)]
         report.update(await verify_copies(connection, repair=True))
-    if not as_stored_path(key):
+    if not as_stored_path(stored_path):
         report.lost_catalogs = await find_lost_catalogs(connection)
     has_found_fault = report.missing or report.damaged_snapshots or report.lost_catalogs
     if has_found_fault or (await cached_summary(connection.link)).suspects_loss:
@@ -108,7 +108,7 @@ async def _are_targets_enough(connection: CommandContext, coverage: TargetCovera
 
 
 async def repair_copies(
-    connection: CommandContext, key: str = "", *, release_unneeded: bool = False, **observers: Unpack[Observers]
+    connection: CommandContext, stored_path: str = "", *, release_unneeded: bool = False, **observers: Unpack[Observers]
 ) -> CopyReport:
     """Create the missing copies of a file, a folder or all data. For all data, also reconcile the claims.
 
@@ -116,12 +116,12 @@ async def repair_copies(
     apparently unneeded claims without the usual delay of a week. Raises the errors of `verify_copies` and
     `release_claims`.
     """
-    if as_stored_path(key) and release_unneeded:
+    if as_stored_path(stored_path) and release_unneeded:
         raise UsageError("Unneeded data belongs to no file or folder.", "Leave out the name.")
     targets = await update_targets(connection, check=True, progress=observers.get("progress", ignore_progress))
     deep = (await ask_coverage(connection)).replace_members  # no holder's proof would reveal local damage
-    if as_stored_path(key):
-        report = await verify_copies(connection, key, deep=deep, repair=True, **observers)
+    if as_stored_path(stored_path):
+        report = await verify_copies(connection, stored_path, deep=deep, repair=True, **observers)
         return await _add_targets(connection, report, targets)
     await wait_for_inheritance(connection.link)
     renewed = await renew_claims(connection) + (await renew_for_targets(connection) if targets else 0)

@@ -121,7 +121,7 @@ class CopyReport(Struct):
 
 async def verify_copies(
     connection: CatalogReader,
-    key: str = "",
+    path: str = "",
     *,
     deep: bool = False,
     repair: bool = False,
@@ -139,15 +139,15 @@ async def verify_copies(
     The node continues the repair if the call is cancelled.
     """
     link, contents = connection.link, await connection.contents()
-    refuse_caps(key)
-    within = await _select(contents, key) if as_stored_path(key) else None
+    refuse_caps(path)
+    within = await _select(contents, path) if as_stored_path(path) else None
     if repair:
         await wait_for_inheritance(link)
         await disregard_unnamed(link, contents)
     verifier = CopyVerifier(link, deep=deep, repair=repair, progress=progress, shape=shape)
     left = report = await _Pass(await NeededData.open(link, contents), verifier, on_version).run(within)
     if not report.blocks and within is not None:
-        raise nothing_under(key)
+        raise nothing_under(path)
     if repair and report.missing:
         on_repair(report.missing)
         while True:
@@ -223,10 +223,10 @@ class _Pass:
 
     async def _count_imported(self, versions: Sequence[VersionEntry]) -> None:
         """Count each file of an imported snapshot once. Files that the catalog lists are counted already."""
-        keys = {one.key for one in versions if not one.is_folder_metadata and one.key not in self._imported_paths}
-        if keys:
-            for key, view in (await self._needed.contents.look_up_all(keys)).items():
-                self._imported_paths.add(key)
+        paths = {one.key for one in versions if not one.is_folder_metadata and one.key not in self._imported_paths}
+        if paths:
+            for path, view in (await self._needed.contents.look_up_all(paths)).items():
+                self._imported_paths.add(path)
                 self._report.files += not view.versions
 
     async def _verify_shown(self, shown: Sequence[tuple[VersionEntry, Need]]) -> None:
@@ -271,8 +271,8 @@ class _Pass:
         report.lost += found.lost
         report.unchecked += found.unchecked
         report.wanted = max(report.wanted, found.copies.wanted)
-        if found.missing and found.key and len(report.lacking) < _NAMED_MAX:
-            report.lacking[found.key] = None
+        if found.missing and found.path and len(report.lacking) < _NAMED_MAX:
+            report.lacking[found.path] = None
         self._on_version(found)
 
 
@@ -289,11 +289,11 @@ async def _finish_repairs(link: ControlClient) -> int:
         await asyncio.sleep(_LOOK_SECONDS)
 
 
-async def _select(contents: CurrentContents, key: str) -> list[PathRange]:
+async def _select(contents: CurrentContents, path: str) -> list[PathRange]:
     """Return the path ranges to verify: the file or folder with this path if it exists, else all with this prefix."""
-    folder = await contents.spelling(Selection.spellings(key))
-    named = PathRange.of_folder(folder)[-1:] if key.endswith("/") else PathRange.of_folder(folder)
-    for keys in named:
-        if await contents.kept(keys, 1):
+    folder = await contents.spelling(Selection.spellings(path))
+    named = PathRange.of_folder(folder)[-1:] if path.endswith("/") else PathRange.of_folder(folder)
+    for paths in named:
+        if await contents.kept(paths, 1):
             return named
-    return [PathRange.under(await contents.spelling(prefix_spellings(key), prefix=True))]
+    return [PathRange.under(await contents.spelling(prefix_spellings(path), prefix=True))]

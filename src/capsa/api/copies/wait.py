@@ -36,7 +36,7 @@ _RETRY_SECONDS: Final = 60.0
 
 async def wait_for_copies(
     connection: CommandContext,
-    keys: Sequence[Spellings],
+    paths: Sequence[Spellings],
     timeout: float | None,
     *,
     on_file: Callable[[VersionCopies], None] = lambda copies: None,
@@ -61,15 +61,15 @@ async def wait_for_copies(
     target's update failed.
     """
     link, home, waiting = connection.link, connection.home.node, []
-    if keys:
+    if paths:
         contents = await connection.contents()
-        waiting = [(await find_view(contents, key)).versions[0] for key in keys]
+        waiting = [(await find_view(contents, path)).versions[0] for path in paths]
     elif not unless_full:  # a disk image learns from the members that it stored more; a backup has asked them already
         with suppress(UnknownKindError):
             await link.ask(HearAll(), HeardAll)
     if (left := await _wait_for_targets(connection, waiting, timeout, on_targets, on_failure)) is not None:
         return left
-    short, may_disregard = 0, not keys and connection.opened is not None
+    short, may_disregard = 0, not paths and connection.opened is not None
     async for last in looks(timeout):
         found = await find_copies(link, waiting, home=home)
         for copies in found:
@@ -78,7 +78,7 @@ async def wait_for_copies(
         lacking = [copies for copies in found if copies.under_replicated]
         waiting = [copies.version for copies in lacking]
         work = await ask_unfinished(link)  # first: once no claims are being fetched, the count is complete
-        if work.catching_up and not (keys or unless_full) and not (await ask_status(link)).serving:
+        if work.catching_up and not (paths or unless_full) and not (await ask_status(link)).serving:
             raise RefusedError(
                 "This computer was restored from a disk image, and only a running node can count the later copies.",
                 advise("Run `capsa up`, then `capsa wait`."),
@@ -87,8 +87,8 @@ async def wait_for_copies(
         if may_disregard and not is_fetching_claims and any(not line.durable for line in work.short):
             await disregard_unnamed(link, await connection.contents())
             may_disregard = False
-        short = len(waiting) if keys else max(int(is_fetching_claims), (await ask_status(link)).underreplicated)
-        if not (short or keys or unless_full):
+        short = len(waiting) if paths else max(int(is_fetching_claims), (await ask_status(link)).underreplicated)
+        if not (short or paths or unless_full):
             short = await _count_short_elsewhere(connection)
         if not short or (unless_full and (status := await ask_status(link)).refusing and not status.repair_size):
             break

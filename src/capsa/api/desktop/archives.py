@@ -26,17 +26,17 @@ class Archive:
     """A ZIP archive of selected files and folders, generated as it is streamed. `name` is its suggested file name."""
 
     def __init__(
-        self, connection: CommandContext, contents: CatalogView, keys: Sequence[str], *, lenient: bool
+        self, connection: CommandContext, contents: CatalogView, paths: Sequence[str], *, lenient: bool
     ) -> None:
         self._connection = connection
         self._contents = contents
-        self._keys = keys
-        base, trusted = _folder_around(keys), not isinstance(contents, OthersContents)
+        self._paths = paths
+        base, trusted = _folder_around(paths), not isinstance(contents, OthersContents)
         self._archiver = Archiver(
             connection.link, connection.file_workers, Selection(base).prefix, trusted=trusted, lenient=lenient
         )
         self._lenient = lenient
-        self.name = f"{last_part(keys[0] if len(keys) == 1 else base) or 'Files'}.zip"
+        self.name = f"{last_part(paths[0] if len(paths) == 1 else base) or 'Files'}.zip"
 
     @property
     def left_out(self) -> int:
@@ -50,8 +50,8 @@ class Archive:
                 yield piece
 
     async def _versions(self) -> AsyncIterator[VersionEntry]:
-        for key in self._keys:
-            async for version in selected(self._contents, Selection(key)):
+        for path in self._paths:
+            async for version in selected(self._contents, Selection(path)):
                 yield version
         if isinstance(self._contents, CurrentContents) and self._contents.gaps:
             error = incomplete(self._contents.gaps.values(), "The archive may lack files")
@@ -78,14 +78,14 @@ async def find_archive(
     else:
         around = asked[0] if len(asked) == 1 else _folder_around(asked)
         contents = await (await catalog_at(connection, at, around)).shown()
-    keys = {await contents.spelling(Selection.spellings(one)) for one in asked}
-    for key, view in (await contents.look_up_all(keys - {""})).items():
-        if view.current is None and not await contents.is_folder(key):
-            raise nothing_under(key)
-    outermost = [""] if "" in keys else sorted(key for key in keys if keys.isdisjoint(folders_of(key)))
+    paths = {await contents.spelling(Selection.spellings(one)) for one in asked}
+    for path, view in (await contents.look_up_all(paths - {""})).items():
+        if view.current is None and not await contents.is_folder(path):
+            raise nothing_under(path)
+    outermost = [""] if "" in paths else sorted(path for path in paths if paths.isdisjoint(folders_of(path)))
     return Archive(connection, contents, outermost, lenient=lenient)
 
 
-def _folder_around(keys: Sequence[str]) -> str:
+def _folder_around(paths: Sequence[str]) -> str:
     """Return the innermost folder that has all these keys in it."""
-    return commonprefix(list(keys)).rpartition(SEPARATOR)[0]  # noqa: RUF071 - it is cut at a separator
+    return commonprefix(list(paths)).rpartition(SEPARATOR)[0]  # noqa: RUF071 - it is cut at a separator

@@ -123,8 +123,8 @@ async def list_local_backups(connection: CommandContext) -> LocalBackups:
 async def list_origins(connection: CommandContext) -> tuple[BackupOrigin, ...]:
     """Return the keys that any of the owner's computers has backed up, as the snapshots tell."""
     backups = [one for one in await find_snapshots(connection) if one.run and one.run.owns]
-    keys = sorted({one.prefix for one in backups})
-    latest = (last_backup(one for one in backups if one.prefix == key) for key in keys)
+    stored_paths = sorted({one.prefix for one in backups})
+    latest = (last_backup(one for one in backups if one.prefix == stored_path) for stored_path in stored_paths)
     return tuple(BackupOrigin(one.prefix, one.maker == connection.home.node) for one in latest if one)
 
 
@@ -210,24 +210,28 @@ async def _find_rule(connection: CommandContext, folder: str) -> tuple[BackupSet
         )
     taken = {one.key for one in others} | {one.key for one in read_schedules(root)}
     albums = {one.key.partition(SEPARATOR)[0] for one in await list_published(connection)}  # all members would read it
-    key = await _free_stored_path(connection, path, taken | albums)
-    return replace(default_settings(path, key), every=_EVERY_S, forget=_RULES), True
+    stored_path = await _free_stored_path(connection, path, taken | albums)
+    return replace(default_settings(path, stored_path), every=_EVERY_S, forget=_RULES), True
 
 
 async def _free_stored_path(connection: CommandContext, path: Path, taken: set[str]) -> str:
     """Return the folder's name; with that of this computer, and then a number, if a folder or a program has it."""
     name = part_of(path.name)
     computer = part_of((await connection.roster()).device_name(connection.home.node).replace(SEPARATOR, "-"))
-    for key in (name, f"{name} ({computer or 1})", *(f"{name} ({number})" for number in range(2, _NAMES_TRIED))):
-        if key not in taken and not await find_clash(connection, str(path), check_new_path(key)):
+    for stored_path in (
+        name,
+        f"{name} ({computer or 1})",
+        *(f"{name} ({number})" for number in range(2, _NAMES_TRIED)),
+    ):
+        if stored_path not in taken and not await find_clash(connection, str(path), check_new_path(stored_path)):
             with suppress(RefusedError):
-                await check_backup_folder(connection, key)
-                return key
+                await check_backup_folder(connection, stored_path)
+                return stored_path
     raise RefusedError(f"Too many stored folders are called {name}.", "Rename this one.")
 
 
-def back_up_soon(root: Path, key: str) -> None:
+def back_up_soon(root: Path, stored_path: str) -> None:
     """Have the node back up one of its folders within seconds; `NotFoundError`."""
-    if not any(job.key == key for job in read_settings(root).scheduled):
-        raise NotFoundError(f"{key} is not backed up from this computer.")
-    request_run(root, key)
+    if not any(job.key == stored_path for job in read_settings(root).scheduled):
+        raise NotFoundError(f"{stored_path} is not backed up from this computer.")
+    request_run(root, stored_path)

@@ -68,9 +68,9 @@ async def list_rows(connection: CommandContext, folder: str = "", *, after: str 
         if not (rows and rows[-1].key.endswith(SEPARATOR) and entry.key.startswith(rows[-1].key)):
             if len(rows) == limit:
                 return BinRows(tuple(rows), last, tuple(sorted(silent)))
-            key = await _row_path(contents, entry, prefix)
-            rows = [row for row in rows if row.key != key]  # it was stored empty, and filled later
-            rows.append(BinRow(key, entry.state, until=entry.until))
+            stored_path = await _row_path(contents, entry, prefix)
+            rows = [row for row in rows if row.key != stored_path]  # it was stored empty, and filled later
+            rows.append(BinRow(stored_path, entry.state, until=entry.until))
         _add(rows[-1], entry)
         last = entry.key
     return BinRows(tuple(rows), None, tuple(sorted(silent)))
@@ -101,22 +101,25 @@ async def take_back(connection: CommandContext, row: str, *, to_disk: bool = Fal
     """
     Selection.check_named(row)
     contents, is_folder = await connection.contents(), row.endswith(SEPARATOR)
-    key = await contents.spelling(Selection.spellings(row))
-    is_taken = await _is_taken(contents, key) and not (is_folder and await contents.is_folder(key))
+    stored_path = await contents.spelling(Selection.spellings(row))
+    is_taken = await _is_taken(contents, stored_path) and not (is_folder and await contents.is_folder(stored_path))
     folders = await BackupFolders.find(connection) if to_disk else BackupFolders({})
-    removed = [one.version for one in removed_versions_of(await contents.look_up(key), contents)]
-    is_in_the_way = not is_folder and folders.has_other(key, next(iter(removed), None))
-    to = await _free_stored_path(contents, folders, key) if is_taken or is_in_the_way else None
-    done = TakenBack(to or key)
-    restored = await _count(restore(connection, [(key,)], recursive=is_folder or not is_taken, to=to), done)
+    removed = [one.version for one in removed_versions_of(await contents.look_up(stored_path), contents)]
+    is_in_the_way = not is_folder and folders.has_other(stored_path, next(iter(removed), None))
+    to = await _free_stored_path(contents, folders, stored_path) if is_taken or is_in_the_way else None
+    done = TakenBack(to or stored_path)
+    restored = await _count(restore(connection, [(stored_path,)], recursive=is_folder or not is_taken, to=to), done)
     if to_disk:
         await _count(write_to_disk(connection, [done.key], restored), done)
     return done
 
 
-async def undo_removal(connection: CommandContext, keys: Sequence[str]) -> TakenBack:
+async def undo_removal(connection: CommandContext, stored_paths: Sequence[str]) -> TakenBack:
     """Restore exactly these files with all versions: what left their folder before stays in the bin."""
-    await _count(restore(connection, [spellings(key) for key in keys], history=True), done := TakenBack(""))
+    await _count(
+        restore(connection, [spellings(stored_path) for stored_path in stored_paths], history=True),
+        done := TakenBack(""),
+    )
     return done
 
 
@@ -134,11 +137,11 @@ async def _count(results: AsyncIterator[object], done: TakenBack) -> list[str]:
     return restored
 
 
-async def _is_taken(contents: CatalogView, key: str) -> bool:
-    return any([await contents.views(keys, 1) for keys in PathRange.of_folder(key)])
+async def _is_taken(contents: CatalogView, stored_path: str) -> bool:
+    return any([await contents.views(stored_paths, 1) for stored_paths in PathRange.of_folder(stored_path)])
 
 
-async def _free_stored_path(contents: CatalogView, folders: BackupFolders, key: str) -> str:
-    stem, extension = splitext(key)
+async def _free_stored_path(contents: CatalogView, folders: BackupFolders, stored_path: str) -> str:
+    stem, extension = splitext(stored_path)
     names = (f"{stem} (restored{f' {number}' * (number > 1)}){extension}" for number in count(1))
     return await anext(name for name in names if not (folders.has_other(name, None) or await _is_taken(contents, name)))

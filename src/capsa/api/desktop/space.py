@@ -51,20 +51,20 @@ async def measure_local_copy(connection: CommandContext) -> LocalCopy:
     return LocalCopy(os.fsencode(root).decode(errors="replace"), balance.here or 0, space.free)
 
 
-async def switch_local_copy(connection: CommandContext, key: str, *, keep: bool) -> None:
+async def switch_local_copy(connection: CommandContext, path: str, *, keep: bool) -> None:
     """Have a scheduled backup run with `--local-copy yes` or `no` from now on.
 
     Nothing is deleted here. The node soon starts a backup, which drops only data that is verified to be elsewhere.
     Raises `NotFoundError` if the key has no running schedule, and `RefusedError` if no other place has backups.
     """
-    if not any(job.key == key for job in read_settings(connection.home.root).scheduled):
-        raise NotFoundError(f"{key} is not backed up from this computer.")
+    if not any(job.key == path for job in read_settings(connection.home.root).scheduled):
+        raise NotFoundError(f"{path} is not backed up from this computer.")
     if not keep and not await find_other_places(connection):
         raise RefusedError(
-            f"No other place can replace the local copy of {key} yet.",
+            f"No other place can replace the local copy of {path} yet.",
             "First back up to another member, or to a separate disk if you use capsa alone.",
         )
-    await schedule_local_copy(connection, key, "yes" if keep else "no")
+    await schedule_local_copy(connection, path, "yes" if keep else "no")
 
 
 async def measure_targets(meter: DiskMeter, lines: Sequence[TargetLine]) -> tuple[TargetSpace, ...]:

@@ -59,9 +59,9 @@ async def finish_put(
 
     async def make() -> None:
         known = {one.prefix for one in await find_recorded_snapshots(connection)}
-        for key in sources.keys:
+        for stored_path in sources.stored_paths:
             with suppress(NotFoundError):  # nothing was ever stored there, as of a folder that is mistyped
-                made.append(await make_snapshot(connection, key, maybe_empty=key in known))
+                made.append(await make_snapshot(connection, stored_path, maybe_empty=stored_path in known))
 
     if mirror is not None:
         try:
@@ -78,8 +78,8 @@ async def finish_put(
     for one in made[reported:]:
         yield one
     for path in sources.paths if snapshot and not dry_run else ():
-        key = sources.stored_path_of(path)
-        if key and sources.findings is not None and path in sources.findings.mounts:
+        stored_path = sources.stored_path_of(path)
+        if stored_path and sources.findings is not None and path in sources.findings.mounts:
             run = await RunSnapshot.open(connection, sources, path)
             try:
                 if mirror is None or failure is not None:
@@ -89,11 +89,11 @@ async def finish_put(
                 continue
             await run.compare()
             newest = await run.make()
-            await require_separate_copy(connection, key, newest.id)
+            await require_separate_copy(connection, stored_path, newest.id)
             yield newest
         elif (gone or not made) and status_of(path):  # a file; or a folder without a key, among all others
             with suppress(NotFoundError):
-                yield await make_snapshot(connection, key)
+                yield await make_snapshot(connection, stored_path)
     if failure is not None:
         raise failure
 
@@ -109,7 +109,7 @@ class Mirror:
         predecessors: Collection[NodeId] = (),
         on_gone: Callable[[Sequence[PathView]], Awaitable[None]] | None = None,
         *,
-        track: Callable[[str, str], Sequence[str]] = lambda folder, key: (),
+        track: Callable[[str, str], Sequence[str]] = lambda folder, stored_path: (),
     ) -> None:
         """Prepare it for the folders of a put that has ended, on the computer that replaces these `predecessors`.
 
@@ -179,10 +179,10 @@ class Mirror:
             async for share in mirror.shares():
                 for retained in share.retained:
                     yield retained
-                for key, reason in share.staying.items():
-                    yield SkippedFile(key, reason.value)
+                for stored_path, reason in share.staying.items():
+                    yield SkippedFile(stored_path, reason.value)
                 for view in share.gone if preview else ():
-                    yield Removed(view.key, len(view.versions), sum(version.size for version in view.versions))
+                    yield Removed(view.path, len(view.versions), sum(version.size for version in view.versions))
                 if share.gone and self._on_gone:
                     await self._on_gone(share.gone)
                 gone += len(share.gone)
@@ -223,7 +223,7 @@ async def _remove(mirror: FolderMirror, most: int, gate: ReleaseGate, waiting: s
                 "Run the command again.",
             )
         waiting |= await find_waiting(gate, share.gone)
-        async for removed in mirror.remove([view for view in share.gone if view.key not in waiting]):
+        async for removed in mirror.remove([view for view in share.gone if view.path not in waiting]):
             if not isinstance(removed.error, SurpriseError):  # another command changed it, and it stays
                 yield removed
 

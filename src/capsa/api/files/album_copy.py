@@ -52,8 +52,8 @@ async def save_published(connection: CommandContext, source: str, target: str) -
     async for versions in abatched(files, _FILES_TOGETHER):
         own, missing = await connection.contents(), dict[str, VersionEntry]()
         for version in versions:
-            if key := await _free_stored_path(own, target + version.key[len(source) :], version, missing):
-                missing[key] = version
+            if stored_path := await _free_stored_path(own, target + version.key[len(source) :], version, missing):
+                missing[stored_path] = version
         for some in batched(missing.items(), size_max=_SIZE_TOGETHER, size=lambda pair: pair[1].size):
             errors = [*errors, *await _copy(connection, some, is_foreign=not album.is_own)][:1]
         saved += len(versions)
@@ -77,12 +77,14 @@ async def _free_stored_path(
     own: CatalogView, wanted: str, version: VersionEntry, planned: dict[str, VersionEntry]
 ) -> str | None:
     """Return the key for a copy; None if one is stored already."""
-    path, key, numbers = PurePosixPath(wanted), wanted, count(2)
-    while (there := planned.get(key) or (await own.look_up(key)).current) or await own.is_folder(key):
+    path, stored_path, numbers = PurePosixPath(wanted), wanted, count(2)
+    while (there := planned.get(stored_path) or (await own.look_up(stored_path)).current) or await own.is_folder(
+        stored_path
+    ):
         if there and (there.kind, there.digest) == (Kind.FILE, version.digest):
             return None
-        key = str(path.with_stem(f"{path.stem} ({next(numbers)})"))
-    return key
+        stored_path = str(path.with_stem(f"{path.stem} ({next(numbers)})"))
+    return stored_path
 
 
 async def _copy(
@@ -91,21 +93,21 @@ async def _copy(
     reader = connection.reader(listed=True, workers=connection.file_workers)
     small, errors = list[NewFile](), list[CapsaError]()
     thumbnails: dict[bytes, Cap | None] = {}
-    for key, version in files:
+    for stored_path, version in files:
         try:
             root, modified = await reader.open(version.cap), moment(version.mtime_ns / 1e9)
             if (root.kind, root.size, root.digest) != (Kind.FILE, version.size, version.digest):
                 raise IntegrityError(f"{version.key} is not the file that its album lists.", "Tell that member.")
             async with AsyncStoredFile(reader, root, connection.room) as file:
                 if root.size <= _SIZE_TOGETHER:
-                    small.append(NewFile(key, data := await file.read(), modified))
+                    small.append(NewFile(stored_path, data := await file.read(), modified))
                     thumbnails[blake3(data).digest()] = attached_to(version)
                     continue
                 async with aclosing(file.pieces(range(root.size), _PIECE_SIZE)) as pieces:
                     content: AsyncIterable[bytes] = (bytes(piece) async for piece in pieces)
                     if is_foreign:
                         content = as_foreign(connection, content, attached_to(version))
-                    await write(connection, key, content, PutOptions(), ignore_progress, modified)
+                    await write(connection, stored_path, content, PutOptions(), ignore_progress, modified)
         except (IntegrityError, UsageError) as error:
             errors.append(error)
     if is_foreign and small:

@@ -137,7 +137,7 @@ async def restore(
     version: str | None = None,
     to: str | None = None,
     progress: Progress = ignore_progress,
-    begin: Callable[[str], None] = lambda key: None,
+    begin: Callable[[str], None] = lambda path: None,
 ) -> AsyncIterator[StoredDetails | FailedFile | SkippedFile]:
     """Restore a removed version of each key, by default the newest; one that fails does not stop the rest.
 
@@ -145,11 +145,11 @@ async def restore(
     skipped, and `NotFoundError` is raised if no other is left. With `history`, older versions come back without it.
     `to` takes the place of the key or prefix. `begin` is called with a key of each batch.
     """
-    keys = await find_paths(connection, asked)
+    paths = await find_paths(connection, asked)
     contents, files = await connection.contents(), connection.files()
     await files.catalog.release_stale()
     any_found = False
-    async for batch in _find_under(connection, contents, keys[0]) if recursive else _find(contents, keys, version):
+    async for batch in _find_under(connection, contents, paths[0]) if recursive else _find(contents, paths, version):
         began, requests = time.monotonic(), []
         for found in batch:
             any_found = any_found or not isinstance(found, SkippedFile)
@@ -157,11 +157,11 @@ async def restore(
                 yield found
                 continue
             try:
-                requests.append(RestoreRequest(found, found.key if to is None else _rename(found.key, keys[0], to)))
+                requests.append(RestoreRequest(found, found.key if to is None else _rename(found.key, paths[0], to)))
             except CapsaError as error:
                 yield FailedFile(found.key, error)
         if requests:
-            begin(requests[0].key)
+            begin(requests[0].path)
             outcomes = await files.restorer.restore(requests, progress)
             if recursive or history:
                 done = [one for one, stored in zip(requests, outcomes, strict=True) if stored.error is None]
@@ -170,7 +170,7 @@ async def restore(
                 yield result_of(stored, round(time.monotonic() - began, 3))
     if recursive and not any_found:
         raise NotFoundError(
-            f"No removed file{f' under {keys[0]}' if keys[0] else ''} can be restored.",
+            f"No removed file{f' under {paths[0]}' if paths[0] else ''} can be restored.",
             at_terminal(
                 "See `capsa bin list`. If a file's path is in use again, restore that file separately with --as."
             ),
@@ -181,7 +181,7 @@ async def _restore_older(
     connection: CommandContext, contents: CurrentContents, newest: Sequence[RestoreRequest], progress: Progress
 ) -> AsyncIterator[Stored]:
     """Restore the other removed versions of these keys, as far as the bins have them, below the `newest`."""
-    targets = {one.version.key: one.key for one in newest}
+    targets = {one.version.key: one.path for one in newest}
     views = await contents.look_up_all(targets)
     older = [one for view in views.values() for one in removed_versions_of(view, contents)[:0:-1]]
     for some in batched(older, RESTORED_MAX):
@@ -225,36 +225,36 @@ async def restore_at(
     expired = await find_expired(connection, past, before, nodes)
     for failure in expired:
         yield failure
-    key, files = await past.spelling(Selection.spellings(folder or ".")), connection.files()
-    if key and await anext(past.scan_folder(key), None) is None:
+    path, files = await past.spelling(Selection.spellings(folder or ".")), connection.files()
+    if path and await anext(past.scan_folder(path), None) is None:
         if expired:  # it may well have been stored
             return
-        raise NotFoundError(f"{key} was not stored at that time.", "Give another time, or leave out the name.")
+        raise NotFoundError(f"{path} was not stored at that time.", "Give another time, or leave out the name.")
     if confirm_removal:
-        await _check_may_remove_from(connection, key)
+        await _check_may_remove_from(connection, path)
     is_complete = not (lacking or expired)
     async with snapshot_service(connection) as service:  # also lets one such command run at a time
-        async for stored in rewind(files, past, key, progress):
+        async for stored in rewind(files, past, path, progress):
             is_complete = is_complete and stored.error is None
             yield result_of(stored)
-        async for one in Revival(files, service, progress).run(past, key):
+        async for one in Revival(files, service, progress).run(past, path):
             yield result_of(one) if isinstance(one, Stored) else Snapshot.of(one)
     if on_added:
         count = 0
-        async for _ in find_added(await connection.contents(), past, key):
+        async for _ in find_added(await connection.contents(), past, path):
             count += 1
         on_added(count)
     if confirm_removal:
         if not is_complete:  # an added file may be the only copy of a file that is not back
             raise RefusedError(
-                f"No file was removed, because {key} could not be restored in full.",
+                f"No file was removed, because {path} could not be restored in full.",
                 "Correct the errors that were reported, and run the command again.",
             )
-        async for removed in remove_added(files, past, before, key, confirm_removal):
+        async for removed in remove_added(files, past, before, path, confirm_removal):
             yield removal_result(removed)
 
 
-async def without_asking(keys: Sequence[str]) -> None:
+async def without_asking(paths: Sequence[str]) -> None:
     """Confirm every removal, for a caller of `restore_at` that has decided in advance."""
 
 
@@ -271,27 +271,27 @@ async def _check_may_remove_from(connection: CommandContext, folder: str) -> Non
         )
 
 
-def _rename(key: str, old: str, new: str) -> str:
+def _rename(path: str, old: str, new: str) -> str:
     """Return a key with `new` in the place of the key or folder `old`; `UsageError` if that is not valid."""
-    return check_new_path(new) if key == old else check_path(f"{new}/{key.removeprefix(Selection(old).prefix)}")
+    return check_new_path(new) if path == old else check_path(f"{new}/{path.removeprefix(Selection(old).prefix)}")
 
 
-async def _find(contents: CurrentContents, keys: Sequence[str], version: str | None) -> AsyncIterator[list[_Found]]:
+async def _find(contents: CurrentContents, paths: Sequence[str], version: str | None) -> AsyncIterator[list[_Found]]:
     """Yield a removed version of each key, in batches that are recorded together."""
-    for some in batched(keys, RESTORED_MAX):
+    for some in batched(paths, RESTORED_MAX):
         views = await contents.look_up_all(some)
         batch: list[_Found] = []
-        for key in some:
+        for path in some:
             try:
-                batch.append(pick_removed(views[key], version))
+                batch.append(pick_removed(views[path], version))
             except CapsaError as error:
-                batch.append(FailedFile(key, error))
+                batch.append(FailedFile(path, error))
         yield batch
 
 
-async def _find_under(connection: CommandContext, contents: CurrentContents, key: str) -> AsyncIterator[list[_Found]]:
+async def _find_under(connection: CommandContext, contents: CurrentContents, path: str) -> AsyncIterator[list[_Found]]:
     """Yield the hidden or else the newest removed version of each key of a folder that has no other now, in batches."""
-    views = (view async for view in contents.scan_folder(key) if view.hidden or (view.removed and not view.versions))
+    views = (view async for view in contents.scan_folder(path) if view.hidden or (view.removed and not view.versions))
     async for some in abatched(views, RESTORED_MAX):
         if hidden := [view.hidden for view in some if view.hidden]:
             yield [*hidden]

@@ -56,9 +56,9 @@ class FetchedDetails(FetchedFile, frozen=True):
 
 @dataclass(frozen=True, slots=True, repr=False)
 class Download:
-    """A stored file that was found, with its root page; `key` is None if it was asked for by its cap."""
+    """A stored file that was found, with its root page; `path` is None if it was asked for by its cap."""
 
-    key: str | None
+    path: str | None
     cap: Cap
     root: Root
     reader: FileReader
@@ -82,7 +82,7 @@ class Download:
         """Return the path as given; in a folder, or without a path, the file keeps its own name."""
         path = Path(target or "")
         if path.is_dir():
-            return path / own_name(self.root, self.key or "")
+            return path / own_name(self.root, self.path or "")
         if os.fspath(target or "").endswith(("/", os.sep)):
             raise NotFoundError(f"There is no folder {target}.", "Create it first, or leave out the final slash.")
         return path
@@ -103,12 +103,12 @@ async def find_file(
 ) -> Download:
     """Find the file of a cap, or a version of a key, and read its root page; `NotFoundError`."""
     if isinstance(asked, Cap):
-        key, cap = None, asked
+        stored_path, cap = None, asked
     else:
         found = await find_version(connection, asked, version)
-        key, cap = found.key, found.cap
-    reader = connection.reader(listed=key is not None, workers=workers)
-    return Download(key, cap, await reader.open(cap), reader)
+        stored_path, cap = found.key, found.cap
+    reader = connection.reader(listed=stored_path is not None, workers=workers)
+    return Download(stored_path, cap, await reader.open(cap), reader)
 
 
 async def get_file(
@@ -124,7 +124,7 @@ async def get_file(
     file = await find_file(connection, parse_source(what), version)
     path = await file.save(target, overwrite=overwrite, progress=progress)
     return FetchedFile(
-        file.key, str(path.absolute()), file.root.size, file.root.media_type, renamed=is_renamed(path.name)
+        file.path, str(path.absolute()), file.root.size, file.root.media_type, renamed=is_renamed(path.name)
     )
 
 
@@ -134,9 +134,9 @@ async def open_file(connection: CommandContext, what: str, version: str | None) 
     return AsyncStoredFile(file.reader, file.root, connection.room)
 
 
-async def read_details(connection: CommandContext, key: str) -> FileDetails:
+async def read_details(connection: CommandContext, stored_path: str) -> FileDetails:
     """Return what only the root page of a file's current version tells."""
-    version = await find_version(connection, spellings(key))
+    version = await find_version(connection, spellings(stored_path))
     root = await connection.reader(listed=True).open(version.cap)
     private = is_private(connection.keys.convergence, root, version.cap)
     return FileDetails(private, version.copies, target_of(root.link_target))
@@ -156,7 +156,7 @@ async def get_folder(
     wanted: Wanted = lambda version: True,
     prefetcher: Prefetcher | None = None,
     progress: Progress,
-    begin: Callable[[str], None] = lambda key: None,
+    begin: Callable[[str], None] = lambda stored_path: None,
 ) -> AsyncGenerator[FetchedDetails | FailedFile, None]:
     """Fetch all that lies under a key, or a folder shared by its cap; a file that fails does not stop the rest.
 
@@ -178,7 +178,7 @@ async def get_folder(
         raise RefusedError(
             "Links in another member's folder could point anywhere on your disk.", at_terminal("Leave out --all-links.")
         )
-    begin(selection.key)
+    begin(selection.path)
     done: asyncio.Queue[Restored | None] = asyncio.Queue()
     rules = None if isinstance(contents, OthersContents) else AttributeRules(numeric_ids, privileged)
     progress = prefetcher.counting_once(progress) if prefetcher else progress
@@ -219,7 +219,7 @@ async def get_folder(
         restoring.cancel()
         await asyncio.wait([restoring])
     if not found:
-        raise nothing_under(selection.key)
+        raise nothing_under(selection.path)
 
 
 async def _open_origins(

@@ -19,12 +19,12 @@ from capsa.core.keys import Label, derive
 _PATHS_MAX: Final = 4
 
 
-def track_folder(connection: CommandContext, folder: str, key: str) -> list[str]:
+def track_folder(connection: CommandContext, folder: str, stored_path: str) -> list[str]:
     """Note, encrypted, where a folder is now; return the paths that it has left, as `FolderPlace` spells them."""
     if (status := status_of(folder)) is None:
         return []
     place, notes = Mounts(folder).top, StateFiles(connection.home.root)
-    secret = derive(connection.keys.catalog, Label.FILE_STAMP, salt=f"paths of {key}".encode())
+    secret = derive(connection.keys.catalog, Label.FILE_STAMP, salt=f"paths of {stored_path}".encode())
     name, cipher = blake3(secret).hexdigest(16), AESSIV(secret)
     identity = [ascii((place.system, status.st_ino)).encode()]
     known: list[str] = []

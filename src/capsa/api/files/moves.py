@@ -45,9 +45,9 @@ async def copy_or_move(
 ) -> AsyncIterator[CopiedDetails]:
     """Copy or move a file or a folder, and yield each file; the keys are as `find_ends` takes them."""
     contents = await connection.contents()
-    found, key = await find_ends(contents, source, target)
+    found, path = await find_ends(contents, source, target)
     chosen = None if version is None else pick(await contents.look_up(found), version)
-    route = Route(found, key, move, new_version, merge or new_version, chosen, needs_holder, replaces, name_form)
+    route = Route(found, path, move, new_version, merge or new_version, chosen, needs_holder, replaces, name_form)
     is_published = await check_route(connection, route)
     files = connection.files()
     await files.catalog.release_stale()
@@ -69,8 +69,8 @@ async def find_ends(contents: CatalogView, source: str, target: str) -> tuple[st
     refuse_caps(source, target)
     found = await contents.spelling(Selection.spellings(source))
     into = target.endswith(SEPARATOR) or not as_stored_path(target)
-    key = await contents.spelling(Selection.spellings(target))
-    return found, Selection(key).prefix + last_part(found) if into and found else key
+    path = await contents.spelling(Selection.spellings(target))
+    return found, Selection(path).prefix + last_part(found) if into and found else path
 
 
 async def check_route(connection: CommandContext, route: Route) -> bool:

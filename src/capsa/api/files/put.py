@@ -85,7 +85,7 @@ async def put_sources(
     dry_run: bool = False,
     expected: Expected | None = None,
     progress: Progress = ignore_progress,
-    begin: Callable[[str], None] = lambda key: None,
+    begin: Callable[[str], None] = lambda stored_path: None,
     before_removal: BeforeRemoval | None = None,
 ) -> AsyncIterator[PutResult]:
     """Store all sources, and yield each file once it is durable and recorded; one that fails does not stop the rest.
@@ -98,9 +98,9 @@ async def put_sources(
     for folder in () if dry_run else filter(is_folder, sources.paths):
         track_folder(connection, folder, sources.stored_path_of(folder))
     if expected is not None:
-        assert sources.key is not None
+        assert sources.stored_path is not None
         (await files.catalog.contents()).check_whole(CONDITION_UNKNOWN)  # before a byte is sent
-        files.catalog.expect(sources.key, expected)
+        files.catalog.expect(sources.stored_path, expected)
     files.catalog.needs_holder, files.catalog.asked_copies = options.needs_holder, options.copies
     async for result in run.preview(files) if dry_run else run.put(files, progress):
         if options.needs_holder and isinstance(result, StoredFile) and result.unchanged and _is_alone(result):
@@ -109,8 +109,9 @@ async def put_sources(
             yield result
     if sources.placeholders.found:
         await _compare_placeholders(sources, await files.catalog.contents())
-        for key in () if sources.borders.specials else sorted(sources.placeholders.not_backed_up):
-            yield FailedFile(key, only_in_cloud(key))  # a backup counts them instead, so its snapshot is not partial
+        for stored_path in () if sources.borders.specials else sorted(sources.placeholders.not_backed_up):
+            # A backup counts them instead, so its snapshot is not partial.
+            yield FailedFile(stored_path, only_in_cloud(stored_path))
 
 
 async def _compare_placeholders(sources: PutSources, contents: CatalogView) -> None:
@@ -122,9 +123,9 @@ async def _compare_placeholders(sources: PutSources, contents: CatalogView) -> N
     if findings and (changed := findings.changed_paths) is not None:
         views = (view async for some in contents.views_of(changed) for view in some)
     else:
-        views = (view for key in sources.keys async for view in contents.scan_folder(key))
+        views = (view for stored_path in sources.stored_paths async for view in contents.scan_folder(stored_path))
     async for view in views:
-        if not (findings and findings.has(view.key)):
+        if not (findings and findings.has(view.path)):
             placeholders.note_missing(view)
 
 
@@ -173,7 +174,7 @@ def _until(retain: str | timedelta | datetime | None, now: float) -> tuple[int, 
 async def put_file(
     connection: CommandContext,
     path: str | os.PathLike[str],
-    key: str | None,
+    stored_path: str | None,
     put_options: PutOptions,
     progress: Progress,
 ) -> StoredFile:
@@ -181,13 +182,13 @@ async def put_file(
     path = in_disk_case(os.fspath(path))
     if is_folder(path):
         raise UsageError(f"{path} is a folder.", "Use put_folder.")
-    sources = PutSources([path], check_new_path(stored_path_of(path) if key is None else key))
+    sources = PutSources([path], check_new_path(stored_path_of(path) if stored_path is None else stored_path))
     return await _put_alone(connection, sources, put_options, progress)
 
 
 async def write(
     connection: CommandContext,
-    key: str,
+    stored_path: str,
     data: bytes | BinaryIO | AsyncIterable[bytes],
     put_options: PutOptions,
     progress: Progress,
@@ -195,23 +196,27 @@ async def write(
     expected: Expected | None = None,
 ) -> StoredFile:
     """Store bytes, or all that a reader gives, under a key."""
-    key, mtime_ns = check_new_path(key), _nanoseconds(modified)
+    stored_path, mtime_ns = check_new_path(stored_path), _nanoseconds(modified)
     async with AsyncExitStack() as stack:
         if isinstance(data, bytes | bytearray | memoryview):
             put_options = await _for_network(connection, put_options)
-            if stored := await write_small(connection, key, data := bytes(data), put_options, mtime_ns, expected):
+            if stored := await write_small(
+                connection, stored_path, data := bytes(data), put_options, mtime_ns, expected
+            ):
                 progress(stored.size)
                 return stored
-            job = _job_of_bytes(key, data, mtime_ns)
+            job = _job_of_bytes(stored_path, data, mtime_ns)
         elif isinstance(data, AsyncIterable):
             arrived, workers = await stack.enter_async_context(arriving(data))
             connection, put_options = replace(connection, workers=workers), replace_options(put_options, upload=True)
-            job = Job(key, partial(StreamSource, arrived, mtime_ns=mtime_ns), repeatable=False)
+            job = Job(stored_path, partial(StreamSource, arrived, mtime_ns=mtime_ns), repeatable=False)
         elif hasattr(data, "read"):
-            job = Job(key, partial(StreamSource, data, mtime_ns=mtime_ns), repeatable=False)
+            job = Job(stored_path, partial(StreamSource, data, mtime_ns=mtime_ns), repeatable=False)
         else:
             raise UsageError(f"Only bytes can be stored, not {type(data).__name__}.", "Encode a text: text.encode().")
-        return await _put_alone(connection, PutSources(key=key, streams=[job]), put_options, progress, expected)
+        return await _put_alone(
+            connection, PutSources(stored_path=stored_path, streams=[job]), put_options, progress, expected
+        )
 
 
 async def write_several(
@@ -231,8 +236,8 @@ async def write_several(
     return results
 
 
-def _job_of_bytes(key: str, data: bytes, mtime_ns: int | None) -> Job:
-    return Job(key, lambda: StreamSource(io.BytesIO(data), size=len(data), mtime_ns=mtime_ns), len(data))
+def _job_of_bytes(stored_path: str, data: bytes, mtime_ns: int | None) -> Job:
+    return Job(stored_path, lambda: StreamSource(io.BytesIO(data), size=len(data), mtime_ns=mtime_ns), len(data))
 
 
 def _nanoseconds(modified: datetime | None) -> int | None:
@@ -264,7 +269,7 @@ async def _put_alone(
 async def put_folder(
     connection: CommandContext,
     folder: str | os.PathLike[str],
-    key: str | None,
+    stored_path: str | None,
     options: PutFolderArguments,
     *,
     exclude: Sequence[str],
@@ -280,8 +285,11 @@ async def put_folder(
     path = in_disk_case(os.fspath(folder))
     if not is_folder(path):
         raise UsageError(f"{path} is not a folder.", "Use put for a file.")
-    key, patterns = None if key is None else check_new_path(key), [exclude] if isinstance(exclude, str) else exclude
-    sources = make_sources([path], key, homes=[connection.home.root], exclude=patterns, snapshot=snapshot)
+    stored_path, patterns = (
+        None if stored_path is None else check_new_path(stored_path),
+        [exclude] if isinstance(exclude, str) else exclude,
+    )
+    sources = make_sources([path], stored_path, homes=[connection.home.root], exclude=patterns, snapshot=snapshot)
     if mirror is not None:
         put_options = replace_options(put_options, new_version=True)
     async for result in put_sources(connection, sources, put_options, progress=progress):

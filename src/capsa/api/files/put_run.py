@@ -68,7 +68,7 @@ class StoredDetails(StoredFile, frozen=True):
 class PlannedFile(Struct, frozen=True):
     """A file that a dry run found: `what` is new, unchanged or changed; the rest as in `StoredFile`."""
 
-    key: str
+    path: str
     size: int
     what: str
     metadata_changed: bool
@@ -85,7 +85,7 @@ BeforeRemoval: TypeAlias = Callable[[str], Awaitable[None]]
 def result_of(stored: Stored, seconds: float = 0.0) -> StoredDetails | FailedFile:
     """Return the result for a file that was stored in so many seconds, or failed."""
     if stored.error is not None:
-        return FailedFile(stored.key, stored.error)
+        return FailedFile(stored.path, stored.error)
     fields = asdict(stored_file_of(stored))
     return StoredDetails(**fields, away=stored.away, seconds=seconds, redated=stored.redated, local=stored.local)
 
@@ -106,7 +106,7 @@ class PutRun:
         sources: PutSources,
         put_options: PutOptions,
         *,
-        begin: Callable[[str], None] = lambda key: None,
+        begin: Callable[[str], None] = lambda path: None,
         before_removal: BeforeRemoval | None = None,
     ) -> None:
         """Prepare it; `begin` is called with the key of each file that is read."""
@@ -149,16 +149,16 @@ class PutRun:
         async for found in self._put(files, self._jobs(walked), progress):
             while self._aside:
                 yield self._aside.popleft()
-            error = await way.left_of(found.key, found.error, of_folder=found.key in self._folders)
+            error = await way.left_of(found.path, found.error, of_folder=found.path in self._folders)
             if found.error is None or error is not None:  # else it is put again, in the place of what made way
                 stored = found if error is found.error else replace(found, error=error)
-                if self._is_reported(stored.key, stored.error) and not self._takes_again(stored):
+                if self._is_reported(stored.path, stored.error) and not self._takes_again(stored):
                     yield self._result(stored)
         while self._aside:
             yield self._aside.popleft()
-        if again := way.keys:
+        if again := way.paths:
             async for stored in self._put(files, self._jobs_of(again), progress):
-                if self._is_reported(stored.key, stored.error) and not self._takes_again(stored):
+                if self._is_reported(stored.path, stored.error) and not self._takes_again(stored):
                     yield self._result(stored)
         if self._again:
             if self._has_locked:
@@ -171,18 +171,18 @@ class PutRun:
         """Store files, and have the home remember where they were found."""
         async for stored in files.put(map(self._expected, jobs), self._options, progress=progress):
             await self._origins.note(stored, files.journal)
-            self._note(stored.key, stored.error, stored.first_claim)
+            self._note(stored.path, stored.error, stored.first_claim)
             if (findings := self._sources.findings) is not None:
                 if stored.growing or stored.is_left_short:
-                    findings.mark_for_recheck(stored.key)
+                    findings.mark_for_recheck(stored.path)
                 if stored.size and stored.local and not self._options.local_copy:
                     findings.has_waiting |= can_drop_local_copy(stored, to_targets=True)
             yield stored
         await self._origins.flush(files.journal)
 
-    def _note(self, key: str, error: CapsaError | None, version: bytes = b"") -> None:
+    def _note(self, path: str, error: CapsaError | None, version: bytes = b"") -> None:
         if self._sources.findings is not None:
-            self._sources.findings.note(key, error, is_folder=key in self._folders, version=version)
+            self._sources.findings.note(path, error, is_folder=path in self._folders, version=version)
 
     def _expected(self, job: Job) -> Job:
         self._origins.expect(job)
@@ -194,16 +194,16 @@ class PutRun:
         async for found in files.preview(self._jobs(self._changes()), self._options):
             while self._aside:
                 yield self._aside.popleft()
-            error = await way.left_of(found.key, found.error, of_folder=found.key in self._folders)
-            self._begun.pop(found.key, None)
-            self._note(found.key, error)
-            if not self._is_reported(found.key, error):
+            error = await way.left_of(found.path, found.error, of_folder=found.path in self._folders)
+            self._begun.pop(found.path, None)
+            self._note(found.path, error)
+            if not self._is_reported(found.path, error):
                 continue
             if error is not None:
-                yield FailedFile(found.key, error)
+                yield FailedFile(found.path, error)
             else:  # it is new if other keys would make way for it
                 what = found.what if found.error is None and found.what else ChangeKind.NEW
-                yield PlannedFile(found.key, found.size, what, found.metadata_changed)
+                yield PlannedFile(found.path, found.size, what, found.metadata_changed)
         while self._aside:
             yield self._aside.popleft()
         if findings := self._sources.findings:
@@ -211,7 +211,7 @@ class PutRun:
                 findings.note(folder, is_folder=True)
 
     def _result(self, stored: Stored) -> StoredDetails | FailedFile:
-        begun = self._begun.pop(stored.key, None)
+        begun = self._begun.pop(stored.path, None)
         return result_of(stored, 0.0 if begun is None else round(time.monotonic() - begun[0], 3))
 
     def _way(self, files: FileWriter, *, dry_run: bool = False) -> WayMaker:
@@ -225,39 +225,39 @@ class PutRun:
         """Yield the files that are found, and put everything else aside."""
         for found in walked:
             if isinstance(found, Skipped):
-                self._aside.append(SkippedFile(found.key, found.what))
+                self._aside.append(SkippedFile(found.path, found.what))
                 if self._sources.findings is not None:
                     self._sources.findings.note_skipped(found)
                 elif isinstance(found, Placeholder):
                     self._sources.placeholders.add(found)
             elif isinstance(found, Stored):
-                self._note(found.key, found.error)
+                self._note(found.path, found.error)
                 self._aside.append(result_of(found))
             elif found.folder_metadata:
-                self._folders.add(found.key)
+                self._folders.add(found.path)
                 yield found
             else:
                 yield self._watched(found)
 
-    def _jobs_of(self, keys: Collection[str]) -> Iterator[Job]:
+    def _jobs_of(self, paths: Collection[str]) -> Iterator[Job]:
         """Find the files of these keys again."""
         sources = replace(self._sources, findings=None)  # this walk must not hide a change from the next one
-        return self._jobs(one for one in sources.find() if isinstance(one, Job) and one.key in keys)
+        return self._jobs(one for one in sources.find() if isinstance(one, Job) and one.path in paths)
 
-    def _is_reported(self, key: str, error: CapsaError | None) -> bool:
+    def _is_reported(self, path: str, error: CapsaError | None) -> bool:
         """Whether to report a key: a folder only if it failed, and its files do not report the same."""
-        if key not in self._folders:
+        if path not in self._folders:
             return True
-        self._folders.discard(key)
+        self._folders.discard(path)
         return error is not None and not isinstance(error, RefusedError)
 
     def _takes_again(self, stored: Stored) -> bool:
         """Whether a file changed while it was read and is to be read once more, later."""
-        changed = isinstance(stored.error, ChangedError) and stored.key in self._begun
+        changed = isinstance(stored.error, ChangedError) and stored.path in self._begun
         are_too_many = len(self._again) >= AGAIN_MAX and not self._sources.takes_changing
-        if not changed or not self._begun[stored.key][1].repeatable or are_too_many:
+        if not changed or not self._begun[stored.path][1].repeatable or are_too_many:
             return False
-        self._again.append(self._begun[stored.key][1])
+        self._again.append(self._begun[stored.path][1])
         self._has_locked |= isinstance(stored.error, FileLockedError)
         return True
 
@@ -265,15 +265,15 @@ class PutRun:
         return replace(job, open=partial(self._open, job))
 
     def _open(self, job: Job) -> Source:
-        self._begun.setdefault(job.key, (time.monotonic(), job))
-        self._begin(job.key)
+        self._begun.setdefault(job.path, (time.monotonic(), job))
+        self._begin(job.path)
         return job.open()
 
     def _reopen(self, job: Job) -> Source:
         source, findings = self._open(job), self._sources.findings
         if findings and self._sources.takes_changing:
-            findings.changing.discard(job.key)  # only the last reading counts
-            source.on_change = partial(findings.changing.add, job.key)
+            findings.changing.discard(job.path)  # only the last reading counts
+            source.on_change = partial(findings.changing.add, job.path)
         return source
 
 
@@ -301,7 +301,7 @@ class WayMaker:
         """What keeps a folder's metadata out, and the folder."""
 
     @property
-    def keys(self) -> set[str]:
+    def paths(self) -> set[str]:
         """Return the keys to put again, with the folders above: they may have been without files for a moment."""
         above = {folder for place in self._cleared for folder in folders_of(place)}
         return self._files | above | self.admitted_folders
@@ -316,40 +316,40 @@ class WayMaker:
     def _cleared(self) -> set[str]:
         return {place for place, error in self._tried.items() if error is None}
 
-    async def left_of(self, key: str, error: CapsaError | None, *, of_folder: bool = False) -> CapsaError | None:
+    async def left_of(self, path: str, error: CapsaError | None, *, of_folder: bool = False) -> CapsaError | None:
         """Return why a file still cannot be stored, after other keys made way for it; None if it can.
 
         What is retained makes no way, and then nothing else does. Nor does anything for the metadata `of_folder`s:
         none of the files in it may be readable.
         """
-        if not isinstance(error, ClashError) or not self._may_replace(key):
+        if not isinstance(error, ClashError) or not self._may_replace(path):
             return error
         if isinstance(error, LinkClashError) and self._before is None:
             return error
-        above = error.other == key or key.startswith(error.other + SEPARATOR)
-        place = error.other if above else key + SEPARATOR
+        above = error.other == path or path.startswith(error.other + SEPARATOR)
+        place = error.other if above else path + SEPARATOR
         if of_folder:
-            self._folders.append((place, key))
+            self._folders.append((place, path))
             return error
         if place not in self._tried:
             try:
                 if self._before is not None and not self._dry_run:
-                    await self._before(place if above else key)
-                self._tried[place] = await (self._remove_file(place) if above else self._remove_folder(key))
+                    await self._before(place if above else path)
+                self._tried[place] = await (self._remove_file(place) if above else self._remove_folder(path))
             except IncompleteError as refusal:  # other files can be stored all the same
                 self._tried[place] = refusal
         if self._tried[place] is None:
-            self._files.add(key)
+            self._files.add(path)
         return self._tried[place]
 
-    async def _remove_file(self, key: str) -> CapsaError | None:
+    async def _remove_file(self, path: str) -> CapsaError | None:
         """Remove a key alone: another device, or another command, may have stored files under it meanwhile."""
-        error = await self._report_all(self._remover.preview([key]) if self._dry_run else self._remover.remove([key]))
+        error = await self._report_all(self._remover.preview([path]) if self._dry_run else self._remover.remove([path]))
         return None if isinstance(error, NotFoundError) else error  # it made way for another command
 
-    async def _remove_folder(self, key: str) -> CapsaError | None:
+    async def _remove_folder(self, path: str) -> CapsaError | None:
         """Remove a key and all that lies under it, if all of it can be removed."""
-        selection = Selection(key)
+        selection = Selection(path)
         if self._dry_run:
             return await self._report_all(self._remover.preview_under(selection))
         async for removed in self._remover.preview_under(selection):
@@ -362,7 +362,7 @@ class WayMaker:
         async for removed in removals:
             if removed.error is not None:
                 return removed.error
-            self._report(RemovedFile(removed.key, removed.versions, removed.size))
+            self._report(RemovedFile(removed.path, removed.versions, removed.size))
         return None
 
 
@@ -379,11 +379,11 @@ class _OriginNotes:
     def expect(self, job: Job) -> None:
         """Note that a file is on its way."""
         if job.place and not job.folder_metadata:
-            self._under_way[job.key] = job
+            self._under_way[job.path] = job
 
     async def note(self, stored: Stored, journal: Journal) -> None:
         """Note what became of a file."""
-        job = self._under_way.pop(stored.key, None)
+        job = self._under_way.pop(stored.path, None)
         if job is None or stored.is_origin_noted:
             return
         if stored.error is not None:
@@ -391,7 +391,7 @@ class _OriginNotes:
                 self._unstored.add((job.fingerprint.size, job.fingerprint.mtime_ns))
             return
         origins = self._unchanged if stored.unchanged else self._new
-        origins.append(Origin(job.key, stored.version, job.place))
+        origins.append(Origin(job.path, stored.version, job.place))
         if len(origins) == LIST_MAX:
             await self.flush(journal)
 
@@ -402,4 +402,4 @@ class _OriginNotes:
         known = await journal.came_from(unchanged)
         with suppress(NoSpaceError):
             await journal.note_origins(new)
-            await journal.note_origins([origin for origin in unchanged if origin.key not in known])
+            await journal.note_origins([origin for origin in unchanged if origin.path not in known])

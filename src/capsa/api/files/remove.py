@@ -24,7 +24,7 @@ class Removal:
 
     def __init__(
         self,
-        keys: Sequence[str],
+        paths: Sequence[str],
         *,
         version: str | None,
         recursive: bool,
@@ -33,10 +33,10 @@ class Removal:
         only_hidden: bool = False,
     ) -> None:
         """Take keys as they were typed; raise `UsageError` if the arguments make no sense together."""
-        for key in keys:
-            Selection.check_named(key)
-        refuse_caps(*keys)
-        if version is not None and (recursive or len(set(keys)) > 1):
+        for path in paths:
+            Selection.check_named(path)
+        refuse_caps(*paths)
+        if version is not None and (recursive or len(set(paths)) > 1):
             raise UsageError("--version is for one file.", "Remove versions one file at a time.")
         if version is not None and from_snapshots:
             raise UsageError("--from-snapshots removes all versions.", at_terminal("Leave out --version."))
@@ -45,8 +45,8 @@ class Removal:
                 "--hidden applies only to folders, and does not change snapshots.", at_terminal("Give it with -r.")
             )
         self._only_hidden = only_hidden
-        self._keys = [] if recursive else [spellings(key) for key in keys]
-        self._prefixes = [Selection.spellings(key) for key in dict.fromkeys(keys)] if recursive else []
+        self._paths = [] if recursive else [spellings(path) for path in paths]
+        self._prefixes = [Selection.spellings(path) for path in dict.fromkeys(paths)] if recursive else []
         self._version = version
         self._dry_run = dry_run
         self._from_snapshots = from_snapshots
@@ -67,8 +67,8 @@ class Removal:
         `expected` is asked about each key or prefix itself: a folder has no version. With `on_unreadable`, the
         snapshots are searched first, and it is called if one cannot be read; with `from_snapshots` that is raised.
         """
-        keys, prefixes = await find_paths(connection, self._keys), await find_paths(connection, self._prefixes)
-        ranges = [*map(PathRange.only, keys), *(some for prefix in prefixes for some in PathRange.of_folder(prefix))]
+        paths, prefixes = await find_paths(connection, self._paths), await find_paths(connection, self._prefixes)
+        ranges = [*map(PathRange.only, paths), *(some for prefix in prefixes for some in PathRange.of_folder(prefix))]
         if self._from_snapshots:
             self.shown = await find_showing(connection, ranges)
         elif on_unreadable is not None and not self._only_hidden:
@@ -77,7 +77,7 @@ class Removal:
             except (IntegrityError, NotFoundError, UnreachableError) as error:
                 on_unreadable(error)
         purges, failed = self._from_snapshots and bool(self.shown.own), False
-        async for removed in self._remove(connection.files().remover, keys, prefixes, expected):
+        async for removed in self._remove(connection.files().remover, paths, prefixes, expected):
             if not (purges and isinstance(removed.error, NotFoundError)):  # else only snapshots have it
                 failed = failed or removed.error is not None
                 self.withheld = self.withheld or removed.withheld
@@ -88,7 +88,7 @@ class Removal:
             await check_all_searched(connection)
 
     async def _remove(
-        self, remover: Remover, keys: Sequence[str], prefixes: Sequence[str], expected: Expected | None
+        self, remover: Remover, paths: Sequence[str], prefixes: Sequence[str], expected: Expected | None
     ) -> AsyncIterator[Removed]:
         for prefix in prefixes:
             found = False
@@ -104,27 +104,27 @@ class Removal:
                 yield removed
             if not found and not self._only_hidden:
                 yield Removed(prefix, error=nothing_under(prefix))
-        if keys:
+        if paths:
             version = self._version
             async for one in (
-                remover.preview(keys, version) if self._dry_run else remover.remove(keys, version, expected)
+                remover.preview(paths, version) if self._dry_run else remover.remove(paths, version, expected)
             ):
                 yield one
 
 
 async def remove(
-    connection: CommandContext, key: str, *, version: str | None, recursive: bool, expected: Expected | None
+    connection: CommandContext, path: str, *, version: str | None, recursive: bool, expected: Expected | None
 ) -> list[RemovedFile]:
     """Run a `Removal` of one key or prefix, or raise its first error. If one file is retained, none is removed."""
-    removal = Removal([key], version=version, recursive=recursive)
+    removal = Removal([path], version=version, recursive=recursive)
     if version is None and not recursive:
-        [stored] = await find_paths(connection, [spellings(key)])
+        [stored] = await find_paths(connection, [spellings(path)])
         if removed := await remove_plainly(connection, stored, expected):
             return [removed]
     if recursive:
-        [prefix], now = await find_paths(connection, [Selection.spellings(key)]), connection.clock.now()
+        [prefix], now = await find_paths(connection, [Selection.spellings(path)]), connection.clock.now()
         async for view in (await connection.contents()).scan_folder(prefix):
-            check_unretained(view.key, view.versions, now)
+            check_unretained(view.path, view.versions, now)
     results = [one async for one in removal.run(connection, expected=expected)]
     for result in results:
         if isinstance(result, FailedFile):

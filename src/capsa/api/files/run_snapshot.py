@@ -71,7 +71,7 @@ class RunSnapshot:
         self._sources = sources
         self._findings = sources.findings
         self._path = path
-        self.key = sources.stored_path_of(path)
+        self.stored_path = sources.stored_path_of(path)
         self.before = before
         """The last snapshot of the folder by this computer, or by one that it replaces."""
         self._lamport = 0
@@ -102,16 +102,18 @@ class RunSnapshot:
         Unless this one is `interim`, it is compared with the last regular snapshot. If the owner `acknowledged` all
         changes, the folder may be empty, and disks that are away do not keep their files.
         """
-        key, here = sources.stored_path_of(path), connection.home.node
+        stored_path, here = sources.stored_path_of(path), connection.home.node
         own = (await connection.roster()).predecessors(here) | {here}
-        series = [one for one in await find_recorded_snapshots(connection) if one.prefix == key and one.maker in own]
+        series = [
+            one for one in await find_recorded_snapshots(connection) if one.prefix == stored_path and one.maker in own
+        ]
         earlier = newest_first(one for one in series if (one.run or not one.name) and not one.imported)
         run = cls(connection, sources, path, next((one for one in earlier if interim or not one.interim), None))
         run.interims = [one for one in earlier if one.interim and one.maker == here]
         run._is_interim, run._follows_interim = interim, any(one.interim for one in earlier[:1])
         run._is_acknowledged = acknowledged
-        run._continues = await find_continued(connection, key, series)
-        run._checkpoint = await read_checkpoint(await connection.contents(), here, key)
+        run._continues = await find_continued(connection, stored_path, series)
+        run._checkpoint = await read_checkpoint(await connection.contents(), here, stored_path)
         mounts = run._findings.mounts.setdefault(path, Mounts(path))
         before = None if acknowledged else run.before
         if before and before.run and (before.maker, before.run.folder) == (here, portable(path)):
@@ -138,7 +140,8 @@ class RunSnapshot:
             return
         if not fewest or (found := await self._count(fewest, with_folders=with_folders)) == fewest:
             return
-        if files == 1 and self.before and (await self._listing().look_up(self.key)).current:  # it was empty then, too
+        # It was empty then, too.
+        if files == 1 and self.before and (await self._listing().look_up(self.stored_path)).current:
             return
         if await self._count(fewest, with_excluded=True, with_folders=with_folders) == fewest:
             left = f"only {count_of(found, 'file')}" if found else "nothing"
@@ -168,7 +171,7 @@ class RunSnapshot:
                 what = "an empty compressed stream" if start else "empty"
                 raise RefusedError(f"{shown(self._path)} is {what}, but had {count_of(size, 'byte')}.", remedy)
         tags = [tag for tag in self._sources.borders.tags if tag != CACHE_TAG]
-        if tags and not (before.run and self.key in before.run.skipped):
+        if tags and not (before.run and self.stored_path in before.run.skipped):
             with suppress(OSError):  # the walk reports a folder that cannot be listed
                 if tag := find_tag(self._path, {entry.name for entry in path.iterdir()}, tags):
                     raise RefusedError(f"{tag.name} now excludes all of {shown(self._path)}.", _CHECK_EXCLUSIONS)
@@ -191,13 +194,13 @@ class RunSnapshot:
 
     def _count_in(self, rules: Rules, borders: ScanLimits, most: int, *, with_folders: bool) -> int:
         count = 0
-        for one in walk(self._path, self.key, rules, borders=borders):
+        for one in walk(self._path, self.stored_path, rules, borders=borders):
             if isinstance(one, Placeholder):
                 count += most if one.is_folder else 1
-            elif isinstance(one, Stored) and one.key == self.key and is_folder(self._path):
+            elif isinstance(one, Stored) and one.path == self.stored_path and is_folder(self._path):
                 return most
             elif isinstance(one, Job) and one.is_folder:
-                count += with_folders and not one.folder_metadata and one.key != self.key
+                count += with_folders and not one.folder_metadata and one.path != self.stored_path
             elif not isinstance(one, Skipped):
                 count += 1
             if count >= most:
@@ -210,16 +213,18 @@ class RunSnapshot:
         if began.top != now.top or not (self._sources.streams or status_of(self._path)):
             raise ChangedError(f"{shown(self._path)} vanished while it was read.", "Is its disk mounted?")
         disks, known = self._disks(now), self.before.run.disks if self.before and self.before.run else ()
-        changed = (key for key, name in self._disks(began).items() if disks.get(key) != name)
-        self._findings.failed |= {key for key in changed if key in known or self._findings.has_entered(key)}
+        changed = (stored_path for stored_path, name in self._disks(began).items() if disks.get(stored_path) != name)
+        self._findings.failed |= {
+            stored_path for stored_path in changed if stored_path in known or self._findings.has_entered(stored_path)
+        }
         contents = await self._connection.contents()
         self._lamport = contents.lamport
-        self.away = [key for key in self.away if await contents.is_folder(key)]
+        self.away = [stored_path for stored_path in self.away if await contents.is_folder(stored_path)]
         self._findings.passed.update(self.away)
-        count = partial(count_changes, now=contents, folder=self.key, shown=self._shown, verbose=verbose)
+        count = partial(count_changes, now=contents, folder=self.stored_path, shown=self._shown, verbose=verbose)
         with suppress(IntegrityError, NotFoundError, UnreachableError):  # else the list of the last one is not there
             if self.before and self.before.id == self._findings.snapshot and self._findings.changed_paths is not None:
-                tally = await count(self._listing(), keys=self._findings.changed_paths)
+                tally = await count(self._listing(), paths=self._findings.changed_paths)
                 return replace(tally, files=self.before.record.files)
             return await count(self._listing())
         return await count(CatalogView(self._connection.link, {}))
@@ -231,40 +236,52 @@ class RunSnapshot:
         async with snapshot_service(self._connection) as service:
             if before.device == self._connection.home.node:
                 return next(map(Snapshot.of, await service.rename([before], PINNED)), None)
-            return Snapshot.of(await service.make(self.key, PINNED, before))
+            return Snapshot.of(await service.make(self.stored_path, PINNED, before))
 
     async def make(self, *, owns: bool = False) -> Snapshot:
         """Make the snapshot, after `compare`."""
-        keys = self._findings.changed_paths
-        since = None if keys is None else Difference(self._findings.snapshot, PathRanges(map(PathRange.only, keys)))
+        stored_paths = self._findings.changed_paths
+        since = (
+            None
+            if stored_paths is None
+            else Difference(self._findings.snapshot, PathRanges(map(PathRange.only, stored_paths)))
+        )
         async with snapshot_service(self._connection) as service:
-            made = await service.make(self.key, run=self.record(owns=owns), shown=self._shown, since=since)
+            made = await service.make(self.stored_path, run=self.record(owns=owns), shown=self._shown, since=since)
         return await check_snapshot(self._connection, Snapshot.of(made))
 
     async def checkpoint(self) -> None:
         """Write the folder's first checkpoint or, after `compare`, another if anything was stored since the last."""
         connection = self._connection
-        last = await read_checkpoint(await connection.contents(), connection.home.node, self.key)
+        last = await read_checkpoint(await connection.contents(), connection.home.node, self.stored_path)
         if last is None or last < self._last_change:
-            await write_checkpoint(connection.files().recorder, self.key)
+            await write_checkpoint(connection.files().recorder, self.stored_path)
 
     def record(self, *, owns: bool) -> RunRecord:
         """Return what the snapshot is to say of its run."""
-        findings, prefix = self._findings, self.key + SEPARATOR
+        findings, prefix = self._findings, self.stored_path + SEPARATOR
 
-        def within(keys: set[str]) -> list[str]:
-            return sorted(key for key in keys if f"{key}{SEPARATOR}".startswith(prefix))
+        def within(stored_paths: set[str]) -> list[str]:
+            return sorted(stored_path for stored_path in stored_paths if f"{stored_path}{SEPARATOR}".startswith(prefix))
 
         patterns = self._sources.exclusions.patterns_of(self._path)
         unread = within(findings.failed | findings.passed | findings.placeholders.not_backed_up)
         # A folder that is skipped for what is in it, such as a cache, is known by that again.
-        skipped = sorted(within(set(findings.skipped)), key=lambda key: findings.skipped[key] != "mount")
+        skipped = sorted(
+            within(set(findings.skipped)), key=lambda stored_path: findings.skipped[stored_path] != "mount"
+        )
         entered = (
-            key for key in self._disks(findings.mounts[self._path]) if findings.has_entered(key) or key in unread
+            stored_path
+            for stored_path in self._disks(findings.mounts[self._path])
+            if findings.has_entered(stored_path) or stored_path in unread
         )
         marked = self.before.run.changing if self.before and self.before.run else ()
-        still_marked = {key for key in marked if any(overlap(key, other) for other in unread)}
-        still_marked |= {key for key in marked if any(overlap(key, other) for other in findings.placeholders.found)}
+        still_marked = {stored_path for stored_path in marked if any(overlap(stored_path, other) for other in unread)}
+        still_marked |= {
+            stored_path
+            for stored_path in marked
+            if any(overlap(stored_path, other) for other in findings.placeholders.found)
+        }
         borders, listed = self._sources.borders, self._sources.exclusions.listed
         tags = [tag for tag in borders.tags if tag != CACHE_TAG]
         top, has_filters = rooted(str(absolute(self._path))), bool(listed or tags or borders.size_max is not None)
@@ -298,8 +315,8 @@ class RunSnapshot:
             if len(versions) > 1:
                 entries[place] = next(filter(self._findings.was_read, versions), entry)
                 if entries[place] != entry:
-                    self._findings.mark_for_recheck(view.key)
-        self._findings.check_shown(view.key, entries)
+                    self._findings.mark_for_recheck(view.path)
+        self._findings.check_shown(view.path, entries)
         return sorted(entries, key=lambda one: one.dot) if len(entries) > 1 else entries
 
     def _shows(self, version: VersionEntry) -> bool:
@@ -328,7 +345,7 @@ class RunSnapshot:
             return False
         if placeholders.has_other_spelling(version.key):  # Windows and macOS still find it under its old name
             return True
-        within = full_path(version).removeprefix(self.key + SEPARATOR)
+        within = full_path(version).removeprefix(self.stored_path + SEPARATOR)
         return status_of(Path(self._path, name_of(within)), follow=False) is None
 
     def is_needed_at_once(self, tally: Tally) -> bool:
@@ -349,7 +366,7 @@ class RunSnapshot:
         return before.device == self._connection.home.node and looks(before.run) == looks(self.record(owns=True))
 
     def _disks(self, mounts: Mounts) -> dict[str, str]:
-        return {f"{self.key}{SEPARATOR}{key}": name for key, name in mounts.disks.items()}
+        return {f"{self.stored_path}{SEPARATOR}{stored_path}": name for stored_path, name in mounts.disks.items()}
 
     def _listing(self) -> CatalogView:
         link, pages = self._connection.link, self._connection.catalog.pages

@@ -20,12 +20,12 @@ from capsa.errors import RefusedError, UsageError
 class SharedPath(Struct, frozen=True):
     """A file or a `folder`, and the `cap` that lets members read it: a secret."""
 
-    key: str
+    path: str
     cap: str
     folder: bool
 
     def __repr__(self) -> str:
-        return f"SharedPath(key={self.key!r})"
+        return f"SharedPath(key={self.path!r})"
 
 
 async def share(
@@ -33,19 +33,19 @@ async def share(
 ) -> SharedPath:
     """Return the cap of the file that a connection shows; with `folders` also of a folder, as it is or was `at`."""
     contents = await connection.shown()
-    key = await contents.spelling(asked)
-    if not key:
+    path = await contents.spelling(asked)
+    if not path:
         raise UsageError("You cannot share all files at once.", "Name a file or a folder.")
-    if await contents.is_folder(key):
+    if await contents.is_folder(path):
         if folders:
-            return SharedPath(key, await share_folder(connection, key, at), folder=True)
+            return SharedPath(path, await share_folder(connection, path, at), folder=True)
         kind = Kind.FOLDER
     else:
-        version = pick(await find_view(contents, (key,)), None)
+        version = pick(await find_view(contents, (path,)), None)
         if (kind := version.kind) is Kind.FILE:
             version = await connection.files().catalog.pin(version)
-            return SharedPath(key, format_cap(version.cap), folder=False)
-    what = f"{key} is a {kind.name.lower()}"
+            return SharedPath(path, format_cap(version.cap), folder=False)
+    what = f"{path} is a {kind.name.lower()}"
     if folders:
         raise RefusedError(f"{what}, and only files and folders can be shared.", "Share the folder that it is in.")
     raise RefusedError(f"{what}, and only single files can be shared.", "Share each file by itself.")

@@ -22,7 +22,7 @@ from capsa.errors import ChangedError, SurpriseError
 
 async def write_small(
     connection: CommandContext,
-    key: str,
+    path: str,
     data: bytes,
     options: PutOptions,
     mtime_ns: int | None,
@@ -31,22 +31,22 @@ async def write_small(
     """Store bytes that fit into a root page, under a new key or as a new version with other content."""
     if len(data) > INLINE_SIZE_MAX or not options.wait:
         return None
-    check_put_path(key)
-    if (seen := await _look(connection, key, expected)) is None:
+    check_put_path(path)
+    if (seen := await _look(connection, path, expected)) is None:
         return None
     before = seen.current
     if before and not (options.new_version and before.kind is Kind.FILE and before.digest != blake3(data).digest()):
         return None
     files = connection.files()
     mtime_ns = int(connection.clock.now() * 1e9) if mtime_ns is None else nearest_mtime(mtime_ns)
-    arrival = await files.intake(await files.destination_after(key, before, options)).file(Content(data), mtime_ns)
+    arrival = await files.intake(await files.destination_after(path, before, options)).file(Content(data), mtime_ns)
 
     def decide(view: PathView) -> Edit:
         _check_same(view, seen)
         return Edit()
 
     try:
-        change = Change(key, decide, arrival, expected is not None, options.needs_holder)
+        change = Change(path, decide, arrival, expected is not None, options.needs_holder)
         changed = await connection.commits.submit(files.catalog, change)
     except ChangedError:
         return None
@@ -56,9 +56,9 @@ async def write_small(
     )
 
 
-async def remove_plainly(connection: CommandContext, key: str, expected: Expected | None) -> RemovedFile | None:
+async def remove_plainly(connection: CommandContext, path: str, expected: Expected | None) -> RemovedFile | None:
     """Remove a file that has few versions."""
-    seen = await _look(connection, key, expected)
+    seen = await _look(connection, path, expected)
     if seen is None or not 0 < len(seen.versions) <= REMOVES_MAX:
         return None
 
@@ -68,23 +68,23 @@ async def remove_plainly(connection: CommandContext, key: str, expected: Expecte
 
     files = connection.files()
     try:
-        await connection.commits.submit(files.catalog, Change(key, decide))
+        await connection.commits.submit(files.catalog, Change(path, decide))
     except ChangedError:
         return None
-    await files.journal.forget([key])
-    return RemovedFile(key, len(seen.versions), sum(version.size for version in seen.versions))
+    await files.journal.forget([path])
+    return RemovedFile(path, len(seen.versions), sum(version.size for version in seen.versions))
 
 
-async def _look(connection: CommandContext, key: str, expected: Expected | None) -> PathView | None:
+async def _look(connection: CommandContext, path: str, expected: Expected | None) -> PathView | None:
     """Return the view of a key, unless the catalog has gaps or forks; `SurpriseError` if it is not as expected."""
     if not (contents := await connection.contents()).is_plain:
         return None
-    view = await contents.look_up(key)
+    view = await contents.look_up(path)
     if expected is not None and not expected(None if view.current is None else version_id(view.current)):
-        raise SurpriseError(key)
+        raise SurpriseError(path)
     return view
 
 
 def _check_same(view: PathView, seen: PathView) -> None:
     if (view.versions, view.markers) != (seen.versions, seen.markers):
-        raise ChangedError(f"{view.key} was changed meanwhile.")
+        raise ChangedError(f"{view.path} was changed meanwhile.")

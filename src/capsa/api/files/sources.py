@@ -38,11 +38,11 @@ class InputStream(Readable, Protocol):
 class PutSources(Struct, frozen=True):
     """Paths, with what lies in them if they are folders, and `streams` that are ready to be put.
 
-    `key` takes the place of the name that a path has. Folders outside the `borders` are not entered.
+    `stored_path` takes the place of the name that a path has. Folders outside the `borders` are not entered.
     """
 
     paths: Sequence[str] = ()
-    key: str | None = None
+    stored_path: str | None = None
     exclusions: Exclusions = field(default_factory=lambda: Exclusions((), ()))
     borders: ScanLimits = field(default_factory=ScanLimits)
     one_file_system: bool = False
@@ -73,13 +73,13 @@ class PutSources(Struct, frozen=True):
         return sum(found.st_size for found in map(status_of, self.paths) if found is not None)
 
     @property
-    def keys(self) -> list[str]:
+    def stored_paths(self) -> list[str]:
         """Return the keys of the paths, which those in folders begin with; an empty one stands for everything."""
         return [self.stored_path_of(path) for path in self.paths]
 
     def stored_path_of(self, path: str) -> str:
         """Return the key of one of the paths."""
-        return stored_path_of(path) if self.key is None else self.key
+        return stored_path_of(path) if self.stored_path is None else self.stored_path
 
     def find(self, select: Select = select_all) -> Iterator[Found]:
         """Yield all files to put, finding each when it is asked for; of folders, those that are selected."""
@@ -90,26 +90,28 @@ class PutSources(Struct, frozen=True):
             except CapsaError as error:
                 yield Stored(part_of(Path(path).name) or shown(path), error=error)
 
-    def lies_in_folder(self, key: str) -> bool:
+    def lies_in_folder(self, stored_path: str) -> bool:
         """Whether a file was found in a folder, or is the source of a backup, rather than named to a put."""
         prefixes = [self.stored_path_of(path) for path in self.paths if self.borders.specials or is_folder(path)]
-        return any(not prefix or f"{key}/".startswith(f"{prefix}/") for prefix in prefixes)
+        return any(not prefix or f"{stored_path}/".startswith(f"{prefix}/") for prefix in prefixes)
 
     def _found(self, path: str, select: Select) -> Iterator[Found]:
-        key = self.stored_path_of(path)
+        stored_path = self.stored_path_of(path)
         if is_folder(path):
             if self.findings is not None:
                 self.findings.mounts.setdefault(path, Mounts(path))
             listed = self.findings.folders if self.findings else None
             rules, borders = self.exclusions.of(path), self.borders_of(Path(path))
-            for one in walk(path, key, rules, borders=borders, listed=listed, select=select):
-                if not (isinstance(one, Job) and one.is_folder and one.key in self.unfinished):
+            for one in walk(path, stored_path, rules, borders=borders, listed=listed, select=select):
+                if not (isinstance(one, Job) and one.is_folder and one.path in self.unfinished):
                     yield one
         elif (found := status_of(path)) is not None and found.st_dev in self.borders.made_up:
-            hint = at_terminal("To store its present content, pipe it into: `capsa put - --as={key}`", key=key)
+            hint = at_terminal(
+                "To store its present content, pipe it into: `capsa put - --as={path}`", path=stored_path
+            )
             raise RefusedError(f"{shown(path)} is a virtual file of the kernel, without a size.", hint)
         else:
-            yield _job_of(path, key, AttributeReader(self.exclusions.warn))
+            yield _job_of(path, stored_path, AttributeReader(self.exclusions.warn))
 
     def borders_of(self, folder: Path) -> ScanLimits:
         """Return the borders of the folder's tree.
@@ -131,7 +133,7 @@ class PutSources(Struct, frozen=True):
 
 def make_sources(
     paths: Sequence[str],
-    key: str | None,
+    stored_path: str | None,
     *,
     homes: Sequence[Path | None],
     exclude: Sequence[str] = (),
@@ -139,12 +141,12 @@ def make_sources(
     streams: Sequence[Callable[[], InputStream]] = (),
     snapshot: bool = False,
 ) -> PutSources:
-    """Return the sources of a put that skips these `homes` of capsa; `streams` are opened late, and need a `key`.
+    """Return the sources of a put that skips these `homes` of capsa; `streams` open late, and need a `stored_path`.
 
     With `snapshot` they note their findings. Raises `UsageError` for an invalid pattern, and for two paths that would
     get the same keys.
     """
-    if key is None:
+    if stored_path is None:
         _check_apart(paths)
     found = (folder_id(root) for root in homes if root is not None)
     borders = ScanLimits(
@@ -153,9 +155,9 @@ def make_sources(
     for path in map(Path, paths):  # a scan skips the data directory, but the shell may have expanded `*` in it
         if path.name == SAVED_FILE and folder_id(path.parent) in borders.homes:
             raise RefusedError(f"{shown(str(path))} holds your passphrase, which capsa never stores.", "Leave it out.")
-    jobs = [Job(key or "", partial(_open_stream, each), repeatable=False) for each in streams]
+    jobs = [Job(stored_path or "", partial(_open_stream, each), repeatable=False) for each in streams]
     findings = Findings() if snapshot else None
-    return PutSources(paths, key, Exclusions(exclude, paths), borders, one_file_system, jobs, findings=findings)
+    return PutSources(paths, stored_path, Exclusions(exclude, paths), borders, one_file_system, jobs, findings=findings)
 
 
 def _open_stream(open_: Callable[[], InputStream]) -> StreamSource:
@@ -173,20 +175,20 @@ def _check_apart(paths: Sequence[str]) -> None:
         if not os.access(path, os.R_OK):
             continue
         try:
-            key = stored_path_of(path)
+            stored_path = stored_path_of(path)
         except CapsaError:
             continue
-        _check_same(taken.setdefault(key, path), path, key)
+        _check_same(taken.setdefault(stored_path, path), path, stored_path)
     if (bare := taken.pop("", None)) is not None:
-        for key, path in taken.items():
-            _check_same(str(Path(bare, key)), path, key)
+        for stored_path, path in taken.items():
+            _check_same(str(Path(bare, stored_path)), path, stored_path)
 
 
-def _check_same(one: str, other: str, key: str) -> None:
+def _check_same(one: str, other: str, stored_path: str) -> None:
     """Raise `UsageError` unless one of both is missing, or they are the same."""
     found = {folder_id(Path(path)) for path in (one, other)} - {None}
     if len(found) > 1:
-        where = f"as {key}" if key else "under the same paths"
+        where = f"as {stored_path}" if stored_path else "under the same paths"
         if unicodedata.normalize("NFC", one) == unicodedata.normalize("NFC", other):
             where += ": their names differ only in their Unicode normalization"
         raise UsageError(
@@ -201,14 +203,16 @@ def stored_path_of(path: str) -> str:
     return own_part(named.resolve() if named.name == ".." else named)
 
 
-def _job_of(path: str, key: str, reader: AttributeReader) -> Job:
+def _job_of(path: str, stored_path: str, reader: AttributeReader) -> Job:
     """Return a file that was named itself, as one to be put: a link that was named is followed."""
     found = status_of(path)
     if found is None:
-        return Job(key, partial(FileSource, Path(path)))
+        return Job(stored_path, partial(FileSource, Path(path)))
     fingerprint, attributes = reader.read(os.path.realpath(path), found)
     opener = partial(FileSource, Path(path))
-    return named_exactly(Job(key, opener, fingerprint.size, fingerprint=fingerprint, attributes=attributes, path=path))
+    return named_exactly(
+        Job(stored_path, opener, fingerprint.size, fingerprint=fingerprint, attributes=attributes, local_path=path)
+    )
 
 
 def is_folder(path: str) -> bool:

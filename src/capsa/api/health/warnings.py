@@ -193,7 +193,7 @@ class _Conflicts(WarningKind):
     topic = Topic.CONFLICTS
 
     async def describe(self, connection: CommandContext, folder: str) -> list[str]:
-        paths = [view.key async for view in find_conflicts(connection, Selection.spellings(folder or "."))]
+        paths = [view.path async for view in find_conflicts(connection, Selection.spellings(folder or "."))]
         files = count_of(len(paths), "file has", "files have")
         return [f"{files} conflicting versions, such as {path}. The current versions will stay." for path in paths[:1]]
 

@@ -239,11 +239,11 @@ def _expanded(folder: str, path: Path) -> Path:
 
 
 def _stored_path(table: Mapping[str, object], folder: Path, path: Path) -> str:
-    key = table.get("key", part_of(folder.name))
-    if not isinstance(key, str) or not key:
+    stored_path = table.get("key", part_of(folder.name))
+    if not isinstance(stored_path, str) or not stored_path:
         raise _error("key", path)
     try:
-        return typed_new_path(key, folder=True)
+        return typed_new_path(stored_path, folder=True)
     except UsageError as error:
         raise UsageError(f"key in {path} cannot be used: {error.message}", error.advice) from None
 

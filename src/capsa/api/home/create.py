@@ -371,7 +371,7 @@ async def recovering(
                 *report.notes,
                 *_warnings(recovered, roster, connection.home.owner, has_source=source is not None),
             )
-            counts = recovered.keys, recovered.answered, recovered.others
+            counts = recovered.paths, recovered.answered, recovered.others
             if passphrase:
                 await _count_once(connection)
             missing = Missing(is_catalog_whole=True) if source is None else await _find_missing(connection, recovered)

@@ -91,7 +91,7 @@ def doubt_about(target: Path, root: Path) -> str:
     return ""
 
 
-def note_place(root: Path, folder: str, key: str) -> None:
+def note_place(root: Path, folder: str, stored_path: str) -> None:
     """Record in the data directory the stored path under which a local folder is stored.
 
     The record does not reveal the local path, and contains the stored path only if that differs from the folder's name.
@@ -101,7 +101,7 @@ def note_place(root: Path, folder: str, key: str) -> None:
     path = entered(folder)
     with suppress(OSError):
         make_folder(root / _NOTES, parents=False)
-        write_unsynced(_note_of(root, path), b"" if key == part_of(path.name) else key.encode())
+        write_unsynced(_note_of(root, path), b"" if stored_path == part_of(path.name) else stored_path.encode())
 
 
 def find_place(root: Path, path: str | os.PathLike[str]) -> tuple[Path, str] | None:

@@ -30,14 +30,14 @@ async def drop_large_local_copies(connection: CommandContext, predecessors: Cont
         return
     snapshots = newest_first(one for one in await read_snapshots(link, contents) if one.run)
     last = {one.prefix: one for one in reversed(snapshots) if one.run and one.run.owns}
-    sizes, total = sorted((one.record.size, key) for key, one in last.items() if one.maker in predecessors), 0
-    if not (large := [key for size, key in sizes if 2 * (total := total + size) > room.room]):
+    sizes, total = sorted((one.record.size, path) for path, one in last.items() if one.maker in predecessors), 0
+    if not (large := [path for size, path in sizes if 2 * (total := total + size) > room.room]):
         return
     async for _ in looks(_SEARCH_SECONDS):  # only claims that the node has found can be shed
         if not (await ask_unfinished(link)).inheriting:
             break
-    for key in large:
-        views = contents.scan_folder(key)
-        keys = (view.key async for view in views if view.current and view.current.copies >= room.takers)
-        async for some in abatched(keys, BATCH_MAX):
+    for path in large:
+        views = contents.scan_folder(path)
+        paths = (view.path async for view in views if view.current and view.current.copies >= room.takers)
+        async for some in abatched(paths, BATCH_MAX):
             await connection.files().dropper.drop_files(some)

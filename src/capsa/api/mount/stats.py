@@ -66,7 +66,7 @@ class Stats:
 
     def of(self, scope: Scope, item: Item, root: Root | None = None) -> Stat:
         """Return the status of an item; if it `needs_root` and none is given, a part of that is guessed."""
-        version, name = item.version, item.key.encode()
+        version, name = item.version, item.path.encode()
         if version is None:
             return Stat(inode_of(scope.name, name), self.plain(stat.S_IFDIR | FOLDER_MODE), 0, scope.mtime_ns)
         kind, encoded = version.kind, attributes_of(version)

@@ -154,12 +154,12 @@ class Volume:
             return Listing([(last_part(one), found) for one, found in (await self._on_shelf()).items()])
         if (place := unlisted.pop(path, None) or await self._find(path)) is None:
             return None
-        children = await place.tree.children(place.item.key, LISTED_MAX, start)
+        children = await place.tree.children(place.item.path, LISTED_MAX, start)
         if len(unlisted) > _UNLISTED_MAX:
             unlisted.clear()
         entries, certain = [], {}
         for item in children.items:
-            name, found = plain(last_part(item.key)), self._stats.of(place.scope, item)
+            name, found = plain(last_part(item.path)), self._stats.of(place.scope, item)
             entries.append((name, found))
             if not needs_root(item):
                 certain[f"{path}/{name}"] = found
@@ -271,9 +271,9 @@ class Volume:
 
     async def _with_roots(self, path: str, place: _Place) -> dict[str, Stat]:
         """Return the status of an item that needs its root page, and of the next such ones: those come with it."""
-        key, folder = place.item.key, path.rpartition(SEPARATOR)[0]
-        behind = await place.tree.children(key.rpartition(SEPARATOR)[0], _ROOTS_MAX, key + "\0")
-        named = {path: place.item} | {f"{folder}/{plain(last_part(one.key))}": one for one in behind.items}
+        stored_path, folder = place.item.path, path.rpartition(SEPARATOR)[0]
+        behind = await place.tree.children(stored_path.rpartition(SEPARATOR)[0], _ROOTS_MAX, stored_path + "\0")
+        named = {path: place.item} | {f"{folder}/{plain(last_part(one.path))}": one for one in behind.items}
         wanted: dict[str, VersionEntry] = {}
         sizes: dict[bytes, int] = {}
         for name, item in named.items():

@@ -71,16 +71,16 @@ async def publish(
     and `RefusedError` if another folder has that name, unless this one is `replacing` it.
     """
     contents = await connection.contents()
-    key = await contents.spelling(Selection.spellings(prefix))
-    if not key:
+    stored_path = await contents.spelling(Selection.spellings(prefix))
+    if not stored_path:
         raise UsageError("You cannot publish all files at once.", "Name a folder.")
-    if not await contents.is_folder(key):
+    if not await contents.is_folder(stored_path):
         raise NotFoundError(
-            f"{key} is not a folder that contains stored files.", at_terminal("`capsa ls` lists all files.")
+            f"{stored_path} is not a folder that contains stored files.", at_terminal("`capsa ls` lists all files.")
         )
-    name = check_folder_name(name or last_part(key))
+    name = check_folder_name(name or last_part(stored_path))
     async with named_lock(connection.home.root, _LOCK):
-        await _publisher(connection).publish(key, name, replacing=replacing)
+        await _publisher(connection).publish(stored_path, name, replacing=replacing)
     [folder] = [one for one in await list_published(connection) if one.name == name]
     return folder
 
@@ -169,9 +169,11 @@ async def leads_into_album(connection: CommandContext, path: str) -> bool:
     return path.removesuffix(SEPARATOR) != member
 
 
-async def means_published(connection: CommandContext, key: str) -> bool:
+async def means_published(connection: CommandContext, stored_path: str) -> bool:
     """Whether a key is the path of something published: no file of one's own begins with it."""
-    return key.startswith(SIGN) and not await (await connection.contents()).views(PathRange.under(key), 1)
+    return stored_path.startswith(SIGN) and not await (await connection.contents()).views(
+        PathRange.under(stored_path), 1
+    )
 
 
 async def _read(connection: CommandContext, age_max: float = 0.0) -> tuple[dict[OwnerId, str], list[PublishingMember]]:

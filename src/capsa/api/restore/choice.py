@@ -69,22 +69,22 @@ class ChosenBackup(Struct):
     is_truncated: bool = False
     """Whether a part of the snapshot's list of files is lost."""
 
-    async def add_later_files(self, connection: CommandContext, key: str, checkpoint: int) -> None:
+    async def add_later_files(self, connection: CommandContext, stored_path: str, checkpoint: int) -> None:
         """Include the files under a path that a watched folder stored between the snapshot and a checkpoint."""
         assert self.snapshot is not None
-        later = await find_later_files(connection, self.contents, self.snapshot, key, checkpoint)
+        later = await find_later_files(connection, self.contents, self.snapshot, stored_path, checkpoint)
         if later:
             self.contents = open_entries(connection.link, later, self.contents)
             self.later, self.checkpoint = sum(not one.is_folder_metadata for one in later), checkpoint
 
-    async def note_left_out(self, connection: CommandContext, key: str) -> None:
+    async def note_left_out(self, connection: CommandContext, stored_path: str) -> None:
         """Record which files are not restored because they were stored after the last checkpoint.
 
         Call `add_later_files` first.
         """
         assert self.snapshot is not None
         now = (await connection.contents()).lamport
-        found = await find_later_files(connection, self.contents, self.snapshot, key, now)
+        found = await find_later_files(connection, self.contents, self.snapshot, stored_path, now)
         self.left_out = tuple(one.key for one in found if not one.is_folder_metadata)
 
     @property
@@ -113,7 +113,7 @@ async def rank_backups(connection: CommandContext, showing: Sequence[StoredSnaps
 
 
 async def choose_backup(
-    connection: CommandContext, key: str, showing: Sequence[StoredSnapshot], *, wait: bool = False
+    connection: CommandContext, stored_path: str, showing: Sequence[StoredSnapshot], *, wait: bool = False
 ) -> ChosenBackup:
     """Choose the newest of the snapshots that contains a path, or the current catalog if none contains it.
 
@@ -126,9 +126,9 @@ async def choose_backup(
         chosen = ChosenBackup(snapshot, open_snapshot(connection.link, snapshot), ranked[place + 1 :])
         try:
             if not place and (checkpoint := await find_checkpoint(connection, snapshot)):
-                await chosen.add_later_files(connection, key, checkpoint)
-                await chosen.note_left_out(connection, key)
-            if not await _has(chosen.contents, key):
+                await chosen.add_later_files(connection, stored_path, checkpoint)
+                await chosen.note_left_out(connection, stored_path)
+            if not await _has(chosen.contents, stored_path):
                 continue
         except UnreachableError as error:
             if wait or isinstance(error, LostConnectionError) or not (snapshot.record.lacking and chosen.others):
@@ -139,7 +139,7 @@ async def choose_backup(
             chosen = ChosenBackup(
                 snapshot, await open_remains(connection.link, snapshot), chosen.others, is_truncated=True
             )
-            if not await _has(chosen.contents, key):
+            if not await _has(chosen.contents, stored_path):
                 passed.append(UnreadableSnapshot(snapshot.entry, snapshot.record, lost=True))
                 continue
         passed += [one for one in reversed(unreadable) if is_after(one, snapshot)]
@@ -164,22 +164,22 @@ async def find_diverged(connection: CommandContext, chosen: StoredSnapshot) -> l
     )
 
 
-def describe_diverged(key: str, snapshot: Snapshot) -> Advice:
+def describe_diverged(stored_path: str, snapshot: Snapshot) -> Advice:
     """Warn that another computer's snapshot may have newer files, and say how to restore them."""
     name = snapshot.id[:ID_SHOWN]
     return (
         f"The snapshot of {show_moment(snapshot.created.timestamp())} ({name}) is from a different computer than the "
         f"restored one, and may have newer files."
     ) + advise(
-        "To get them, run: `capsa restore {key} --at={name} -o DIR`",
+        "To get them, run: `capsa restore {path} --at={name} -o DIR`",
         web="They are under Earlier days.",
-        key=key,
+        path=stored_path,
         name=name,
     )
 
 
-async def _has(contents: CatalogView, key: str) -> bool:
-    return await anext(selected(contents, Selection(key)), None) is not None
+async def _has(contents: CatalogView, stored_path: str) -> bool:
+    return await anext(selected(contents, Selection(stored_path)), None) is not None
 
 
 def is_after(unreadable: StoredSnapshot, other: StoredSnapshot) -> bool:
@@ -213,13 +213,15 @@ async def find_checkpoint(connection: CommandContext, snapshot: StoredSnapshot) 
 
 
 async def find_later_files(
-    connection: CommandContext, contents: CatalogView, snapshot: StoredSnapshot, key: str, checkpoint: int
+    connection: CommandContext, contents: CatalogView, snapshot: StoredSnapshot, stored_path: str, checkpoint: int
 ) -> list[VersionEntry]:
     """Return the file versions under a path that were stored after a snapshot and were current at a checkpoint."""
     if not (run := snapshot.run) or checkpoint <= run.lamport:
         return []
-    views = (await connection.contents()).scan_folder(key if key and not is_deep(key) else snapshot.prefix)
-    changed = {view.key: view async for view in views if view.lamport > run.lamport}
+    views = (await connection.contents()).scan_folder(
+        stored_path if stored_path and not is_deep(stored_path) else snapshot.prefix
+    )
+    changed = {view.path: view async for view in views if view.lamport > run.lamport}
     later: list[VersionEntry] = []
     for name, before in (await contents.look_up_all(changed)).items():
         shown = {one.dot: attributes_of(one) for one in current_of(before)}
@@ -239,25 +241,25 @@ async def _is_watched(connection: CommandContext, snapshot: StoredSnapshot) -> b
 
 
 async def find_readable(
-    connection: CommandContext, key: str, snapshots: Sequence[StoredSnapshot], suspects: Collection[str]
+    connection: CommandContext, stored_path: str, snapshots: Sequence[StoredSnapshot], suspects: Collection[str]
 ) -> StoredSnapshot | None:
     """Return the first snapshot in which every file under a path can be read now.
 
     `suspects` lists paths that are likely to be unreadable, and are therefore checked first.
     """
 
-    async def can_read(contents: CatalogView, key: str) -> bool:
-        results = CopyVerifier(connection.link).verify(selected(contents, Selection(key)))
+    async def can_read(contents: CatalogView, stored_path: str) -> bool:
+        results = CopyVerifier(connection.link).verify(selected(contents, Selection(stored_path)))
         return await anext((one async for one in results if not _is_readable(one)), None) is None
 
     for snapshot in (one for one in snapshots if one.name != SHARED):
         contents = open_snapshot(connection.link, snapshot)
         with unless_unreadable():
-            for some in (*sorted(suspects)[:NAMED_MAX], key):
+            for some in (*sorted(suspects)[:NAMED_MAX], stored_path):
                 if not await can_read(contents, some):
                     break
             else:
-                if await _has(contents, key):
+                if await _has(contents, stored_path):
                     return snapshot
     return None
 
@@ -286,8 +288,11 @@ async def _do_all_members_answer(connection: CommandContext) -> bool:
 def describe_flaws(unread: Sequence[str], changing: Sequence[str]) -> list[str]:
     """Return a warning for each path that a backup could not read, or that changed while it was read."""
     return [
-        *(f"{key} was not read in full for this backup, so its content may be older or missing." for key in unread),
-        *(f"{key} changed while this backup read it, so it may be inconsistent." for key in changing),
+        *(
+            f"{stored_path} was not read in full for this backup, so its content may be older or missing."
+            for stored_path in unread
+        ),
+        *(f"{stored_path} changed while this backup read it, so it may be inconsistent." for stored_path in changing),
     ]
 
 
@@ -308,13 +313,13 @@ def describe_unreadable(newer: StoredSnapshot) -> str:
     return f"The newer snapshot {newer.id[:ID_SHOWN]} cannot be read, so these files may be out of date."
 
 
-def describe_readable(key: str, snapshot: Snapshot) -> Advice:
+def describe_readable(stored_path: str, snapshot: Snapshot) -> Advice:
     """Tell the user how to restore the newest backup that is completely readable."""
     return advise(
-        "The newest backup that can be read in full is that of {time}: `capsa restore {key} --at={id} -o DIR`",
+        "The newest backup that can be read in full is that of {time}: `capsa restore {path} --at={id} -o DIR`",
         web="The newest backup that can be read in full is that of {time}; it is under Earlier days.",
         time=show_moment(snapshot.created.timestamp()),
-        key=key,
+        path=stored_path,
         id=snapshot.id[:ID_SHOWN],
     )
 
@@ -364,9 +369,11 @@ class Later(Struct):
     """Whether all members answered, so that the unreadable files are definitely lost."""
 
 
-async def find_later(connection: CommandContext, key: str, before: CatalogView | None, after: CatalogView) -> Later:
+async def find_later(
+    connection: CommandContext, stored_path: str, before: CatalogView | None, after: CatalogView
+) -> Later:
     roots = [*before.roots.values()] if before else []
-    differences = Differences(roots, [*after.roots.values()], PathRange.under(key + SEPARATOR))
+    differences = Differences(roots, [*after.roots.values()], PathRange.under(stored_path + SEPARATOR))
     later, verifier, folders = Later(0, {}), CopyVerifier(connection.link), set[str]()
     unverified: dict[str, VersionEntry] = {}
     reader = before if before and before.made else after  # only these contents have their pages in memory
@@ -376,14 +383,14 @@ async def find_later(connection: CommandContext, key: str, before: CatalogView |
             if found.after is None:
                 later.removed += 1
             elif found.after.dot.device != connection.home.node:  # else its copies may be on their way
-                later.lost[found.key], unverified[found.key] = version_id(found.after), found.after
+                later.lost[found.path], unverified[found.path] = version_id(found.after), found.after
                 if found.after.is_folder_metadata:
-                    folders.add(found.key)
+                    folders.add(found.path)
                 yield found.after
 
     all_answer = await _do_all_members_answer(connection)
     async for verified in verifier.verify(versions()):
-        version, is_readable = unverified.pop(verified.key, None), _is_readable(verified)
+        version, is_readable = unverified.pop(verified.path, None), _is_readable(verified)
         if version and not is_readable and not verified.lost and all_answer and not verifier.away:
             try:
                 is_readable = await _can_fetch(connection.link, version)
@@ -392,10 +399,10 @@ async def find_later(connection: CommandContext, key: str, before: CatalogView |
             except UnreachableError:
                 all_answer = False
         if is_readable:
-            if verified.key not in folders:
+            if verified.path not in folders:
                 later.readable += 1
-                later.first = [*later.first, verified.key][:NAMED_MAX]
-            later.lost.pop(verified.key, None)
+                later.first = [*later.first, verified.path][:NAMED_MAX]
+            later.lost.pop(verified.path, None)
     if later.lost and all_answer and not verifier.away:
         later.certain = await _do_all_members_answer(connection)
     return later

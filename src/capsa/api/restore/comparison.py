@@ -132,8 +132,8 @@ class DiskComparison:
         """Whether the comparison is incomplete because a destination folder was inaccessible."""
         return bool(self.hidden or self.unlisted)
 
-    def is_missing(self, key: str) -> bool:
-        return self._is_absent or key in self._missing
+    def is_missing(self, stored_path: str) -> bool:
+        return self._is_absent or stored_path in self._missing
 
     def is_restored_folder(self, path: str) -> bool:
         return (path, True) in self._wanted
@@ -169,9 +169,11 @@ class DiskComparison:
         self.kept = await workers.run(Lane.SEAL, find_kept_folders, self._enclosing, created)
         done.keeps_destination, done.more_open = done.key in self.kept.paths, tuple(self.kept.more_open)
         # Setting the time of an unchanged file would look like an edit of its other names, so these are removed first.
-        self.obstacles.update(key for key, inode in self._different_inodes.items() if inode in self._linked)
+        self.obstacles.update(
+            stored_path for stored_path, inode in self._different_inodes.items() if inode in self._linked
+        )
         done.different, done.unmatched = (*self.different, *self.hidden), self._plan.filter.unmatched
-        done.extra = tuple(job.path for job in self.extra if not job.folder_metadata)
+        done.extra = tuple(job.local_path for job in self.extra if not job.folder_metadata)
 
     def _note_wanted(self, version: VersionEntry) -> None:
         with suppress(CapsaError):  # the restore reports a name that it cannot write
@@ -195,9 +197,9 @@ class DiskComparison:
         """Whether a folder is restored only as a parent of selected files, or is a mount point that the backup
         skipped.
         """
-        key = full_path(folder)
-        was_not_entered = key in self._skipped and not folder.is_folder_metadata
-        return was_not_entered or key in self._shared or self._plan.only_encloses(key)
+        stored_path = full_path(folder)
+        was_not_entered = stored_path in self._skipped and not folder.is_folder_metadata
+        return was_not_entered or stored_path in self._shared or self._plan.only_encloses(stored_path)
 
     # --- files that are restored
 
@@ -239,15 +241,15 @@ class DiskComparison:
         self.blocked[version.key] = Blocked(error, path, is_counted=not version.is_folder_metadata)
 
     async def _note(self, version: VersionEntry, found: _Found) -> None:
-        key, status = version.key, found.status
+        stored_path, status = version.key, found.status
         if isinstance(found.look, CapsaError) and isinstance(found.look.__cause__, OSError):
-            self.hidden[key] = found.look
+            self.hidden[stored_path] = found.look
         if isinstance(found.look, OnlineOnlyError):  # a stub stands for the file, or for a bundle around it
-            self.different[key] = self._tree.path_of(self._order.place(version))
-            self.online_only.add(key)
+            self.different[stored_path] = self._tree.path_of(self._order.place(version))
+            self.online_only.add(stored_path)
             return
         if status is None or found.look is Existence.NOTHING:
-            self._missing.add(key)
+            self._missing.add(stored_path)
             return
         existence: Existence | None = found.look if isinstance(found.look, Existence) else None
         if isinstance(found.look, ExistingFile):
@@ -255,19 +257,19 @@ class DiskComparison:
                 while existence is None:
                     existence = await self._connection.workers.run(Lane.SEAL, found.look.compare)
         if existence is Existence.SAME and not self._is_linked_wrongly(version, status):
-            self.same.add(key)
+            self.same.add(stored_path)
             self._plan.summary.unchanged += 1
             return
-        self.different[key] = self._tree.path_of(self._order.place(version))
+        self.different[stored_path] = self._tree.path_of(self._order.place(version))
         is_link_for_link = stat.S_ISLNK(status.st_mode) and version.kind is Kind.LINK
         if existence is Existence.SAME or not (stat.S_ISREG(status.st_mode) or is_link_for_link):
-            self.obstacles.add(key)
+            self.obstacles.add(stored_path)
         if status.st_nlink > 1:
-            self._different_inodes[key] = status.st_dev, status.st_ino
+            self._different_inodes[stored_path] = status.st_dev, status.st_ino
         if is_placeholder(status):
-            self.online_only.add(key)
+            self.online_only.add(stored_path)
         if is_within(version, self._flaws):
-            self.doubtful.add(key)
+            self.doubtful.add(stored_path)
 
     def _is_linked_wrongly(self, version: VersionEntry, status: Status) -> bool:
         if status.st_nlink < 2 or version.kind is Kind.FOLDER:
@@ -277,8 +279,8 @@ class DiskComparison:
 
     # --- extra files
 
-    async def _find_extra(self, folder: str, key: str, on_enter: Callable[[str], None]) -> None:
-        run, mounted = self._run, {f"{key}{SEPARATOR}{inner}" for inner in Mounts(folder).disks}
+    async def _find_extra(self, folder: str, stored_path: str, on_enter: Callable[[str], None]) -> None:
+        run, mounted = self._run, {f"{stored_path}{SEPARATOR}{inner}" for inner in Mounts(folder).disks}
         spared = {*run.unread, *run.skipped, *mounted.difference(run.disks)} if run else mounted
         for tagged, tag in (one for one in self._tagged if one[0] != self._top and one[0] not in spared):
             if len(await self._contents.views(PathRange.under(tagged + SEPARATOR), 2)) == 1:
@@ -286,33 +288,33 @@ class DiskComparison:
             elif CACHE_TAG in self._tags and find_tag(str(tag.parent), [tag.name], [CACHE_TAG]):
                 self._tags.remove(CACHE_TAG)  # the backup has stored caches
         borders = replace(
-            make_sources([folder], key, homes=[self._connection.home.root]).borders,
+            make_sources([folder], stored_path, homes=[self._connection.home.root]).borders,
             specials=True,
             tags=self._tags,
             size_max=self._filters.size_max if self._filters else None,
         )
         rules = Rules(notice=self._plan.filter.notice if self._plan.filter.name else None)
-        found = walk(folder, key, rules, borders=borders, on_enter=on_enter)
+        found = walk(folder, stored_path, rules, borders=borders, on_enter=on_enter)
         while some := await self._connection.workers.run(Lane.SEAL, lambda: list(islice(found, _TOGETHER))):
             for one in some:
                 if self._plan.merges and isinstance(one, Job) and not self._is_wanted(one):
                     self._shared.update(folders_of(self._full_path(one)))
                 if isinstance(one, Skipped):
-                    spared.add(one.key)
+                    spared.add(one.path)
                 elif isinstance(one, Stored):
-                    if one.error and not await self._is_left_out(one.key, spared, is_folder=True):
-                        self.unlisted[one.key] = one.error
+                    if one.error and not await self._is_left_out(one.path, spared, is_folder=True):
+                        self.unlisted[one.path] = one.error
                 elif self._is_wanted(one):
                     if one.is_folder and one.fingerprint and not one.fingerprint.mode & stat.S_IWUSR:
-                        self.read_only.append(one.path)
+                        self.read_only.append(one.local_path)
                 elif not await self._is_left_out(self._full_path(one), spared, is_folder=one.is_folder):
                     self.extra.append(one)
 
     def _full_path(self, job: Job) -> str:
-        if not is_shortened(job.key):
-            return job.key
+        if not is_shortened(job.path):
+            return job.path
         return SEPARATOR.join(
-            (self._plan.summary.key, *map(part_of, Path(job.path).relative_to(self._plan.path).parts))
+            (self._plan.summary.key, *map(part_of, Path(job.local_path).relative_to(self._plan.path).parts))
         )
 
     def _is_wanted(self, job: Job) -> bool:
@@ -320,29 +322,29 @@ class DiskComparison:
 
         Another Unicode normal form of the name counts only if the file system treats both forms as the same file.
         """
-        if (job.path, job.is_folder) in self._wanted:
+        if (job.local_path, job.is_folder) in self._wanted:
             return True
-        for other in {unicodedata.normalize("NFC", job.path), unicodedata.normalize("NFD", job.path)}:
+        for other in {unicodedata.normalize("NFC", job.local_path), unicodedata.normalize("NFD", job.local_path)}:
             with suppress(OSError):
                 if (other, job.is_folder) in self._wanted and is_same_file(
-                    read_status(job.path, follow=False), own := read_status(other, follow=False)
+                    read_status(job.local_path, follow=False), own := read_status(other, follow=False)
                 ):
                     return job.is_folder or own.st_nlink == 1
         return False
 
-    async def _is_left_out(self, key: str, spared: set[str], *, is_folder: bool) -> bool:
+    async def _is_left_out(self, stored_path: str, spared: set[str], *, is_folder: bool) -> bool:
         """Whether the restore's patterns leave something out, or the backup's rules would have, as they were then."""
         if not (
-            spared.isdisjoint((key, shorten(key), *folders_of(key)))
-            and self._plan.filter.admits(key, is_folder=is_folder)
+            spared.isdisjoint((stored_path, shorten(stored_path), *folders_of(stored_path)))
+            and self._plan.filter.admits(stored_path, is_folder=is_folder)
         ):
             return True
         rules: Rules | None = NO_RULES
-        for folder in (one for one in ("", *folders_of(key)) if len(one) >= len(self._top)):
+        for folder in (one for one in ("", *folders_of(stored_path)) if len(one) >= len(self._top)):
             if folder not in self._rules:
                 self._rules[folder] = rules and await self._rules_in(folder, rules)
             rules = self._rules[folder]
-        return rules is None or rules.exclude(self._within(key), is_folder=is_folder)
+        return rules is None or rules.exclude(self._within(stored_path), is_folder=is_folder)
 
     async def _rules_in(self, folder: str, rules: Rules) -> Rules | None:
         """Return the rules that held in a folder, given those of the one above; None if all of it is spared."""
@@ -353,8 +355,8 @@ class DiskComparison:
                 rules = rules.with_listed(decode_texts(run.filters.listed), os.fsdecode(run.filters.top))
         elif rules.exclude(within, is_folder=True):
             return None
-        key = f"{folder}{SEPARATOR}{IGNORE_FILE}" if folder else IGNORE_FILE
-        file = (await self._contents.look_up(shorten(key))).current
+        stored_path = f"{folder}{SEPARATOR}{IGNORE_FILE}" if folder else IGNORE_FILE
+        file = (await self._contents.look_up(shorten(stored_path))).current
         if file and file.kind is Kind.LINK:
             self.unlisted[folder] = RefusedError(
                 f"Its {IGNORE_FILE} was a link, so the backup does not tell which files were excluded.",
@@ -364,11 +366,11 @@ class DiskComparison:
         if file and file.kind is Kind.FILE and file.size <= IGNORE_SIZE_MAX:
             reader, content = self._connection.reader(listed=True), io.BytesIO()
             await reader.read(await reader.open(file.cap), content)
-            return rules.within(within, content.getvalue(), key)
+            return rules.within(within, content.getvalue(), stored_path)
         return rules
 
-    def _within(self, key: str) -> str:
-        return plain(key[len(self._top) + bool(self._top) :])
+    def _within(self, stored_path: str) -> str:
+        return plain(stored_path[len(self._top) + bool(self._top) :])
 
 
 def _type_of(version: VersionEntry) -> tuple[int, int]:

@@ -16,19 +16,20 @@ from capsa.platform.status import is_same_file
 
 def without_occupied_folders(extra: Sequence[Job]) -> list[Job]:
     """Return the extra entries without the folders that contain anything spared, such as a target. Reads the disk."""
-    deleted = {job.path for job in extra}
-    for folder in sorted((job.path for job in extra if job.is_folder), key=len, reverse=True):  # the innermost first
+    deleted = {job.local_path for job in extra}
+    # The innermost first.
+    for folder in sorted((job.local_path for job in extra if job.is_folder), key=len, reverse=True):
         with suppress(OSError):  # the attempt to delete the folder reports this
             if any(f"{folder}{os.sep}{name}" not in deleted for name in _names_in(folder)):
                 deleted.remove(folder)
-    return [job for job in extra if job.path in deleted]
+    return [job for job in extra if job.local_path in deleted]
 
 
 def find_freed(paths: Iterable[Path], deleted: Sequence[Job]) -> set[Path]:
     """Return the paths at which, or above which, an entry is deleted. Reads the disk, which may ignore case."""
     spellings: dict[str, list[str]] = {}
     for job in deleted:
-        spellings.setdefault(job.path.casefold(), []).append(job.path)
+        spellings.setdefault(job.local_path.casefold(), []).append(job.local_path)
 
     def is_deleted(path: Path) -> bool:
         return any(_is_same_entry(path, other) for other in spellings.get(str(path).casefold(), ()))

@@ -30,8 +30,8 @@ class RestoreFilter:
     A pattern that matches a folder also matches everything in that folder.
     """
 
-    def __init__(self, key: str, options: Mapping[str, Any]) -> None:
-        self.key = self._origin = key
+    def __init__(self, stored_path: str, options: Mapping[str, Any]) -> None:
+        self.stored_path = self._origin = stored_path
         self._include, self._exclude = (
             [value] if isinstance(value := options.get(name) or (), str) else [*value]
             for name in ("include", "exclude")
@@ -67,7 +67,7 @@ class RestoreFilter:
     async def survey(self, contents: CatalogView) -> None:
         """Count what is wanted."""
         self.entries = self.files = self.size = 0
-        async for version in selected(contents, Selection(self.key)):
+        async for version in selected(contents, Selection(self.stored_path)):
             if not self.name or self.admits(full_path(version), is_folder=version.kind is Kind.FOLDER):
                 self.entries += 1
                 self.files += not version.is_folder_metadata
@@ -90,14 +90,16 @@ class RestoreFilter:
         """Whether a version is restored."""
         if not self.name:
             return True
-        return (key := full_path(version)) in self._folders or self.admits(key, is_folder=version.kind is Kind.FOLDER)
+        return (stored_path := full_path(version)) in self._folders or self.admits(
+            stored_path, is_folder=version.kind is Kind.FOLDER
+        )
 
-    def admits(self, key: str, *, is_folder: bool) -> bool:
+    def admits(self, stored_path: str, *, is_folder: bool) -> bool:
         """Whether the patterns leave a key in."""
-        is_excluded = self._is_excluded(key, is_folder=is_folder)
+        is_excluded = self._is_excluded(stored_path, is_folder=is_folder)
         if not self._include:
             return not is_excluded
-        path = self._path_of(key, is_folder=is_folder)
+        path = self._path_of(stored_path, is_folder=is_folder)
         return bool(path) and self._including.select(path, is_folder=is_folder) and not is_excluded
 
     def notice(self, path: str, is_folder: bool) -> None:
@@ -106,21 +108,21 @@ class RestoreFilter:
             if rules.notice is not None:
                 rules.notice(path, is_folder)
 
-    def may_concern(self, key: str) -> bool:
+    def may_concern(self, stored_path: str) -> bool:
         """Whether a file or a folder with unknown content may hold something that is to be restored."""
-        if not is_under(key, self.key):
-            return is_under(self.key, key)
-        if key in self._unwanted_files or self._is_excluded(key, is_folder=True):
+        if not is_under(stored_path, self.stored_path):
+            return is_under(self.stored_path, stored_path)
+        if stored_path in self._unwanted_files or self._is_excluded(stored_path, is_folder=True):
             return False
-        path = plain(key[len(self.key) :]) + SEPARATOR
+        path = plain(stored_path[len(self.stored_path) :]) + SEPARATOR
         return not self._include or any(path.startswith(start) or start.startswith(path) for start in self._starts)
 
-    def _path_of(self, key: str, *, is_folder: bool) -> str:
+    def _path_of(self, stored_path: str, *, is_folder: bool) -> str:
         """Return what the patterns are compared with; nothing for the restored folder itself, which none matches."""
-        return plain(key[len(self.key) + 1 :] or ("" if is_folder else last_part(key)))
+        return plain(stored_path[len(self.stored_path) + 1 :] or ("" if is_folder else last_part(stored_path)))
 
-    def _is_excluded(self, key: str, *, is_folder: bool) -> bool:
-        if not self._exclude or not (path := self._path_of(key, is_folder=is_folder)):
+    def _is_excluded(self, stored_path: str, *, is_folder: bool) -> bool:
+        if not self._exclude or not (path := self._path_of(stored_path, is_folder=is_folder)):
             return False
         found = [self._excluding.exclude(folder, is_folder=True) for folder in folders_of(path)]
         return self._excluding.exclude(path, is_folder=is_folder) or any(found)
@@ -134,10 +136,10 @@ class RestoreFilter:
         sign, pattern = "!" * given.startswith("!"), with_slashes(given.removeprefix("!"))
         is_relative = not pattern.startswith(("/", "./", "../")) and "\0" not in pattern
         typed = [one for one in folders_of(pattern) if is_relative and without_links(Path(one)) == self._destination]
-        for top in dict.fromkeys((self.key, with_slashes(self._origin), *typed[:1])):
+        for top in dict.fromkeys((self.stored_path, with_slashes(self._origin), *typed[:1])):
             if is_under(pattern, top) and (rest := pattern[len(top) :]).strip(SEPARATOR):
                 with unless_unreadable():
-                    inner = SEPARATOR.join((self.key, *map(part_of, top.split(SEPARATOR))))
+                    inner = SEPARATOR.join((self.stored_path, *map(part_of, top.split(SEPARATOR))))
                     if is_relative and await contents.is_folder(inner):
                         continue
                 readings.append(sign + rest)

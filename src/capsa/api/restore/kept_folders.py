@@ -18,7 +18,7 @@ from capsa.platform.status import Status
 class EnclosingFolder(NamedTuple):
     """A folder of the backup that is not restored for its own sake, such as the parent of an included file."""
 
-    key: str
+    stored_path: str
     path: str
     stored: Attributes | None
     """The attributes that the backup has for the folder, if any."""
@@ -38,12 +38,16 @@ class KeptFolders(Struct):
 def find_kept_folders(folders: Iterable[EnclosingFolder], created: Container[str]) -> KeptFolders:
     """Look for the folders on the disk. `created` has the keys of those that an interrupted run has made."""
     kept = KeptFolders()
-    for key, path, stored in folders:
+    for stored_path, path, stored in folders:
         status = status_of(path, follow=False)
-        if status is None or not stat.S_ISDIR(status.st_mode) or any(one in created for one in (key, *folders_of(key))):
-            kept.created.append(key)
+        if (
+            status is None
+            or not stat.S_ISDIR(status.st_mode)
+            or any(one in created for one in (stored_path, *folders_of(stored_path)))
+        ):
+            kept.created.append(stored_path)
             continue
-        kept.paths[key] = path
+        kept.paths[stored_path] = path
         if HAS_MODES and stored is not None and _admits_more(status, stored):
             kept.more_open.append(path)
     return kept

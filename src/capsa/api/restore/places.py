@@ -37,27 +37,29 @@ async def find_stored_path(
         names = _names_at(connection.home.root, path, snapshots) if what else []
     except FileNotFoundError:  # the working directory was deleted, which may be why the owner restores
         path, names = Path(what), []
-    keys = [await _spelled(contents, name) for name in names]
-    if is_path and keys:
-        return await _with_newest_backup(connection, keys, snapshots, at), path
+    stored_paths = [await _spelled(contents, name) for name in names]
+    if is_path and stored_paths:
+        return await _with_newest_backup(connection, stored_paths, snapshots, at), path
     if is_path and in_place:
         hint = at_terminal(
             "`capsa snapshots` lists the backups. To restore one there, give its name and --into {what}.",
             what=quote(what),
         )
         raise NotFoundError(f"No backup was made of {shown(str(path))}.", hint)
-    if not (key := await _spelled(contents, what)):
+    if not (stored_path := await _spelled(contents, what)):
         raise UsageError("No backup was named.", at_terminal("`capsa snapshots` lists the folders that have one."))
-    if not keys or key in keys:
-        return key, None
-    if not any(overlap(key, one.prefix) for one in snapshots) and not await anext(contents.scan_folder(key), None):
-        return await _with_newest_backup(connection, keys, snapshots, at), path
+    if not stored_paths or stored_path in stored_paths:
+        return stored_path, None
+    if not any(overlap(stored_path, one.prefix) for one in snapshots) and not await anext(
+        contents.scan_folder(stored_path), None
+    ):
+        return await _with_newest_backup(connection, stored_paths, snapshots, at), path
     if in_place and status_of(path):
         raise RefusedError(
-            f"{key} is the name of one backup, but the path of another one, {keys[0]}.",
+            f"{stored_path} is the name of one backup, but the path of another one, {stored_paths[0]}.",
             f"Write {quote(f'./{what}')} for the path here, or the full path of the other.",
         )
-    return key, None
+    return stored_path, None
 
 
 def _names_at(root: Path, path: Path, snapshots: Sequence[StoredSnapshot]) -> list[str]:
@@ -71,22 +73,24 @@ def _names_at(root: Path, path: Path, snapshots: Sequence[StoredSnapshot]) -> li
 
 
 async def _with_newest_backup(
-    connection: CommandContext, keys: Sequence[str], snapshots: Sequence[StoredSnapshot], at: object
+    connection: CommandContext, stored_paths: Sequence[str], snapshots: Sequence[StoredSnapshot], at: object
 ) -> str:
     """Return that key of one path which the snapshot with the id `at` shows, or else the newest backup."""
     named = [one for one in snapshots if at and one.id.startswith(str(getattr(at, "id", at)))]
-    for snapshot in newest_first(named or snapshots) if keys[1:] else ():
-        for key in (one for one in keys if shows(snapshot, one)):
+    for snapshot in newest_first(named or snapshots) if stored_paths[1:] else ():
+        for stored_path in (one for one in stored_paths if shows(snapshot, one)):
             with unless_unreadable():
-                if not await anext(selected(open_snapshot(connection.link, snapshot), Selection(key)), None):
+                if not await anext(selected(open_snapshot(connection.link, snapshot), Selection(stored_path)), None):
                     continue
-            return key
-    return keys[0]
+            return stored_path
+    return stored_paths[0]
 
 
 async def _spelled(contents: CatalogView, name: str) -> str:
-    key = SEPARATOR.join(map(part_of, as_stored_path(name).rstrip(SEPARATOR).split(SEPARATOR)))
-    return key if len(key.encode()) > PATH_SIZE_MAX else await contents.spelling(Selection.spellings(name))
+    stored_path = SEPARATOR.join(map(part_of, as_stored_path(name).rstrip(SEPARATOR).split(SEPARATOR)))
+    return (
+        stored_path if len(stored_path.encode()) > PATH_SIZE_MAX else await contents.spelling(Selection.spellings(name))
+    )
 
 
 def folder_of(snapshot: StoredSnapshot | None) -> Path | None:
@@ -108,12 +112,15 @@ def made_from(typed: Path | None, showing: Sequence[StoredSnapshot]) -> Sequence
     return [one for one in showing if folder_of(one) in matching] if matching and last not in matching else showing
 
 
-async def names_on_disk(contents: CatalogView, key: str) -> list[str]:
+async def names_on_disk(contents: CatalogView, stored_path: str) -> list[str]:
     """Return the exact name of each part of a key."""
-    keys, names = [*map(shorten, (*folders_of(key), key))], [*map(name_of, key.split(SEPARATOR))]
+    stored_paths, names = (
+        [*map(shorten, (*folders_of(stored_path), stored_path))],
+        [*map(name_of, stored_path.split(SEPARATOR))],
+    )
     with unless_unreadable():
-        views = await contents.look_up_all(keys)
-        for place, view in enumerate(map(views.__getitem__, keys)):
+        views = await contents.look_up_all(stored_paths)
+        for place, view in enumerate(map(views.__getitem__, stored_paths)):
             for entry in (*view.metadata, *view.versions)[:1]:
                 if part_of(name := decode_name(exact_names(entry)[-1])) == part_of(names[place]):
                     names[place] = name
@@ -122,7 +129,7 @@ async def names_on_disk(contents: CatalogView, key: str) -> list[str]:
 
 def find_origin(
     root: Path,
-    key: str,
+    stored_path: str,
     names: Sequence[str],
     typed: Path | None,
     snapshot: StoredSnapshot | None,
@@ -135,7 +142,7 @@ def find_origin(
     source = snapshot if folder_of(snapshot) else last_backup(showing)
     if typed is not None:
         noted = find_place(root, typed)
-        inner = names[(source.prefix if source else noted[1] if noted else key).count(SEPARATOR) + 1 :]
+        inner = names[(source.prefix if source else noted[1] if noted else stored_path).count(SEPARATOR) + 1 :]
         top = (typed, *typed.parents)[min(len(inner), len(typed.parents))]
         inner = typed.relative_to(top).parts if os.path.lexists(typed) else inner
     elif source and (folder := folder_of(source)):
@@ -147,7 +154,7 @@ def find_origin(
             )
     else:
         raise RefusedError(
-            f"The original location of {key} is not known.", at_terminal("Name its parent folder with -o.")
+            f"The original location of {stored_path} is not known.", at_terminal("Name its parent folder with -o.")
         )
     path = without_links(top).joinpath(*inner)
     if not path.name or without_links(path.parent) != path.parent:

@@ -153,17 +153,17 @@ class RestorePlan(Struct):
     merges: bool
     """Whether the restore adds its files to a folder other than their original one, and deletes nothing there."""
 
-    def only_encloses(self, key: str) -> bool:
+    def only_encloses(self, stored_path: str) -> bool:
         """Whether a folder of the backup is needed only to hold restored files."""
-        is_destination = key == self.summary.key and not self.restores_top
-        return is_destination or not self.filter.admits(key, is_folder=True)
+        is_destination = stored_path == self.summary.key and not self.restores_top
+        return is_destination or not self.filter.admits(stored_path, is_folder=True)
 
     @property
     def order(self) -> RestoreOptions:
         """Return the order that selects and places the files."""
-        key, path = self.summary.key, self.path
+        stored_path, path = self.summary.key, self.path
         return RestoreOptions(
-            Selection(key), path.parent, False, lambda _: None, name=path.name, wanted=self.filter.wants
+            Selection(stored_path), path.parent, False, lambda _: None, name=path.name, wanted=self.filter.wants
         )
 
 
@@ -173,21 +173,21 @@ async def plan_restore(
     """Plan the restore of a key or path into the folder `target`; without that or `into`, to where it came from."""
     root, into, at = connection.home.root, options.get("into"), options.get("at")
     snapshots, in_place = await find_snapshots(connection), target is None and into is None
-    key, typed = await find_stored_path(connection, what, snapshots, in_place=in_place, at=at)
-    showing, chosen = [one for one in snapshots if shows(one, key)], RestoreFilter(key, options)
-    done = RestoreSummary(key, "")
+    stored_path, typed = await find_stored_path(connection, what, snapshots, in_place=in_place, at=at)
+    showing, chosen = [one for one in snapshots if shows(one, stored_path)], RestoreFilter(stored_path, options)
+    done = RestoreSummary(stored_path, "")
 
     async def path_for(backup: ChosenBackup) -> Path:
-        names = await names_on_disk(backup.contents, key)
+        names = await names_on_disk(backup.contents, stored_path)
         if target is not None:
             return target / names[-1]
         if into is not None:
-            return await _path_in(Path(into), backup.contents, key, names[-1])
-        return find_origin(root, key, names, typed, backup.snapshot, showing)
+            return await _path_in(Path(into), backup.contents, stored_path, names[-1])
+        return find_origin(root, stored_path, names, typed, backup.snapshot, showing)
 
     backup, expired = None, list[Path]()
     for begun in read_unfinished(root) if at is None else ():
-        if not begun.snapshot or (begun.key, begun.patterns) != (key, chosen.name):
+        if not begun.snapshot or (begun.key, begun.patterns) != (stored_path, chosen.name):
             continue
         if (same := await _backup_of(connection, begun, showing)) is None:
             expired.append(begun.path)
@@ -196,16 +196,23 @@ async def plan_restore(
     if at is not None:
         backup = await _look_back(connection, at, showing, done)
     elif backup is None:
-        backup = await choose_backup(connection, key, made_from(typed, showing), wait=options.get("wait", False))
+        backup = await choose_backup(
+            connection, stored_path, made_from(typed, showing), wait=options.get("wait", False)
+        )
     path, snapshot = await path_for(backup), backup.snapshot
     if _real(path) in expired:
         raise RefusedError(
-            f"The restore of {key} cannot continue: its snapshot was forgotten, and has left the bin.",
+            f"The restore of {stored_path} cannot continue: its snapshot was forgotten, and has left the bin.",
             at_terminal(
-                "Choose another snapshot with --at, or abandon the restore: `capsa restore {key} --dismiss`", key=key
+                "Choose another snapshot with --at, or abandon the restore: `capsa restore {path} --dismiss`",
+                path=stored_path,
             ),
         )
-    origin = f"{folder}{plain(key[len(snapshot.prefix) :])}" if snapshot and (folder := folder_of(snapshot)) else key
+    origin = (
+        f"{folder}{plain(stored_path[len(snapshot.prefix) :])}"
+        if snapshot and (folder := folder_of(snapshot))
+        else stored_path
+    )
     await chosen.locate(backup.contents, path, origin)
     # A dry run and a comparison with existing files need the exact number of files.
     is_fresh = not options.get("dry_run") and not await connection.workers.run(Lane.DISK, os.path.lexists, path)
@@ -216,17 +223,17 @@ async def plan_restore(
             at_terminal("Name the folder: `capsa restore FOLDER --at={what} -o DIR`", what=what),
         )
     if not chosen.entries:
-        is_stored = await anext(selected(backup.contents, Selection(key)), None) is not None
+        is_stored = await anext(selected(backup.contents, Selection(stored_path)), None) is not None
         raise (
-            NotFoundError(f"The patterns exclude everything in {key}, so there is nothing to restore.")
+            NotFoundError(f"The patterns exclude everything in {stored_path}, so there is nothing to restore.")
             if is_stored
-            else nothing_under(key)
+            else nothing_under(stored_path)
         )
     if options.get("delete") and (
         backup.is_truncated or not (snapshot and snapshot.run and snapshot.run.knows_exclusions)
     ):
         raise RefusedError(
-            f"It is not known which files were excluded when {key} was stored, so nothing is deleted.",
+            f"It is not known which files were excluded when {stored_path} was stored, so nothing is deleted.",
             at_terminal("Leave out --delete, or choose with --at a snapshot that `capsa backup` made without --time."),
         )
     done.path, done.unmatched = str(path.absolute()), chosen.unmatched
@@ -236,7 +243,9 @@ async def plan_restore(
         done.diverged = tuple(Snapshot.of(one) for one in await find_diverged(connection, snapshot))
     _describe(backup, chosen, done)
     snapshot_id = snapshot.id if snapshot else ""
-    record = UnfinishedRestore(key, os.fsencode(_real(path)), snapshot_id, in_place, backup.checkpoint, chosen.name)
+    record = UnfinishedRestore(
+        stored_path, os.fsencode(_real(path)), snapshot_id, in_place, backup.checkpoint, chosen.name
+    )
     overwrites = options.get("overwrite", False) or options.get("overwrite_all", False)
     restores_top, merges = in_place or (target is not None and overwrites), not (in_place or options.get("delete"))
     return RestorePlan(backup, path, chosen, done, record, restores_top, merges)
@@ -262,8 +271,8 @@ async def _look_back(
     found: list[Snapshot] = []
     then = await catalog_at(connection, at, (done.key,), found.extend)
     done.covered = () if any(is_under(done.key, folder) for folder in then.covered) else then.covered
-    done.unread = tuple(key for one in found for key in one.unread)
-    done.changing = tuple(key for one in found for key in one.changing)
+    done.unread = tuple(stored_path for one in found for stored_path in one.unread)
+    done.changing = tuple(stored_path for one in found for stored_path in one.changing)
     snapshot = next((one for one in showing if [one.id] == [each.id for each in found]), None)
     return ChosenBackup(snapshot, await then.shown(), [one for one in newest_first(showing) if one != snapshot])
 
@@ -292,7 +301,7 @@ def _whole_snapshot(backup: ChosenBackup, chosen: RestoreFilter) -> SnapshotReco
     if backup.snapshot is None or backup.later or chosen.name:
         return None
     record = backup.snapshot.record
-    is_whole = record.prefix == chosen.key and backup.contents.roots == {LISTING: record.listing}
+    is_whole = record.prefix == chosen.stored_path and backup.contents.roots == {LISTING: record.listing}
     return record if is_whole and record.files else None
 
 
@@ -303,13 +312,15 @@ def _describe(backup: ChosenBackup, chosen: RestoreFilter, done: RestoreSummary)
     if backup.snapshot:
         done.snapshot = snapshot = Snapshot.of(backup.snapshot)
         done.unread, done.changing = snapshot.unread, snapshot.changing
-    done.unread, done.changing = (tuple(filter(chosen.may_concern, keys)) for keys in (done.unread, done.changing))
+    done.unread, done.changing = (
+        tuple(filter(chosen.may_concern, stored_paths)) for stored_paths in (done.unread, done.changing)
+    )
 
 
-async def _path_in(folder: Path, contents: CatalogView, key: str, name: str) -> Path:
+async def _path_in(folder: Path, contents: CatalogView, stored_path: str, name: str) -> Path:
     """Return the folder itself for a restored folder, and a path in it for a single file."""
-    first = await anext(selected(contents, Selection(key)), None)
-    if first is not None and first.kind is not Kind.FOLDER and full_path(first) == key:
+    first = await anext(selected(contents, Selection(stored_path)), None)
+    if first is not None and first.kind is not Kind.FOLDER and full_path(first) == stored_path:
         return folder / name
     if not (path := without_links(folder)).name:
         raise RefusedError(

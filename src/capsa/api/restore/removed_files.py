@@ -38,23 +38,27 @@ class BackupFolders(Struct, frozen=True):
         """Return them. A snapshot's path counts only if this computer has noted it: a thief may have made that."""
         root, snapshots = connection.home.root, await find_recorded_snapshots(connection)
         made = {(folder, one.prefix) for one in snapshots if one.run and one.run.owns and (folder := folder_of(one))}
-        paths = {key: folder for folder, key in sorted(made) if find_place(root, folder) == (folder, key)}
+        paths = {
+            stored_path: folder
+            for folder, stored_path in sorted(made)
+            if find_place(root, folder) == (folder, stored_path)
+        }
         jobs = settings_or_defaults(root).keep or ()
         return cls(paths | {job.key: Path(job.folder) for job in jobs if not job.stdin_from})
 
-    def backup_of(self, key: str) -> str | None:
+    def backup_of(self, stored_path: str) -> str | None:
         """Return the name of the innermost backup that contains a key."""
-        return next((folder for folder in sorted(folders_of(key), reverse=True) if folder in self.paths), None)
+        return next((folder for folder in sorted(folders_of(stored_path), reverse=True) if folder in self.paths), None)
 
-    def path_of(self, key: str) -> Path | None:
+    def path_of(self, stored_path: str) -> Path | None:
         """Return where a key is on the disk; None if no backup contains it."""
-        if (backup := self.backup_of(key)) is None:
+        if (backup := self.backup_of(stored_path)) is None:
             return None
-        return self.paths[backup].joinpath(*map(name_of, key.removeprefix(backup + SEPARATOR).split(SEPARATOR)))
+        return self.paths[backup].joinpath(*map(name_of, stored_path.removeprefix(backup + SEPARATOR).split(SEPARATOR)))
 
-    def has_other(self, key: str, version: VersionEntry | None) -> bool:
+    def has_other(self, stored_path: str, version: VersionEntry | None) -> bool:
         """Whether something is on the disk at a key that is not this version, judging by its size and time."""
-        if (path := self.path_of(key)) is None or (found := status_of(path, follow=False)) is None:
+        if (path := self.path_of(stored_path)) is None or (found := status_of(path, follow=False)) is None:
             return False
         if version is None or version.kind is Kind.FOLDER:
             return version is None or not os.path.isdir(path)  # noqa: PTH112 - it never raises
@@ -63,10 +67,14 @@ class BackupFolders(Struct, frozen=True):
     def find_lacking(self, asked: Collection[str], restored: Mapping[str, VersionEntry]) -> list[str]:
         """Return what is to be written: the restored files that the disk lacks, or the `asked` folders that it does."""
         lacking = set[str]()
-        for key, version in restored.items():
-            named = [one for one in sorted(folders_of(key)) if any(not top or is_under(one, top) for top in asked)]
-            missing = [one for one in (*named, key) if (path := self.path_of(one)) and not os.path.lexists(path)]
-            lacking.update(missing[:1] or [key] * self.has_other(key, version))
+        for stored_path, version in restored.items():
+            named = [
+                one for one in sorted(folders_of(stored_path)) if any(not top or is_under(one, top) for top in asked)
+            ]
+            missing = [
+                one for one in (*named, stored_path) if (path := self.path_of(one)) and not os.path.lexists(path)
+            ]
+            lacking.update(missing[:1] or [stored_path] * self.has_other(stored_path, version))
         return sorted(lacking)
 
 
@@ -79,16 +87,18 @@ async def write_to_disk(
     """
     folders = await BackupFolders.find(connection)
     views = await (await connection.contents()).look_up_all(filter(folders.backup_of, restored))
-    versions = {key: view.current for key, view in views.items() if view.current}
-    for key in await connection.workers.run(Lane.DISK, folders.find_lacking, asked, versions):
-        backup, path = folders.backup_of(key) or "", Path(folders.path_of(key) or "")
+    versions = {stored_path: view.current for stored_path, view in views.items() if view.current}
+    for stored_path in await connection.workers.run(Lane.DISK, folders.find_lacking, asked, versions):
+        backup, path = folders.backup_of(stored_path) or "", Path(folders.path_of(stored_path) or "")
         try:
             await _check_mounted(connection, backup, folders.paths[backup], versions)
             if (done := await restore_folder(connection, str(path), None, {"at": "now"})).failed:
                 raise RefusedError(f"A different file is at {path}, and was kept." if done.different else done.failure)
         except CapsaError as error:
-            hint = at_terminal("To fetch it into a folder, run: `capsa get -r {key} -o DIR`", key=key)
-            yield FailedFile(key, RefusedError(f"It is back in capsa, but not on the disk. {error.message}", hint))
+            hint = at_terminal("To fetch it into a folder, run: `capsa get -r {path} -o DIR`", path=stored_path)
+            yield FailedFile(
+                stored_path, RefusedError(f"It is back in capsa, but not on the disk. {error.message}", hint)
+            )
         else:
             yield path
 
@@ -99,7 +109,7 @@ async def _check_mounted(connection: CommandContext, backup: str, folder: Path, 
         raise NotFoundError(f"The folder {folder} is not there; its disk may not be mounted.")
     if await connection.workers.run(Lane.DISK, _is_empty, folder):
         async for view in (await connection.contents()).scan(backup + SEPARATOR):
-            if view.key not in restored:
+            if view.path not in restored:
                 raise NotFoundError(f"The folder {folder} is empty; its disk may not be mounted.")
 
 

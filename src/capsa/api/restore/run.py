@@ -132,10 +132,11 @@ async def restore_folder(
 
 async def dismiss_restore(connection: CommandContext, what: str) -> list[str]:
     """Give up the unfinished restores of a key or path, and return where they went; `NotFoundError` without any."""
-    key, _ = await find_stored_path(connection, what, await find_snapshots(connection), in_place=False)
-    if not (dismissed := dismiss_unfinished(connection.home.root, key)):
+    stored_path, _ = await find_stored_path(connection, what, await find_snapshots(connection), in_place=False)
+    if not (dismissed := dismiss_unfinished(connection.home.root, stored_path)):
         raise NotFoundError(
-            f"There is no unfinished restore of {key}.", at_terminal("`capsa status` lists the unfinished restores.")
+            f"There is no unfinished restore of {stored_path}.",
+            at_terminal("`capsa status` lists the unfinished restores."),
         )
     return [str(one.path) for one in dismissed]
 
@@ -158,8 +159,8 @@ def _check_patterns(done: RestoreSummary, options: RestoreArguments) -> None:
 
 def _lock_names(root: Path, plan: RestorePlan) -> list[str]:
     """Return the locks of the backups that would read what is being restored."""
-    key, kept, snapshot = plan.summary.key, find_place(root, plan.path), plan.backup.snapshot
-    folders = {kept[1] if kept else key, snapshot.prefix if snapshot and plan.record.in_place else key}
+    stored_path, kept, snapshot = plan.summary.key, find_place(root, plan.path), plan.backup.snapshot
+    folders = {kept[1] if kept else stored_path, snapshot.prefix if snapshot and plan.record.in_place else stored_path}
     return [*map(lock_of, sorted(folders))]
 
 
@@ -170,7 +171,9 @@ async def _note_begun(connection: CommandContext, plan: RestorePlan) -> None:
         note_begun(root, plan.record)
     except CapsaError as error:
         backups = [(one.prefix, folder_of(one)) for one in await find_snapshots(connection)]
-        contains_backup = any(folder and plan.record.affects(key, str(folder)) for key, folder in backups)
+        contains_backup = any(
+            folder and plan.record.affects(stored_path, str(folder)) for stored_path, folder in backups
+        )
         if plan.record.in_place or find_place(root, plan.path) or contains_backup:
             error.hint = "Nothing was restored." + at_terminal(
                 "Free some space there, or restore to another place with -o DIR."
@@ -232,17 +235,23 @@ class _Writer:
     def predict(self) -> None:
         """For a dry run, report the files that would fail, and count those that would be written."""
         found, done, deletes = self._found, self._done, self._options.get("delete")
-        blocked = {key: one for key, one in found.blocked.items() if not (deletes and one.path in found.freed)}
-        for key, one in blocked.items():
-            self._tally.fail(key, self._explain(key, one.error))
-        kept = {key: path for key, path in found.different.items() if not self._is_to_be_replaced(key)}
-        for key, path in kept.items():
+        blocked = {
+            stored_path: one for stored_path, one in found.blocked.items() if not (deletes and one.path in found.freed)
+        }
+        for stored_path, one in blocked.items():
+            self._tally.fail(stored_path, self._explain(stored_path, one.error))
+        kept = {
+            stored_path: path
+            for stored_path, path in found.different.items()
+            if not self._is_to_be_replaced(stored_path)
+        }
+        for stored_path, path in kept.items():
             refusal = RefusedError(f"{shown(str(path))} exists already, and differs from the stored file.")
-            self._tally.fail(key, self._explain(key, refusal))
-        for key, error in (found.hidden | (found.unlisted if deletes else {})).items():
+            self._tally.fail(stored_path, self._explain(stored_path, refusal))
+        for stored_path, error in (found.hidden | (found.unlisted if deletes else {})).items():
             is_closed = isinstance(error.__cause__, PermissionError)
             hint = "Unlike a dry run, the restore opens a closed folder that belongs to you."
-            self._tally.fail(key, RefusedError(error.message, hint) if is_closed else error)
+            self._tally.fail(stored_path, RefusedError(error.message, hint) if is_closed else error)
         unwritten = sum(one.is_counted for one in blocked.values()) + len(kept) + len(found.hidden)
         done.would_restore = done.files - done.unchanged - unwritten
 
@@ -251,8 +260,8 @@ class _Writer:
         connection, options, path = self._connection, self._options, self._plan.path
         rules = AttributeRules(options.get("numeric_ids", False), options.get("privileged", False))
         above = zip(sorted(folders_of(self._done.key), reverse=True), path.parents, strict=False)
-        for key, folder in reversed([pair for pair in above if status_of(pair[1]) is None]):
-            for stored in (await (await connection.shown()).look_up(key)).metadata[:1]:
+        for stored_path, folder in reversed([pair for pair in above if status_of(pair[1]) is None]):
+            for stored in (await (await connection.shown()).look_up(stored_path)).metadata[:1]:
                 outfit = FileMetadata(stored.mtime_ns, 0, read_attributes(stored), rules)
                 if outfit.attributes is None:
                     outfit.mode = (await connection.reader(listed=True).open(stored.cap)).mode
@@ -262,27 +271,31 @@ class _Writer:
     async def make_way(self, opened: OpenedFolders) -> None:
         """Save what is to be replaced or deleted. Delete the extra files, and those that no rename can replace."""
         found, workers = self._found, self._connection.workers
-        replaced = {key: path for key, path in found.different.items() if self._is_to_be_replaced(key)}
+        replaced = {
+            stored_path: path for stored_path, path in found.different.items() if self._is_to_be_replaced(stored_path)
+        }
         deleted = found.extra if self._options.get("delete") else []
-        for key, error in found.unlisted.items() if self._options.get("delete") else ():
-            self._tally.fail(key, error)
-        paths = {*replaced.values(), *(Path(job.path) for job in deleted if not job.folder_metadata)}
+        for stored_path, error in found.unlisted.items() if self._options.get("delete") else ():
+            self._tally.fail(stored_path, error)
+        paths = {*replaced.values(), *(Path(job.local_path) for job in deleted if not job.folder_metadata)}
         await self._saved.save(paths, store=self._options.get("backup", True))
-        replaced = {key: path for key, path in replaced.items() if path in self._saved}
+        replaced = {stored_path: path for stored_path, path in replaced.items() if path in self._saved}
         self._replaceable = replaced
         await workers.run(Lane.DISK, opened.open_all, found.read_only)
         with closing(TargetTree(self._plan.path.parent)) as tree:
-            for job in sorted(deleted, key=lambda job: -len(job.path)):  # what is in a folder before the folder
-                if not (job.folder_metadata or Path(job.path) in self._saved):
-                    self._tally.fail(job.key, self._saved.refusal(Path(job.path)))
-                elif await self._remove(tree, opened, job.key, Path(job.path)):
+            for job in sorted(deleted, key=lambda job: -len(job.local_path)):  # what is in a folder before the folder
+                if not (job.folder_metadata or Path(job.local_path) in self._saved):
+                    self._tally.fail(job.path, self._saved.refusal(Path(job.local_path)))
+                elif await self._remove(tree, opened, job.path, Path(job.local_path)):
                     self._done.deleted += not job.folder_metadata
-            for key in sorted(found.obstacles):
-                if key not in replaced:
-                    refusal = RefusedError(f"{shown(str(found.different[key]))} differs in its type or its hard links.")
-                    self._tally.fail(key, self._explain(key, refusal))
-                elif await self._remove(tree, opened, key, replaced[key]):
-                    found.obstacles.remove(key)
+            for stored_path in sorted(found.obstacles):
+                if stored_path not in replaced:
+                    refusal = RefusedError(
+                        f"{shown(str(found.different[stored_path]))} differs in its type or its hard links."
+                    )
+                    self._tally.fail(stored_path, self._explain(stored_path, refusal))
+                elif await self._remove(tree, opened, stored_path, replaced[stored_path]):
+                    found.obstacles.remove(stored_path)
         kept = set(found.kept.paths.values())
         # The restored folders stay open, since they get their stored modes at the end.
         await workers.run(Lane.DISK, opened.close, lambda path: found.is_restored_folder(path) and path not in kept)
@@ -325,20 +338,20 @@ class _Writer:
             return False
         return self._plan.filter.wants(version)
 
-    def _is_to_be_replaced(self, key: str) -> bool:
+    def _is_to_be_replaced(self, stored_path: str) -> bool:
         """Whether the options allow the restore to overwrite a file that differs."""
-        return bool(self._overwrites) and not self._is_spared(key)
+        return bool(self._overwrites) and not self._is_spared(stored_path)
 
-    def _is_spared(self, key: str) -> bool:
-        return key in self._found.online_only or (
-            key in self._found.doubtful and not self._options.get("overwrite_all")
+    def _is_spared(self, stored_path: str) -> bool:
+        return stored_path in self._found.online_only or (
+            stored_path in self._found.doubtful and not self._options.get("overwrite_all")
         )
 
-    def _may_replace(self, key: str) -> bool:
+    def _may_replace(self, stored_path: str) -> bool:
         """Whether the file of a key is saved, and has not been edited since. This runs on a lane."""
-        return key in self._replaceable and not self._saved.is_edited(self._replaceable[key])
+        return stored_path in self._replaceable and not self._saved.is_edited(self._replaceable[stored_path])
 
-    async def _remove(self, tree: TargetTree, opened: OpenedFolders, key: str, path: Path) -> bool:
+    async def _remove(self, tree: TargetTree, opened: OpenedFolders, stored_path: str, path: Path) -> bool:
         """Remove an entry, and return whether it is gone. A folder stays if it holds what is spared, or has failed."""
         *folders, name = path.relative_to(tree.root).parts
 
@@ -355,31 +368,31 @@ class _Writer:
             await self._connection.workers.run(Lane.DISK, remove)
         except CapsaError as error:
             if getattr(error.__cause__, "errno", None) != errno.ENOTEMPTY:
-                self._tally.fail(key, error)
+                self._tally.fail(stored_path, error)
             return False
         return True
 
-    def _explain(self, key: str, error: CapsaError) -> CapsaError:
+    def _explain(self, stored_path: str, error: CapsaError) -> CapsaError:
         """Return why a file failed, with what this command can do about it."""
         if not isinstance(error, RefusedError) or isinstance(error, OnlineOnlyError):
             return error
-        if key in self._found.online_only:
-            return OnlineOnlyError(self._found.different[key])
-        if key in self._found.different and self._overwrites and key not in self._replaceable:
-            if not self._is_spared(key):
-                return self._saved.refusal(self._found.different[key])
+        if stored_path in self._found.online_only:
+            return OnlineOnlyError(self._found.different[stored_path])
+        if stored_path in self._found.different and self._overwrites and stored_path not in self._replaceable:
+            if not self._is_spared(stored_path):
+                return self._saved.refusal(self._found.different[stored_path])
             hint: Hint = "The backup has only an older or inconsistent version of it." + at_terminal(
                 "Add --overwrite-all to replace it."
             )
         elif isinstance(error.__cause__, PermissionError):
             hint = "Check the permissions, then run the command again."
-        elif key in self._found.blocked:
-            hint = self._advise_on_blocked(self._found.blocked[key])
-        elif key not in self._found.different:
+        elif stored_path in self._found.blocked:
+            hint = self._advise_on_blocked(self._found.blocked[stored_path])
+        elif stored_path not in self._found.different:
             hint = "Run the command again."
         elif self._overwrites:
             if isinstance(error.__cause__, FileExistsError):
-                return _edited(self._found.different[key])
+                return _edited(self._found.different[stored_path])
             hint = "It changed during the restore. Run the command again."
         else:
             hint = at_terminal("Add --overwrite to replace it.")

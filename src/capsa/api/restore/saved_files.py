@@ -88,11 +88,11 @@ class SavedFiles:
             with suppress(OSError):  # then it is not replaced
                 parts = map(_exact_part, path.relative_to(self._plan.path).parts)
                 job = job_at(str(path), SEPARATOR.join((top, *parts)), reader)
-                jobs[job.key] = job
+                jobs[job.path] = job
         sources = PutSources(streams=[*jobs.values()])
         options = PutOptions(new_version=True, local_copy=await wants_local_copy(connection, sources, "auto"))
         return {
-            Path(jobs[result.key].path): parse_cap(result.cap)
+            Path(jobs[result.key].local_path): parse_cap(result.cap)
             async for result in put_sources(connection, sources, options)
             if isinstance(result, StoredFile)
         }

@@ -56,10 +56,10 @@ class RestoreTally:
             self._done.lacking[what] = self._done.lacking.get(what, 0) + 1
         self._report(file)
 
-    def fail(self, key: str, error: CapsaError) -> None:
+    def fail(self, stored_path: str, error: CapsaError) -> None:
         """Count a file that is not as in the backup."""
         if isinstance(error, UNREADABLE):
-            self.unreadable.add(key)
+            self.unreadable.add(stored_path)
         self._done.failed += 1
-        self._done.failure = self._done.failure or f"{key}: {error.message}"
-        self._report(FailedFile(key, error))
+        self._done.failure = self._done.failure or f"{stored_path}: {error.message}"
+        self._report(FailedFile(stored_path, error))

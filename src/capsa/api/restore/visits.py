@@ -137,7 +137,7 @@ class HolderVisits:
     async def write(
         self,
         contents: CatalogView,
-        key: str,
+        stored_path: str,
         write_round: Callable[[], Awaitable[None]],
         wanted: Wanted = lambda version: True,
     ) -> None:
@@ -159,13 +159,13 @@ class HolderVisits:
             if visited >= nodes:
                 raise UnreachableError(f"{problem}: every node was asked, and blocks are missing.", self._hint())
             visited |= await self._prefetch(
-                before, (one async for one in selected(contents, Selection(key)) if wanted(one))
+                before, (one async for one in selected(contents, Selection(stored_path)) if wanted(one))
             )
             if self._is_uncertain:
                 await self._prefetch(before)
             if not self.blocks.can_continue and not visited >= nodes:
                 await self._await_visit(before, problem)
-        if self._is_uncertain and await contents.is_folder(key):
+        if self._is_uncertain and await contents.is_folder(stored_path):
             await self._prefetch(before)
             if not is_snapshot:
                 names = join(self._awaited(before))

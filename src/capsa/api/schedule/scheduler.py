@@ -79,7 +79,7 @@ class Scheduler:
         self._started = self._clock.now()
         self._unlocked = unlocked or partial(are_keys_open, root)
         self._forget = forget or KeepRules()
-        self._changed = {key: asyncio.Event() for key in self._jobs}
+        self._changed = {stored_path: asyncio.Event() for stored_path in self._jobs}
         self._turn = asyncio.Lock()
         self._writing = asyncio.Lock()
         self._processes: dict[str, Process] = {}
@@ -89,7 +89,7 @@ class Scheduler:
     async def run(self) -> None:
         """Keep the folders until cancelled. A failure ends neither the node nor the runs of any folder."""
         first_look = asyncio.get_running_loop().time() + LOOK_THROUGH_S
-        self._paces = {key: Pace(look_at=first_look) for key in self._jobs}
+        self._paces = {stored_path: Pace(look_at=first_look) for stored_path in self._jobs}
         async with asyncio.TaskGroup() as group:
             if watched := [job for job in self._jobs.values() if job.watch]:
                 group.create_task(self._notice(watched))
@@ -98,45 +98,53 @@ class Scheduler:
 
     def heed_requests(self) -> None:
         """Look at once at the folders that the owner wants backed up now."""
-        for key, changed in self._changed.items():
-            if is_requested(self._root, key):
+        for stored_path, changed in self._changed.items():
+            if is_requested(self._root, stored_path):
                 changed.set()
 
     async def _keep_up(self, job: BackupSettings) -> None:
         """Keep one folder whenever it is due."""
-        loop, key = asyncio.get_running_loop(), job.key
+        loop, stored_path = asyncio.get_running_loop(), job.key
         while True:
             refresh_time_zone()  # a laptop travels
             self._adopt_later_runs()
             history = history_of(job, self._records.folders, self._clock.now())
             try:
-                await self._remember(key, history)
-                if not self._has_to_wait(key) and await self._is_wanted(job, history):
+                await self._remember(stored_path, history)
+                if not self._has_to_wait(stored_path) and await self._is_wanted(job, history):
                     async with self._in_turn():
-                        if not self._has_to_wait(key):
+                        if not self._has_to_wait(stored_path):
                             await self._keep_one(job, history)
             except Exception:  # noqa: BLE001 - it is told, and tried again
                 _log.exception("%s is not backed up", job.folder)
-                self._paces[key] = self._paces[key].failed(loop.time())
-                await self._remember(key, Run(problem=_FAILED).after(replace(history, changed=True), self._clock.now()))
+                self._paces[stored_path] = self._paces[stored_path].failed(loop.time())
+                await self._remember(
+                    stored_path, Run(problem=_FAILED).after(replace(history, changed=True), self._clock.now())
+                )
                 await asyncio.sleep(LOOK_S)
-            soon = None if self._has_to_wait(key) else self._next_run(job)
-            self._changed[key].clear()
+            soon = None if self._has_to_wait(stored_path) else self._next_run(job)
+            self._changed[stored_path].clear()
             with suppress(TimeoutError):
                 async with asyncio.timeout(LOOK_S if soon is None else max(0.0, min(LOOK_S, soon - loop.time()))):
-                    await self._changed[key].wait()
+                    await self._changed[stored_path].wait()
 
-    def _has_to_wait(self, key: str) -> bool:
+    def _has_to_wait(self, stored_path: str) -> bool:
         """Whether a command backs up or restores this folder, or an automatic pause holds its backup back."""
-        return is_taken(self._root, lock_of(key)) or (self._is_paused() and not is_requested(self._root, key))
+        return is_taken(self._root, lock_of(stored_path)) or (
+            self._is_paused() and not is_requested(self._root, stored_path)
+        )
 
     def _adopt_later_runs(self) -> None:
         """Take over what `capsa backup` has recorded of later runs, also for a schedule that it has just added."""
         folders, now = dict(self._records.folders), self._clock.now()
-        for key, noted in read_records(self._root).folders.items():
-            is_current = noted.folder == self._jobs[key].folder if key in self._jobs else noted.kept >= self._started
-            if is_current and (folders[key].kept if key in folders else 0) < noted.kept <= now:
-                folders[key] = noted
+        for stored_path, noted in read_records(self._root).folders.items():
+            is_current = (
+                noted.folder == self._jobs[stored_path].folder
+                if stored_path in self._jobs
+                else noted.kept >= self._started
+            )
+            if is_current and (folders[stored_path].kept if stored_path in folders else 0) < noted.kept <= now:
+                folders[stored_path] = noted
         self._records = replace(self._records, folders=folders)
 
     def _next_run(self, job: BackupSettings) -> float | None:
@@ -198,12 +206,12 @@ class Scheduler:
             await wait_uncancelled(running)
         return None if running.cancelled() else running.result()
 
-    async def _remember(self, key: str, history: FolderHistory) -> None:
-        if history == self._records.folders.get(key):
+    async def _remember(self, stored_path: str, history: FolderHistory) -> None:
+        if history == self._records.folders.get(stored_path):
             return
         known = self._records.folders.items()
         folders = {old: one for old, one in known if old in self._jobs or one.kept >= self._started}
-        await self._write(replace(self._records, folders={**folders, key: history}))
+        await self._write(replace(self._records, folders={**folders, stored_path: history}))
 
     async def _write(self, records: KeptRecords) -> None:
         self._records = records

@@ -92,11 +92,11 @@ async def find_files(
         hit = found.hit
         version = None if found.fate in (VersionState.GONE, VersionState.UNKNOWN) and not of_gone else found.version
         yield FoundFile(
-            hit.key,
+            hit.path,
             Kind(hit.kind).name.lower(),
             hit.size,
             hit.media_type,
-            None if hit.key.endswith(SEPARATOR) else moment(hit.mtime_ns / 1e9),
+            None if hit.path.endswith(SEPARATOR) else moment(hit.mtime_ns / 1e9),
             found.fate.value,
             None if found.until is None else moment(found.until),
             found.snapshot,
@@ -117,7 +117,7 @@ async def _find(
         prefix = await shown.spelling(prefix_spellings(options.get("prefix", "")), prefix=True)
         query = _query(prefix, options, connection.clock.now())
     if pattern := pattern or ("*" if query.type == "folder" else ""):
-        named = await _name_in_use(connection, shown, pattern, Query(scope=query.scope, keys=PathRange.under(prefix)))
+        named = await _name_in_use(connection, shown, pattern, Query(scope=query.scope, paths=PathRange.under(prefix)))
         query = replace(query, pattern=named or parse_pattern(pattern))
     if is_published:
         async for found in _find_published(connection, prefix, query, details=details):
@@ -141,7 +141,7 @@ async def _find_published(
     for place in [path] if folders is None else [folder.path for folder in folders]:
         contents = await open_published(connection, place)
         resolver = _resolver(connection, contents)
-        async for hits in _each_hits(connection, contents, replace(query, keys=PathRange.under(place))):
+        async for hits in _each_hits(connection, contents, replace(query, paths=PathRange.under(place))):
             for found in await resolver.resolve(hits, every=details):
                 yield found
 
@@ -159,11 +159,11 @@ def _query(prefix: str, options: FindArguments, now: float) -> Query:
     deleted, every, at = options.get("deleted", False), options.get("all_versions", False), options.get("at", "")
     if deleted + every + bool(at) > 1:
         raise UsageError("Choose only one of: removed files, all versions, or a snapshot.")
-    keys, kind = PathRange.under(prefix), options.get("type", "").lower()
+    stored_paths, kind = PathRange.under(prefix), options.get("type", "").lower()
     return Query(
         None,
         Scope.DELETED if deleted else Scope.ALL if every or at else Scope.NEWEST,
-        keys.after(options["after"]) if options.get("after") else keys,
+        stored_paths.after(options["after"]) if options.get("after") else stored_paths,
         kind,
         _time(options.get("newer"), now),
         _time(options.get("older"), now),
@@ -177,9 +177,9 @@ async def _each_hits(
 ) -> AsyncGenerator[list[Hit], None]:
     """Yield the lines that fit a query. The index has only the catalog: snapshots and publications are read."""
     if not isinstance(contents, CurrentContents):
-        parts = read_names(contents, query.keys)
+        parts = read_names(contents, query.paths)
     else:
-        parts = NameIndex(connection.home.root, connection.keys, connection.workers, contents).parts(query.keys)
+        parts = NameIndex(connection.home.root, connection.keys, connection.workers, contents).parts(query.paths)
     selector = Selector(query)
     async for part, types in parts:
         for hits in batched(await connection.workers.run(Lane.SEAL, selector.select, part, types), LIST_MAX):
@@ -197,8 +197,8 @@ async def search(connection: CommandContext, text: str, *, after: str, limit: in
     Neither capitals nor accents matter.
     """
     check_limit(limit)
-    keys = PathRange().after(after) if after else PathRange()
-    query = Query(parse_words(text), Scope.CURRENT, keys)
+    stored_paths = PathRange().after(after) if after else PathRange()
+    query = Query(parse_words(text), Scope.CURRENT, stored_paths)
     return _as_listing(await _first_found(connection, await connection.contents(), query, limit + 1), limit)
 
 
@@ -207,10 +207,10 @@ async def search_albums(connection: CommandContext, text: str, *, after: str, li
     check_limit(limit)
     words, found = parse_words(text), list[ResolvedHit]()
     for path in sorted(album.path + SEPARATOR for album in await list_albums(connection) if not album.own):
-        if len(found) <= limit and (keys := PathRange.under(path).common(PathRange().after(after))):
+        if len(found) <= limit and (stored_paths := PathRange.under(path).common(PathRange().after(after))):
             with suppress(IntegrityError, NotFoundError):
                 contents = await open_published(connection, path)
-                found += await _first_found(connection, contents, Query(words, Scope.CURRENT, keys), limit + 1)
+                found += await _first_found(connection, contents, Query(words, Scope.CURRENT, stored_paths), limit + 1)
     return _as_listing(found, limit)
 
 
@@ -228,8 +228,8 @@ async def _first_found(
 def _as_listing(found: list[ResolvedHit], limit: int) -> Listing:
     return Listing(
         tuple(file_of(one.version, one.copies) for one in found[:limit] if one.version is not None),
-        tuple(one.hit.key for one in found[:limit] if one.version is None),
-        found[limit - 1].hit.key if len(found) > limit else None,
+        tuple(one.hit.path for one in found[:limit] if one.version is None),
+        found[limit - 1].hit.path if len(found) > limit else None,
     )
 
 

@@ -88,7 +88,7 @@ async def measure(connection: CommandContext, prefix: str = "", depth: int = 1) 
     selection = Selection(await contents.spelling(Selection.spellings(prefix or ".")))
     usage = Usage(selection, depth, connection.home.node)
     index = NameIndex(connection.home.root, connection.keys, connection.workers, contents)
-    async for part, _ in index.parts(PathRange(selection.key, PathRange.under(selection.prefix).high)):
+    async for part, _ in index.parts(PathRange(selection.path, PathRange.under(selection.prefix).high)):
         await connection.workers.run(Lane.SEAL, usage.add, part)
     total = usage.folders[""]
     await _add_imported(connection, usage, selection)
@@ -97,10 +97,10 @@ async def measure(connection: CommandContext, prefix: str = "", depth: int = 1) 
         async for version, _ in needed.pages.versions(map(PathRange.only, usage.removed)):
             name = version.dot.device[:ID_PART], version.dot.sequence, version.dot.index
             usage.add_shown(version.key, usage.removed.get(version.key, {}).pop(name, 0))
-    elif selection.key and not (total.versions or total.snapshots):
-        raise nothing_under(selection.key)
+    elif selection.path and not (total.versions or total.snapshots):
+        raise nothing_under(selection.path)
     folders = [
-        UsedFolder.of(key, found) for key, found in usage.folders.items() if key and found.versions + found.snapshots
+        UsedFolder.of(path, found) for path, found in usage.folders.items() if path and found.versions + found.snapshots
     ]
     status, care = await ask_status(connection.link), await ask_care(connection.link)
     found = DiskUsage(
@@ -118,10 +118,10 @@ async def measure(connection: CommandContext, prefix: str = "", depth: int = 1) 
         for share in shares:
             if share.owner == connection.home.owner:
                 found = replace(found, removed=share.size, removed_until=moment(share.until))
-    if not selection.key:
+    if not selection.path:
         with unless_unreadable():
             found = replace(found, compactable=await estimate_compactable(connection))
-    if selection.key or (balance := await ask_balance(connection)).here is None:
+    if selection.path or (balance := await ask_balance(connection)).here is None:
         return found
     elsewhere, estimated = balance.kept_by + balance.own_computers, any(one.estimated for one in balance.owners)
     if estimated and not elsewhere:  # no holder tells, and only other computers have its receipts
@@ -135,7 +135,7 @@ async def _add_imported(connection: CommandContext, usage: Usage, selection: Sel
     needed = await NeededData.open(
         link, contents, [one for one in await read_snapshots(link, contents) if one.imported]
     )
-    async for batch in abatched(needed.pages.versions(PathRange.of_folder(selection.key)), LIST_MAX):
+    async for batch in abatched(needed.pages.versions(PathRange.of_folder(selection.path)), LIST_MAX):
         views = await contents.look_up_all(version.key for version, _ in batch)
         for version, _ in batch:
             is_listed = any(one.digest == version.digest for one in views[version.key].versions)

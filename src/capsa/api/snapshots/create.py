@@ -36,33 +36,33 @@ async def make_snapshot(
     Raises `NotFoundError` if nothing is stored there, unless it is `maybe_empty`: the key may be mistyped.
     """
     contents = await connection.contents()
-    key = await contents.spelling(Selection.spellings(prefix or "."))
-    if key and not maybe_empty and not ((await contents.look_up(key)).versions or await contents.is_folder(key)):
-        raise nothing_under(key)
+    path = await contents.spelling(Selection.spellings(prefix or "."))
+    if path and not maybe_empty and not ((await contents.look_up(path)).versions or await contents.is_folder(path)):
+        raise nothing_under(path)
     check_name(name)
     check_snapshot_name(name)
     async with snapshot_service(connection) as service:
-        made = await service.make(key, name)
-        await require_separate_copy(connection, key, made.id)
+        made = await service.make(path, name)
+        await require_separate_copy(connection, path, made.id)
         return await check_snapshot(connection, Snapshot.of(made))
 
 
-async def find_own_pins(connection: CommandContext, key: str) -> list[StoredSnapshot]:
+async def find_own_pins(connection: CommandContext, path: str) -> list[StoredSnapshot]:
     """Return the snapshots that this computer has pinned of a folder and of those in it; without a key, all."""
     pinned = [
         one for one in await find_snapshots(connection) if (one.name, one.device) == (PINNED, connection.home.node)
     ]
-    return [one for one in pinned if not key or f"{one.prefix}/".startswith(f"{key}/")]
+    return [one for one in pinned if not path or f"{one.prefix}/".startswith(f"{path}/")]
 
 
-async def unpin(connection: CommandContext, key: str) -> None:
+async def unpin(connection: CommandContext, path: str) -> None:
     """Let the keep rules forget the snapshots that `find_own_pins` returns."""
-    if pinned := await find_own_pins(connection, key):
+    if pinned := await find_own_pins(connection, path):
         async with snapshot_service(connection) as service:
             await service.rename(pinned, "")
 
 
-async def share_folder(connection: CommandContext, key: str, when: str | None = None) -> str:
+async def share_folder(connection: CommandContext, path: str, when: str | None = None) -> str:
     """Return a cap of all that is stored under a key, or was at some time: for as long as its snapshot is kept.
 
     That snapshot shows only this folder, and has a name, so that rules do not forget it.
@@ -70,9 +70,9 @@ async def share_folder(connection: CommandContext, key: str, when: str | None = 
     async with snapshot_service(connection) as service:
         earlier = None
         if when is not None and not means_now(when):
-            showing = [one for one in await find_candidates(connection, when) if shows(one, key)]
-            earlier = select_snapshots(when, showing, key, connection.clock.now())[-1]
-        if earlier is None or (earlier.prefix, earlier.name) != (key, SHARED):
-            earlier = await service.make(key, SHARED, earlier)
-        await require_separate_copy(connection, key, earlier.id)
+            showing = [one for one in await find_candidates(connection, when) if shows(one, path)]
+            earlier = select_snapshots(when, showing, path, connection.clock.now())[-1]
+        if earlier is None or (earlier.prefix, earlier.name) != (path, SHARED):
+            earlier = await service.make(path, SHARED, earlier)
+        await require_separate_copy(connection, path, earlier.id)
     return format_cap(earlier.entry.cap)

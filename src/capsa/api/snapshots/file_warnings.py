@@ -55,11 +55,11 @@ class FileWarnings(Struct, frozen=True, array_like=True):
                 Level.WARNING,
                 _describe(files, flaw),
                 advise(
-                    "{remedy}{where}, or accept it with: `capsa acknowledge {key}`",
+                    "{remedy}{where}, or accept it with: `capsa acknowledge {path}`",
                     web="{remedy}{where}, or accept it.",
                     remedy=remedy,
                     where=" on the computer that has the folder" * bool(self.snapshot),
-                    key=self.key,
+                    path=self.key,
                 ),
             )
             for files, flaw, remedy in (
@@ -84,37 +84,37 @@ FILE_WARNINGS: Final = RecordKind("the files that a backup missed", "snapshots/w
 
 
 def note_file_warnings(
-    root: Path, key: str, changing: Iterable[str], failed: Iterable[str], in_cloud: Iterable[str] = ()
+    root: Path, path: str, changing: Iterable[str], failed: Iterable[str], in_cloud: Iterable[str] = ()
 ) -> None:
     """Note the marked, the failed and the cloud-only files of this computer's last run over a folder."""
-    found = FileWarnings(key, frozenset(changing), frozenset(failed), in_cloud=frozenset(in_cloud))
-    _update(root, _name_of(key, elsewhere=False), partial(_next_record, found))
-    _update(root, _name_of(key, elsewhere=True), lambda _: None)
+    found = FileWarnings(path, frozenset(changing), frozenset(failed), in_cloud=frozenset(in_cloud))
+    _update(root, _name_of(path, elsewhere=False), partial(_next_record, found))
+    _update(root, _name_of(path, elsewhere=True), lambda _: None)
 
 
 def note_warnings_elsewhere(root: Path, snapshots: Iterable[StoredSnapshot], here: NodeId) -> None:
     """Note the same for the folders whose last backup another computer made, given all snapshots."""
     last = {one.prefix: one for one in reversed(newest_first(snapshots)) if one.run and one.run.owns}
-    others = {key: one for key, one in last.items() if one.maker != here}
+    others = {path: one for path, one in last.items() if one.maker != here}
     for name, note in FILE_WARNINGS.read(root).records.items():
         if note.snapshot and note.key not in others:
             _update(root, name, lambda _: None)
-    for key, snapshot in others.items():
+    for path, snapshot in others.items():
         if run := snapshot.run:
-            failed, in_cloud = frozenset(run.unread if run.failed else ()), frozenset([key] if run.in_cloud else ())
-            found = FileWarnings(key, frozenset(run.changing), failed, snapshot=snapshot.id, in_cloud=in_cloud)
-            _update(root, _name_of(key, elsewhere=True), partial(_next_record, found))
+            failed, in_cloud = frozenset(run.unread if run.failed else ()), frozenset([path] if run.in_cloud else ())
+            found = FileWarnings(path, frozenset(run.changing), failed, snapshot=snapshot.id, in_cloud=in_cloud)
+            _update(root, _name_of(path, elsewhere=True), partial(_next_record, found))
 
 
-def describe_cloud_only(root: Path, key: str) -> str:
+def describe_cloud_only(root: Path, path: str) -> str:
     """Say which placeholders of a backup are not backed up; nothing if all of them were acknowledged."""
-    note = _read_own(root, key)
+    note = _read_own(root, path)
     return _describe(files, _IN_CLOUD) if (files := note.in_cloud - note.acknowledged_in_cloud) else ""
 
 
-def read_acknowledged_placeholders(root: Path, key: str) -> frozenset[str]:
+def read_acknowledged_placeholders(root: Path, path: str) -> frozenset[str]:
     """Return the cloud-only files of a backup that the owner has accepted."""
-    return _read_own(root, key).acknowledged_in_cloud
+    return _read_own(root, path).acknowledged_in_cloud
 
 
 def _next_record(found: FileWarnings, before: FileWarnings | None) -> FileWarnings | None:
@@ -132,8 +132,8 @@ def _describe(files: frozenset[str], flaw: str) -> str:
     return f"{min(files)}{f' and {len(files) - 1:,} more' * (len(files) > 1)} {flaw}"
 
 
-def _read_own(root: Path, key: str) -> FileWarnings:
-    return FILE_WARNINGS.get(root, _name_of(key, elsewhere=False)) or FileWarnings(key)
+def _read_own(root: Path, path: str) -> FileWarnings:
+    return FILE_WARNINGS.get(root, _name_of(path, elsewhere=False)) or FileWarnings(path)
 
 
 def _update(root: Path, name: str, change: Callable[[FileWarnings | None], FileWarnings | None]) -> None:
@@ -141,5 +141,5 @@ def _update(root: Path, name: str, change: Callable[[FileWarnings | None], FileW
         FILE_WARNINGS.update(root, change, name)
 
 
-def _name_of(key: str, *, elsewhere: bool) -> str:
-    return "elsewhere-" * elsewhere + name_for(key)
+def _name_of(path: str, *, elsewhere: bool) -> str:
+    return "elsewhere-" * elsewhere + name_for(path)

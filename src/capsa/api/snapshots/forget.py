@@ -110,7 +110,7 @@ async def forget_snapshots(
 
 
 async def predict_forgotten(
-    connection: CommandContext, key: str, keep: KeepRules, run: RunRecord
+    connection: CommandContext, path: str, keep: KeepRules, run: RunRecord
 ) -> list[StoredSnapshot]:
     """Return the snapshots of a folder that the keep rules would forget once a `run` has added its snapshot.
 
@@ -119,11 +119,11 @@ async def predict_forgotten(
     found, roster = await find_snapshots(connection), await connection.roster()
     here, now = connection.home.node, connection.clock.now()
     late = {one.id for one in await find_all_late_backups(connection, found)}
-    own = (one for one in found if one.prefix == key and roster.successor_of(one.maker) == here)
+    own = (one for one in found if one.prefix == path and roster.successor_of(one.maker) == here)
     if not (counted := [one for one in own if one.id not in late and not one.interim]):
         return []
     last = max(counted, key=lambda one: one.number)
-    record = SnapshotRecord(VERSION, last.record.state, here, last.number + 1, int(now), "", key, bytes(BATCH_SIZE))
+    record = SnapshotRecord(VERSION, last.record.state, here, last.number + 1, int(now), "", path, bytes(BATCH_SIZE))
     coming = StoredSnapshot(last.entry, record.made_by(here, run))  # the rules do not look at the entry
     *judged, _ = _bind_rules(keep, [*counted, coming], now, lambda one: here)()
     return [one.snapshot for one in judged if not one.reasons]
@@ -217,7 +217,7 @@ async def _can_list_newest(link: ControlClient, kept: Sequence[StoredSnapshot]) 
 
 def _choose(choice: SnapshotChoice, found: list[StoredSnapshot], now: float) -> list[StoredSnapshot]:
     if choice.folder:  # two folders may differ only in their normal form: the first spelling with snapshots is meant
-        found = next((some for key in choice.folder if (some := [one for one in found if one.prefix == key])), [])
+        found = next((some for path in choice.folder if (some := [one for one in found if one.prefix == path])), [])
     by_id = {one.id: one for one in found}
     if unknown := [one for one in choice.ids if one not in by_id]:
         raise NotFoundError(f"There is no snapshot {unknown[0]!r}.", "It may be forgotten already.")
@@ -278,7 +278,7 @@ async def find_showing(connection: CommandContext, ranges: Sequence[PathRange]) 
     for snapshot in snapshots:
         contents = open_snapshot(connection.link, snapshot, pages)
         try:
-            is_showing = any([await contents.kept(keys, 1) for keys in ranges])
+            is_showing = any([await contents.kept(paths, 1) for paths in ranges])
         except NotFoundError:
             is_showing = await _remains_may_show(connection, snapshot, ranges)
         if is_showing:

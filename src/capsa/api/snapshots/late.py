@@ -138,12 +138,12 @@ async def find_all_late_backups(
 
 
 async def find_continued(
-    connection: CommandContext, key: str, snapshots: Sequence[StoredSnapshot]
+    connection: CommandContext, path: str, snapshots: Sequence[StoredSnapshot]
 ) -> tuple[RunMark, ...]:
     """Return the version vector that a run over a folder records in its snapshot."""
     roster = await connection.roster()
-    series = _own_series(connection, key, snapshots, roster)
-    return marks_of(series.vector(roster, _notes_in(LINEAGE.read(connection.home.root), snapshots).get(_name_of(key))))
+    series = _own_series(connection, path, snapshots, roster)
+    return marks_of(series.vector(roster, _notes_in(LINEAGE.read(connection.home.root), snapshots).get(_name_of(path))))
 
 
 async def note_continued_from(connection: CommandContext, snapshot: StoredSnapshot, *, is_restored: bool) -> None:
@@ -152,13 +152,13 @@ async def note_continued_from(connection: CommandContext, snapshot: StoredSnapsh
     If the snapshot is late itself, that acknowledges it only if it `is_restored` completely, and if this computer has
     no backups of the folder yet: these would show that the folder has changed in other ways.
     """
-    root, here, key = connection.home.root, connection.home.node, snapshot.prefix
+    root, here, path = connection.home.root, connection.home.node, snapshot.prefix
     if snapshot.run is None or snapshot.imported or snapshot.maker == here:
         return
     snapshots, roster = await find_recorded_snapshots(connection), await connection.roster()
-    known = [one for one in snapshots if one.prefix == key and one.run and not one.imported]
+    known = [one for one in snapshots if one.prefix == path and one.run and not one.imported]
     folders, series = _notes_in(LINEAGE.read(root), snapshots), _Series(here, known)
-    note = folders.get(name := _name_of(key))
+    note = folders.get(name := _name_of(path))
     if any(one.maker == here for one in known) or (note and note.is_in_use and not is_restored):
         return
     vector = merge(series.noted(note), continued_by(snapshot, known, roster.predecessors))
@@ -166,11 +166,11 @@ async def note_continued_from(connection: CommandContext, snapshot: StoredSnapsh
     await find_late_backups(connection, snapshots)
 
 
-async def acknowledge_late_backups(connection: CommandContext, key: str, snapshots: Sequence[StoredSnapshot]) -> None:
+async def acknowledge_late_backups(connection: CommandContext, path: str, snapshots: Sequence[StoredSnapshot]) -> None:
     """Let a folder count as continuing its late backups. Raises `CapsaError` if the disk does not take that."""
     root, roster = connection.home.root, await connection.roster()
-    folders, series = _notes_in(LINEAGE.read(root), snapshots), _own_series(connection, key, snapshots, roster)
-    vector = series.vector(roster, folders.get(name := _name_of(key)))
+    folders, series = _notes_in(LINEAGE.read(root), snapshots), _own_series(connection, path, snapshots, roster)
+    vector = series.vector(roster, folders.get(name := _name_of(path)))
     if late := find_late(series.backups, vector):
         _write(root, name, _note_of(merge(vector, last_runs(late))))
 
@@ -211,9 +211,9 @@ def _group(snapshots: Sequence[StoredSnapshot], roster: Roster) -> dict[tuple[No
     return {(computer, prefix): _Series(computer, backups) for (computer, prefix), backups in groups.items()}
 
 
-def _own_series(connection: CommandContext, key: str, snapshots: Sequence[StoredSnapshot], roster: Roster) -> _Series:
+def _own_series(connection: CommandContext, path: str, snapshots: Sequence[StoredSnapshot], roster: Roster) -> _Series:
     here = connection.home.node
-    return _group(snapshots, roster).get((here, key), _Series(here, ()))
+    return _group(snapshots, roster).get((here, path), _Series(here, ()))
 
 
 def _note_of(vector: Vector, late: Sequence[StoredSnapshot] = ()) -> _Folder:

@@ -153,7 +153,7 @@ async def list_snapshots(connection: CommandContext, folder: Spellings = ()) -> 
     """Return all snapshots, or those that may show a `folder`, the oldest first."""
     link, without_listing = connection.link, set[str]()
     found = [*await find_snapshots(connection), *await find_unreadable(connection)]
-    found = [one for one in found if not folder or any(shows(one, key) for key in folder)]
+    found = [one for one in found if not folder or any(shows(one, path) for path in folder)]
     listed = [Snapshot.of(one) for one in found]
     with suppress(UnknownKindError):
         summary = await ask_summary(link)

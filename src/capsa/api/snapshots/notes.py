@@ -160,6 +160,6 @@ def read_lock_notes(root: Path) -> list[bytes]:
     return notes
 
 
-def lock_of(key: str) -> str:
+def lock_of(stored_path: str) -> str:
     """Return the name of the lock that is held while a folder is backed up or restored."""
-    return f"{blake3(key.encode()).hexdigest()[:16]}.lock"
+    return f"{blake3(stored_path.encode()).hexdigest()[:16]}.lock"

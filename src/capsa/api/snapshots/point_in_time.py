@@ -61,20 +61,20 @@ class Change(Struct, frozen=True):
 async def catalog_at(
     connection: CommandContext,
     at: When | None,
-    key: str | Spellings,
+    stored_path: str | Spellings,
     on_found: Callable[[Sequence[Snapshot]], None] = lambda snapshots: None,
 ) -> CommandContext:
-    """Return a connection that shows files as they were at a time, by the snapshots that cover `key`.
+    """Return a connection that shows files as they were at a time, by the snapshots that cover `stored_path`.
 
     `on_found` gets these, the oldest first. Raises `NotFoundError` if there is none.
     """
     if at is None or (isinstance(at, str) and means_now(at)):
         return connection
     when = at.id if isinstance(at, Snapshot) else at.astimezone().isoformat() if isinstance(at, datetime) else at
-    key = usual(prefix_spellings(key) if isinstance(key, str) else key)
+    stored_path = usual(prefix_spellings(stored_path) if isinstance(stored_path, str) else stored_path)
     snapshots = await find_candidates(connection, when)
     try:
-        found = select_snapshots(when, snapshots, key, connection.clock.now())
+        found = select_snapshots(when, snapshots, stored_path, connection.clock.now())
     except NotFoundError:
         await _check_readable(connection, when)
         raise
@@ -86,14 +86,18 @@ async def catalog_at(
 
 async def advise_on_imports(connection: CommandContext, path: str) -> Advice:
     """Say how to read a path from the newest imported snapshot that has it; return empty advice if none does."""
-    key = path.removesuffix("/")
+    stored_path = path.removesuffix("/")
     with suppress(CapsaError):  # the caller is reporting another error
         imports = [one for one in await find_snapshots(connection) if one.imported]
         for snapshot in sorted(imports, key=lambda one: one.created, reverse=True):
-            if key and not overlap(key, snapshot.prefix):
+            if stored_path and not overlap(stored_path, snapshot.prefix):
                 continue
             contents = await open_snapshots(connection.link, [snapshot])
-            if not key or (await contents.look_up(key)).current or await contents.is_folder(key):
+            if (
+                not stored_path
+                or (await contents.look_up(stored_path)).current
+                or await contents.is_folder(stored_path)
+            ):
                 return at_terminal("Imported files are only in snapshots: add --at {id}.", id=snapshot.id[:ID_SHOWN])
     return Advice()
 
@@ -132,19 +136,19 @@ async def list_changes(
     What the snapshots of either do not cover is not compared.
     """
     old, new = await before.shown(), await after.shown()
-    keys = PathRange.under(await new.spelling(prefix_spellings(prefix), prefix=True))
-    async for found in _compare(old, new, keys.after(start_after) if start_after else keys, _looks):
-        if not (_covers(before, found.key) and _covers(after, found.key)):
+    stored_paths = PathRange.under(await new.spelling(prefix_spellings(prefix), prefix=True))
+    async for found in _compare(old, new, stored_paths.after(start_after) if start_after else stored_paths, _looks):
+        if not (_covers(before, found.path) and _covers(after, found.path)):
             continue
         is_same = bool(found.before and found.after and content_of(found.before) == content_of(found.after))
         if is_same and found.before and found.after and _look_alike(found.before, found.after):
             continue
         what: _What = "added" if found.before is None else "removed" if found.after is None else "changed"
-        yield Change(found.key, what, _then(found.before), _then(found.after), is_same)
+        yield Change(found.path, what, _then(found.before), _then(found.after), is_same)
 
 
-def _covers(connection: CommandContext, key: str) -> bool:
-    return not connection.covered or f"{key}/".startswith(tuple(f"{prefix}/" for prefix in connection.covered))
+def _covers(connection: CommandContext, stored_path: str) -> bool:
+    return not connection.covered or f"{stored_path}/".startswith(tuple(f"{prefix}/" for prefix in connection.covered))
 
 
 def _looks(version: VersionEntry) -> object:
@@ -155,20 +159,20 @@ def _look_alike(one: VersionEntry, other: VersionEntry) -> bool:
     return one.mtime_ns == other.mtime_ns and look_alike(attributes_of(one), attributes_of(other))
 
 
-async def bring_back(connection: CommandContext, key: str, at: When) -> list[StoredFile]:
+async def bring_back(connection: CommandContext, stored_path: str, at: When) -> list[StoredFile]:
     """Store a file, or all that was in a folder, as it was at a time: as new versions, where they differ from today's.
 
     What came later stays. Raises the first error after the rest is done.
     """
-    past = await (await catalog_at(connection, at, key)).shown()
-    selection = Selection(await past.spelling(Selection.spellings(key)))
-    if selection.key and not ((await past.look_up(selection.key)).versions or await past.is_folder(selection.key)):
-        raise NotFoundError(f"{selection.key} was not stored then.", at_terminal("`capsa snapshots` lists the days."))
+    past = await (await catalog_at(connection, at, stored_path)).shown()
+    selection = Selection(await past.spelling(Selection.spellings(stored_path)))
+    if selection.path and not ((await past.look_up(selection.path)).versions or await past.is_folder(selection.path)):
+        raise NotFoundError(f"{selection.path} was not stored then.", at_terminal("`capsa snapshots` lists the days."))
     now, restorer = await connection.contents(), connection.files().restorer
     wanted = (
-        RestoreRequest(found.before, found.key)
-        for keys in PathRange.of_folder(selection.key)
-        async for found in _compare(past, now, keys)
+        RestoreRequest(found.before, found.path)
+        for stored_paths in PathRange.of_folder(selection.path)
+        async for found in _compare(past, now, stored_paths)
         if found.before is not None
     )
     stored = [one async for batch in abatched(wanted, RESTORED_MAX) for one in await restorer.bring_back(batch)]
@@ -176,10 +180,13 @@ async def bring_back(connection: CommandContext, key: str, at: When) -> list[Sto
 
 
 async def _compare(
-    before: CatalogView, after: CatalogView, keys: PathRange, look: Callable[[VersionEntry], object] = content_of
+    before: CatalogView,
+    after: CatalogView,
+    stored_paths: PathRange,
+    look: Callable[[VersionEntry], object] = content_of,
 ) -> AsyncIterator[Difference]:
     """Yield the keys in a range that differ, in order; pages that both sides share are not read."""
-    differences = Differences([*before.roots.values()], [*after.roots.values()], keys, look=look)
+    differences = Differences([*before.roots.values()], [*after.roots.values()], stored_paths, look=look)
     while (found := await after.drive(differences.next_one())) is not None:
         yield found
 

@@ -46,9 +46,9 @@ class UnfinishedRestore(Struct, frozen=True, array_like=True):
     def path(self) -> Path:
         return Path(os.fsdecode(self.target))
 
-    def affects(self, key: str, folder: str) -> bool:
+    def affects(self, stored_path: str, folder: str) -> bool:
         """Whether it writes files that the backup of a folder under this key expects."""
-        return overlap(self.key, key) and overlap(str(self.path), str(without_links(Path(folder))).rstrip("/"))
+        return overlap(self.key, stored_path) and overlap(str(self.path), str(without_links(Path(folder))).rstrip("/"))
 
 
 RESTORES: Final = RecordKind(
@@ -78,7 +78,7 @@ def _is_unfinished(restore: UnfinishedRestore) -> bool:
 def read_created_folders(root: Path, restore: UnfinishedRestore) -> set[str]:
     """Return the keys of the folders that unfinished restores of the same key to the same path have created."""
     same = (one for one in read_unfinished(root) if (one.key, one.target) == (restore.key, restore.target))
-    return {key for one in same for key in ((one.key,) if one.created is None else one.created)}
+    return {stored_path for one in same for stored_path in ((one.key,) if one.created is None else one.created)}
 
 
 def _has_begun(path: Path) -> bool:
@@ -107,9 +107,9 @@ def note_finished(root: Path, restore: UnfinishedRestore) -> None:
                 RESTORES.put(root, None, _name_of(one))
 
 
-def dismiss_unfinished(root: Path, key: str) -> list[UnfinishedRestore]:
+def dismiss_unfinished(root: Path, stored_path: str) -> list[UnfinishedRestore]:
     """Forget the restores of a key and of all in it, and return them. What they have written stays."""
-    dismissed = {name: one for name, one in RESTORES.read(root).records.items() if is_under(one.key, key)}
+    dismissed = {name: one for name, one in RESTORES.read(root).records.items() if is_under(one.key, stored_path)}
     for name in dismissed:
         RESTORES.put(root, None, name)
     return list(dismissed.values())
@@ -123,9 +123,9 @@ def check_restores(root: Path) -> list[Finding]:
             Level.WARNING,
             f"The restore of {one.key} to {one.target.decode(errors='backslashreplace')} is not finished.",
             advise(
-                "If it is not running, repeat the command to continue, or abandon it: `capsa restore {key} --dismiss`",
+                "If it is not running, repeat the command to continue, or abandon it: `capsa restore {path} --dismiss`",
                 web="If it is not running, restore the folder again to continue.",
-                key=one.key,
+                path=one.key,
             ),
         )
         for one in read_unfinished(root)

@@ -30,12 +30,12 @@ class SourceFolder:
         self._subfolders: dict[str, Rules | bool] = {}
 
     @classmethod
-    def of(cls, root: Path, key: str, last_run: RunRecord) -> SourceFolder:
+    def of(cls, root: Path, stored_path: str, last_run: RunRecord) -> SourceFolder:
         """Take the exclusions of a backup's schedule, or of its last run if it has no schedule."""
         path, filters = local(last_run.folder), last_run.filters
         try:
             for job in read_settings(root).keep or ():
-                if job.key == key:
+                if job.key == stored_path:
                     sources = sources_of(root, job, ExcludeFiles())
                     return cls(Path(job.folder), sources.exclusions.of(job.folder), sources.borders)
         except CapsaError:

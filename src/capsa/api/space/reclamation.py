@@ -32,7 +32,7 @@ class Reclamation(Struct, frozen=True):
 
     use: Use
     """The kind of data that is freed: `EXCLUDED`, `DELETED` or `OLDER`."""
-    key: str
+    path: str
     """The stored folder."""
     versions: tuple[VersionEntry, ...]
     """The versions that go, the largest first."""
@@ -54,9 +54,9 @@ async def find_folder(connection: CommandContext, typed: str) -> SurveyedFolder:
 async def _survey(connection: CommandContext, typed: str) -> tuple[SpaceSurvey, SurveyedFolder]:
     Selection.check_named(typed)
     survey = await SpaceSurvey.take(connection)
-    for key in Selection.spellings(typed):
-        if key in survey.folders:
-            return survey, survey.folders[key]
+    for path in Selection.spellings(typed):
+        if path in survey.folders:
+            return survey, survey.folders[path]
     raise NotFoundError(f"{typed} is neither a backup nor a top-level folder.", SEE_USAGE)
 
 
@@ -92,7 +92,7 @@ async def _plan(survey: SpaceSurvey, folder: SurveyedFolder, use: Use, *, forget
     whole_files = [one for one in further if not views[one.key].versions] + ([] if use is Use.OLDER else group.versions)
     return Reclamation(
         use,
-        folder.key,
+        folder.path,
         tuple(sorted((*group.versions, *further), key=lambda one: (-one.size, one.key, one.digest))),
         group.size + sum(one.size for one in further),
         len({one.key for one in whole_files if not folder.has_on_disk(one)}),
@@ -106,11 +106,11 @@ async def reclaim(connection: CommandContext, plan: Reclamation) -> int:
 
     Raises `ChangedError`, with nothing removed, if the plan is out of date.
     """
-    async with named_lock(connection.home.root, lock_of(plan.key)):  # no backup of the folder runs meanwhile
+    async with named_lock(connection.home.root, lock_of(plan.path)):  # no backup of the folder runs meanwhile
         await _check_calm(connection)
-        survey, folder = await _survey(connection, plan.key)
+        survey, folder = await _survey(connection, plan.path)
         if await _plan(survey, folder, plan.use, forgets=plan.forgets) != plan:
-            message = f"Nothing was removed, because {plan.key} has changed meanwhile."
+            message = f"Nothing was removed, because {plan.path} has changed meanwhile."
             raise ChangedError(message, "Run the command again.")
         versions = folder.groups.get(plan.use, VersionGroup()).versions
         await _remove_from_snapshots(connection, plan)
@@ -123,7 +123,7 @@ async def _remove_from_snapshots(connection: CommandContext, plan: Reclamation) 
     if not plan.snapshots:
         return
     if plan.forgets:  # by a keep rule, which spares a snapshot as long as the newer ones have fewer intact copies
-        choice = SnapshotChoice(folder=(plan.key,), own=True, forgettable=frozenset(plan.snapshots))
+        choice = SnapshotChoice(folder=(plan.path,), own=True, forgettable=frozenset(plan.snapshots))
         await forget_snapshots(connection, choice, KeepRules(last=1))
         return
     async with snapshot_service(connection) as service:
@@ -137,14 +137,14 @@ async def _remove_from_catalog(connection: CommandContext, use: Use, versions: S
         needed, ranges = await NeededData.open(connection.link, await connection.contents()), _ranges_of(versions)
         going = {(one.key, one.digest) for one in versions}
         going -= {(one.key, one.digest) async for one, _ in needed.pages.versions(ranges)}
-        views = await needed.contents.look_up_all(sorted({key for key, _ in going}))
+        views = await needed.contents.look_up_all(sorted({path for path, _ in going}))
         listed = [one for view in views.values() for one in view.versions if (one.key, one.digest) in going]
         if use is Use.OLDER:
             earlier = EarlierVersions(connection.files().recorder, StateFiles(connection.home.root), needed)
             await earlier.remove(sorted(listed, key=lambda one: one.key), by_rules=True)
         elif use is Use.EXCLUDED:
-            keys, ids = sorted({one.key for one in listed}), {version_id(one) for one in versions}
-            async for removed in connection.files().remover.remove(keys, None, ids.__contains__):
+            paths, ids = sorted({one.key for one in listed}), {version_id(one) for one in versions}
+            async for removed in connection.files().remover.remove(paths, None, ids.__contains__):
                 if removed.error is not None:
                     raise removed.error
 
@@ -156,4 +156,4 @@ async def _count_remaining(connection: CommandContext, versions: Sequence[Versio
 
 
 def _ranges_of(versions: Sequence[VersionEntry]) -> list[PathRange]:
-    return [PathRange.only(key) for key in sorted({one.key for one in versions})]
+    return [PathRange.only(path) for path in sorted({one.key for one in versions})]

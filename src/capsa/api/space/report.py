@@ -46,9 +46,9 @@ async def rank_space(connection: CommandContext, *, is_disk_full: bool = False) 
     return [rank(uses, place, status.shortest_bin or BIN_DAYS) for place in places]
 
 
-async def measure_excluded(connection: CommandContext, key: str) -> int:
+async def measure_excluded(connection: CommandContext, path: str) -> int:
     """Return the bytes of the files that a backup excludes, but that are still stored."""
-    folder = (await SpaceSurvey.take(connection)).folders.get(key)
+    folder = (await SpaceSurvey.take(connection)).folders.get(path)
     return folder.excluded_size if folder else 0
 
 
@@ -70,14 +70,14 @@ async def _find_uses(connection: CommandContext) -> list[SpaceUse]:
     with unless_unreadable():
         can_drop = bool(await find_other_places(connection))
         for folder in (await SpaceSurvey.take(connection)).folders.values():
-            is_local = keeps_local_copy(connection.home.root, folder.key, "auto") or not can_drop
+            is_local = keeps_local_copy(connection.home.root, folder.path, "auto") or not can_drop
             of_folder = list(_uses_of(folder, here))
             uses += [
                 replace(one, local_size=0) if one.use in _IN_CATALOG and not is_local else one for one in of_folder
             ]
             if is_local and can_drop and folder.is_backup:
                 size = min(here, sum(one.size for one in of_folder if one.use in _IN_CATALOG))
-                uses.append(SpaceUse(Use.LOCAL_COPY, size, folder.key, local_size=size))
+                uses.append(SpaceUse(Use.LOCAL_COPY, size, folder.path, local_size=size))
         unused = await estimate_compactable(connection)
         uses.append(SpaceUse(Use.PACKS, unused, local_size=min(unused, here)))
     return uses
@@ -86,7 +86,7 @@ async def _find_uses(connection: CommandContext) -> list[SpaceUse]:
 def _uses_of(folder: SurveyedFolder, local_size_max: int) -> Iterator[SpaceUse]:
     for use, group in folder.groups.items():
         _, largest = group.largest
-        yield SpaceUse(use, group.size, folder.key, largest, min(group.size, local_size_max), folder.is_backup)
+        yield SpaceUse(use, group.size, folder.path, largest, min(group.size, local_size_max), folder.is_backup)
 
 
 def _uses_of_members(balance: Balance) -> Iterator[SpaceUse]:

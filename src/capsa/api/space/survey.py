@@ -52,7 +52,7 @@ class VersionGroup(Struct):
 class SurveyedFolder(Struct):
     """A stored folder that has snapshots of its own, or else a top-level folder or file."""
 
-    key: str
+    path: str
     groups: dict[Use, VersionGroup] = {}
     newest: StoredSnapshot | None = None
     """The folder's newest snapshot by this computer, or by one that this computer replaces."""
@@ -77,7 +77,7 @@ class SurveyedFolder(Struct):
         return self.source is not None and self.source.has_file(self._within(version))
 
     def _within(self, version: VersionEntry) -> str:
-        return full_path(version)[len(self.key) + 1 :]
+        return full_path(version)[len(self.path) + 1 :]
 
 
 class _History(Struct):
@@ -143,21 +143,21 @@ class SpaceSurvey:
         series = defaultdict[str, list[StoredSnapshot]](list)
         for one in newest_first(one for one in readable if one.prefix and {one.maker, one.device} <= {*self._own}):
             series[one.prefix].append(one)
-        for key, snapshots in series.items():
+        for path, snapshots in series.items():
             newest = snapshots[0]
             # A partial or an interim snapshot does not take the place of the last complete one.
             complete = next((place for place, one in enumerate(snapshots) if not (one.partial or one.interim)), 0)
             earlier = {one.id for one in snapshots[complete + 1 :] if not one.name} - spared
             changeable = bits_of(place for place, one in enumerate(self.needed.snapshots) if one.id in earlier)
-            folder = self.folders[key] = SurveyedFolder(key, newest=newest, changeable=changeable)
+            folder = self.folders[path] = SurveyedFolder(path, newest=newest, changeable=changeable)
             if newest.run and newest.run.folder and newest.maker == home.node and not newest.imported:
-                folder.source = SourceFolder.of(home.root, key, newest.run)
+                folder.source = SourceFolder.of(home.root, path, newest.run)
 
-    def _folder_of(self, key: str) -> SurveyedFolder:
-        for name in (key, *reversed(list(folders_of(key)))):
+    def _folder_of(self, path: str) -> SurveyedFolder:
+        for name in (path, *reversed(list(folders_of(path)))):
             if name in self.folders:
                 return self.folders[name]
-        top = key.partition(SEPARATOR)[0]
+        top = path.partition(SEPARATOR)[0]
         return self.folders.setdefault(top, SurveyedFolder(top))
 
     async def _read_catalog(self) -> None:
@@ -169,8 +169,8 @@ class SpaceSurvey:
         async for view in self.needed.contents.scan_all(""):
             if not view.versions:
                 continue
-            folder = self._folder_of(view.key)
-            if len(view.versions) == 1 and (folder.source is None or view.key in backed_up):
+            folder = self._folder_of(view.path)
+            if len(view.versions) == 1 and (folder.source is None or view.path in backed_up):
                 self._count(folder, Use.CURRENT, view.versions[0])
             else:
                 self._note_history(view)
@@ -183,22 +183,22 @@ class SpaceSurvey:
             if not version.is_folder_metadata and version.key not in self._histories
             if version.digest not in self._counted
         )
-        async for keys in abatched(shown, LIST_MAX):
-            for view in (await self.needed.contents.look_up_all(keys)).values():
+        async for paths in abatched(shown, LIST_MAX):
+            for view in (await self.needed.contents.look_up_all(paths)).values():
                 self._note_history(view)
         async for version, snapshots in self.needed.pages.versions(map(PathRange.only, self._histories)):
             if not version.is_folder_metadata:
                 self._histories[version.key].add(version, snapshots)
 
     def _note_history(self, view: PathView) -> None:
-        history = self._histories.setdefault(view.key, _History(view))
+        history = self._histories.setdefault(view.path, _History(view))
         for version in view.versions:
             history.add(version)
 
     def _sort_histories(self) -> None:
         found = defaultdict[Use, list[tuple[SurveyedFolder, VersionEntry, int]]](list)
-        for key, history in self._histories.items():
-            folder = self._folder_of(key)
+        for path, history in self._histories.items():
+            folder = self._folder_of(path)
             for version, use in self._judge(folder, history):
                 found[use].append((folder, version, history.snapshots[version.digest]))
         for use in (Use.CURRENT, Use.PINNED, Use.PROTECTED, Use.OLDER, Use.DELETED, Use.EXCLUDED):
@@ -240,7 +240,7 @@ class SpaceSurvey:
         elif view.versions:
             return None
         elif is_passed_over and folder.has_on_disk(sample):
-            self.returned.add(view.key)
+            self.returned.add(view.path)
             return Use.CURRENT
         else:
             use = Use.DELETED
@@ -253,7 +253,7 @@ class SpaceSurvey:
         """Return `use`, unless a snapshot that must stay shows the version, or one that cannot be read may show it."""
         if snapshots & self._pinned:
             return Use.PINNED
-        is_unsure = any(one.prefix in ("", folder.key) for one in self.needed.unreadable)
+        is_unsure = any(one.prefix in ("", folder.path) for one in self.needed.unreadable)
         return Use.PROTECTED if is_unsure or snapshots & ~folder.changeable else use
 
     def _count(self, folder: SurveyedFolder, use: Use, version: VersionEntry) -> VersionGroup:

@@ -193,9 +193,9 @@ async def lacking_snapshots(
     new = {one.entry.key: one.id for one in later if one.created >= line.updated or one.id == one.record.batch.hex()}
     # A snapshot is finished when its first record is replaced. Later records only change its name, pin or copies.
     with suppress(CapsaError):
-        for key, view in (await (await connection.contents()).look_up_all(new)).items():
+        for path, view in (await (await connection.contents()).look_up_all(new)).items():
             if any(one.dot.device == home and one.dot.sequence <= had for one in view.removals):
-                del new[key]
+                del new[path]
     return tuple(dict.fromkeys((*line.lacks, *new.values())))
 
 

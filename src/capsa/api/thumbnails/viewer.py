@@ -40,11 +40,11 @@ class Viewer:
         self.close = self._renderer.close
 
     async def picture(
-        self, connection: CommandContext, key: str, version: str | None, *, large: bool, abandoned: Abandoned
+        self, connection: CommandContext, path: str, version: str | None, *, large: bool, abandoned: Abandoned
     ) -> bytes:
         """Return a WebP picture; `NotFoundError` if none can be made. Raises as reading the photo does."""
-        showing = await view_now(connection, spellings(key))
-        photo = await find_version(showing, spellings(key), version)
+        showing = await view_now(connection, spellings(path))
+        photo = await find_version(showing, spellings(path), version)
         if not is_photo(photo):
             raise _no_picture(photo)
         cap = None if large else attached_to(photo) or await self._find(connection, photo)

@@ -111,7 +111,7 @@ def new_access_key(
     """Return a key for a `folder` as it was typed, or for all; `UsageError`."""
     if not check_name(name).strip():
         raise UsageError("The name of the key is empty.", "Call it after its program, such as restic.")
-    key = "" if folder is None else _folder_path(folder.removeprefix("s3://"))
+    path = "" if folder is None else _folder_path(folder.removeprefix("s3://"))
     if (Right.LOCK in rights) != (longest_lock is not None):
         raise UsageError(
             "The lock permission and --longest-lock must be given together, because locked files take space on other "
@@ -122,7 +122,7 @@ def new_access_key(
         name,
         f"CAPSA{to_base32(entropy.take(_ID_SIZE)).upper()}",
         to_base32(entropy.take(_SECRET_SIZE)),
-        key,
+        path,
         rights,
         math.floor(now),
         0 if expires is None else parse_retention(expires, now)[0],
@@ -133,6 +133,6 @@ def new_access_key(
 def _folder_path(typed: str) -> str:
     if not typed.strip("./"):  # a script's variable may have been empty
         raise UsageError("No folder is named.", at_terminal("Name one with --folder, or give --all-folders."))
-    if is_reserved(key := typed_new_path(typed, folder=True)):
-        raise UsageError(f"No program may reach {key}.", "Choose a name that begins with neither '.capsa-' nor '@'.")
-    return key
+    if is_reserved(path := typed_new_path(typed, folder=True)):
+        raise UsageError(f"No program may reach {path}.", "Choose a name that begins with neither '.capsa-' nor '@'.")
+    return path

@@ -89,18 +89,18 @@ class DriveView:
         """Return the key that a path without slashes at its ends stands for."""
         return await self._tree.stored_path_of(path)
 
-    async def find(self, key: str) -> Item | None:
+    async def find(self, stored_path: str) -> Item | None:
         """Return a file or a folder. The program's own folder always exists, and outside it only the way there."""
-        program, inside = self.guard.key, key and key + SEPARATOR
-        found = await self._tree.find(key) if program.reaches(inside) else None
+        program, inside = self.guard.key, stored_path and stored_path + SEPARATOR
+        found = await self._tree.find(stored_path) if program.reaches(inside) else None
         if program.leads_to_folder(inside):
-            return found if found and found.kind is Kind.FOLDER else Item(key)
+            return found if found and found.kind is Kind.FOLDER else Item(stored_path)
         return None if found is None or found.kind is Kind.LINK else found
 
-    async def is_gone(self, key: str) -> bool:
+    async def is_gone(self, stored_path: str) -> bool:
         """Whether a key holds nothing in the newest catalog."""
         await self._view.refresh()
-        return await self.find(key) is None
+        return await self.find(stored_path) is None
 
     def check_readable(self, item: Item | None, *, inside: bool) -> None:
         """Raise unless the program may learn of an item, or of what is `inside` it; also if gaps may hide some."""
@@ -116,7 +116,7 @@ class DriveView:
             return Children([Item(inside + program.folder[len(inside) :].partition(SEPARATOR)[0])])
         found = await self._tree.children(folder, LISTED_MAX, start)
         return Children(
-            [one for one in found.items if one.kind is not Kind.LINK and program.reaches(one.key)], found.rest
+            [one for one in found.items if one.kind is not Kind.LINK and program.reaches(one.path)], found.rest
         )
 
     async def has_unique_time(self, version: VersionEntry) -> bool:
@@ -131,12 +131,16 @@ class DriveView:
 
     # --- writing
 
-    async def check_write(self, key: str, *, as_folder: bool = False) -> None:
+    async def check_write(self, stored_path: str, *, as_folder: bool = False) -> None:
         """Raise why the program may store nothing under a key."""
-        await self.guard.check_change(self._view.sight, key, Right.ADD, as_folder=as_folder)
-        await self._view.sight.check_no_default_retention(key)
-        check_put_path(key)
-        if name_of_path(name := last_part(key)) is None and name != _FINDERS_ICON and await self.find(key) is None:
+        await self.guard.check_change(self._view.sight, stored_path, Right.ADD, as_folder=as_folder)
+        await self._view.sight.check_no_default_retention(stored_path)
+        check_put_path(stored_path)
+        if (
+            name_of_path(name := last_part(stored_path)) is None
+            and name != _FINDERS_ICON
+            and await self.find(stored_path) is None
+        ):
             raise UsageError("A new name must be UTF-8, without control characters and those that capsa reserves.")
 
     async def check_name_forms(self, path: bytes) -> None:
@@ -144,14 +148,14 @@ class DriveView:
 
         The access key's own folder may have any form: that part of the path is typed into the client's settings.
         """
-        key = await self.stored_path_of(path)
-        for one, name in zip((*folders_of(key), key), path.split(SEPARATOR.encode()), strict=True):
+        stored_path = await self.stored_path_of(path)
+        for one, name in zip((*folders_of(stored_path), stored_path), path.split(SEPARATOR.encode()), strict=True):
             if not self.guard.key.leads_to_folder(one + SEPARATOR) and (item := await self.find(one)):
                 check_name_form(item, name)
 
     async def write(
         self,
-        key: str,
+        stored_path: str,
         pieces: AsyncIterable[bytes],
         *,
         mtime_ns: int | None = None,
@@ -162,72 +166,74 @@ class DriveView:
     ) -> VersionEntry:
         """Store a new version, which keeps the properties of the last. `finish` may refuse it behind the last byte."""
         view = self._view
-        await self.check_write(key)
-        before = await view.sight.contents.look_up(key)
-        to = await view.sight.files.destination_after(key, before.current or before.hidden, PutOptions())
+        await self.check_write(stored_path)
+        before = await view.sight.contents.look_up(stored_path)
+        to = await view.sight.files.destination_after(stored_path, before.current or before.hidden, PutOptions())
         intake = view.sight.files.intake(to, view.room)
         try:
             content = await intake.take(self.guard.while_valid(pieces), observe)
             finish()
             await view.refresh()
-            await self.check_write(key)
+            await self.check_write(stored_path)
             arrival = await intake.file(content, self._own_time(before, mtime_ns))
         except CapsaError:
             await intake.give_up()
             raise
         labels = Labels(may_be_private=to.secret != view.sight.connection.keys.convergence)
-        last = Item(key, before.current)
+        last = Item(stored_path, before.current)
         arrival.entry = self._labelled(arrival.entry, labels, properties_of(last), name_form_for(last, exact_name))
 
         def decide(now: PathView) -> Edit:
             if now.current is not None and now.current.kind is Kind.FOLDER:
-                raise ClashError(key, key + SEPARATOR)
+                raise ClashError(stored_path, stored_path + SEPARATOR)
             if expected is not None and not expected(None if now.current is None else version_id(now.current)):
-                raise SurpriseError(key)
+                raise SurpriseError(stored_path)
             _check_no_twin(now, exact_name)
             return Edit((now.current,), unlisted=True) if now.current and self._is_placeholder(now.current) else Edit()
 
-        changed = await view.submit(Change(key, decide, arrival, expected is not None, needs_holder=True))
-        self._saves.note_written(key, self.guard.key.id, view.now)
+        changed = await view.submit(Change(stored_path, decide, arrival, expected is not None, needs_holder=True))
+        self._saves.note_written(stored_path, self.guard.key.id, view.now)
         assert changed.version is not None
         return changed.version
 
-    async def make_folder(self, key: str, mtime_ns: int | None = None, *, exact_name: bytes | None = None) -> None:
+    async def make_folder(
+        self, stored_path: str, mtime_ns: int | None = None, *, exact_name: bytes | None = None
+    ) -> None:
         """Make a folder, which stays when it is empty."""
-        await self.check_write(key, as_folder=True)
-        await self._add_folder(key, mtime_ns, {}, exact_name=exact_name)
+        await self.check_write(stored_path, as_folder=True)
+        await self._add_folder(stored_path, mtime_ns, {}, exact_name=exact_name)
 
     async def describe(self, item: Item, mtime_ns: int | None, properties: Mapping[str, str]) -> None:
         """Give an item this time and these properties: as a new version, unless it is still being stored."""
         view, version = self._view, item.version
-        await self.check_write(item.key, as_folder=item.kind is Kind.FOLDER)
+        await self.check_write(item.path, as_folder=item.kind is Kind.FOLDER)
         if version is not None and (mtime_ns is None or mtime_ns // 10**9 == version.mtime_ns // 10**9):
             if properties == properties_of(item):
                 return
             mtime_ns = version.mtime_ns
         if version is None or version.is_folder_metadata:
-            await self._add_folder(item.key, mtime_ns, properties)
+            await self._add_folder(item.path, mtime_ns, properties)
             return
-        labels, before = labels_of(version), await view.sight.contents.look_up(item.key)
-        is_own = Right.DELETE in self.guard.key.rights or self._saves.writer_of(item.key) == self.guard.key.id
+        labels, before = labels_of(version), await view.sight.contents.look_up(item.path)
+        is_own = Right.DELETE in self.guard.key.rights or self._saves.writer_of(item.path) == self.guard.key.id
         renews = version if is_own and self._is_fresh(version) else None
         stored = labels.filing.stored if renews and labels.filing else None
         name_form = name_form_for(item, None)
         self._labelled(version, labels, properties, name_form)  # refuse too many before anything is claimed
-        arrival = await view.sight.files.mover.duplicate(version, item.key, self._own_time(before, mtime_ns), 0)
+        arrival = await view.sight.files.mover.duplicate(version, item.path, self._own_time(before, mtime_ns), 0)
         arrival.entry = self._labelled(arrival.entry, labels, properties, name_form, stored)
 
         def decide(now: PathView) -> Edit:
             if now.current != version:
-                raise ChangedError(f"{item.key} was changed meanwhile.", "Try again.")
+                raise ChangedError(f"{item.path} was changed meanwhile.", "Try again.")
             return Edit(renews=renews, unlisted=True)
 
-        await view.submit(Change(item.key, decide, arrival, needs_holder=True))
-        await view.sight.files.mover.require_separate_copies(f"{item.key} was changed", {arrival.claim.id})
+        await view.submit(Change(item.path, decide, arrival, needs_holder=True))
+        await view.sight.files.mover.require_separate_copies(f"{item.path} was changed", {arrival.claim.id})
 
     async def _add_folder(
         self,
-        key: str,
+        stored_path: str,
         mtime_ns: int | None,
         properties: Mapping[str, str],
         *,
@@ -235,21 +241,23 @@ class DriveView:
         exact_name: bytes | None = None,
     ) -> None:
         sight = self._view.sight
-        before = await sight.contents.look_up(key)
-        intake = sight.files.intake(await sight.files.destination_after(key, None, PutOptions()))
+        before = await sight.contents.look_up(stored_path)
+        intake = sight.files.intake(await sight.files.destination_after(stored_path, None, PutOptions()))
         arrival = intake.folder(self._own_time(before, mtime_ns))
         name_form = name_form_for(item_of(before), exact_name)
-        arrival.entry = self._labelled(arrival.entry, Labels(rules=await sight.rules_of(key)), properties, name_form)
+        arrival.entry = self._labelled(
+            arrival.entry, Labels(rules=await sight.rules_of(stored_path)), properties, name_form
+        )
 
         def decide(now: PathView) -> Edit:
             _check_no_twin(now, exact_name)
             if replaces:
                 return Edit(self._removal_of(now).ended)
             if now.current is not None and now.current.kind is not Kind.FOLDER:
-                raise ClashError(key + SEPARATOR, key)
+                raise ClashError(stored_path + SEPARATOR, stored_path)
             return Edit()
 
-        await self._view.submit(Change(key, decide, arrival, needs_holder=True))
+        await self._view.submit(Change(stored_path, decide, arrival, needs_holder=True))
 
     def _own_time(self, before: PathView, mtime_ns: int | None) -> int:
         """Return about this time, but that of no other version: labels belong to a root page."""
@@ -295,7 +303,7 @@ class DriveView:
         The first head decides the outcome, and needs a holder. No later step does, and so none can be refused for that.
         """
         sight, is_folder = self._view.sight, source.kind is Kind.FOLDER
-        steps_aside = move and not is_folder and self._saves.makes_way(source.key, target, self.began)
+        steps_aside = move and not is_folder and self._saves.makes_way(source.path, target, self.began)
         replaces = there is not None and Kind.FOLDER in (source.kind, there.kind)
         await self._check_carry(source, target, move=move, thoroughly=steps_aside or replaces)
         if there is not None and replaces:
@@ -313,7 +321,7 @@ class DriveView:
 
         carried = copy_or_move(
             sight.connection,
-            source.key,
+            source.path,
             target,
             move=move and not steps_aside,
             new_version=True,
@@ -331,48 +339,50 @@ class DriveView:
                 await self.describe(there, source.version.mtime_ns, properties_of(source))
             if steps_aside:
                 with suppress(SurpriseError):  # it got a new version meanwhile, as if right after the move
-                    await hide(sight, source.key, as_seen(source), recursive=False)
+                    await hide(sight, source.path, as_seen(source), recursive=False)
         if there is not None and there.version is not None and self._is_placeholder(there.version):
             await self._drop(there.version)
         elif there is None and move:
             await self._take_back(source, target)
         if move:
-            await self._left(source.key)
+            await self._left(source.path)
 
     async def _check_carry(self, source: Item, target: str, *, move: bool, thoroughly: bool) -> None:
         """Raise why the program may not; `thoroughly`, also what a copy, or a step that comes later, would not find."""
         sight, is_folder = self._view.sight, source.kind is Kind.FOLDER
-        self.guard.check_read(source.key + SEPARATOR if is_folder else source.key)
+        self.guard.check_read(source.path + SEPARATOR if is_folder else source.path)
         if move:
             right = Right.ADD if await self._is_unfinished(source) else Right.DELETE
-            await self.guard.check_change(sight, source.key, right, as_folder=is_folder)
-            await sight.check_not_lockable(source.key)
+            await self.guard.check_change(sight, source.path, right, as_folder=is_folder)
+            await sight.check_not_lockable(source.path)
         await self.check_write(target, as_folder=is_folder)
         if thoroughly:
             sight.contents.check_whole("Files could be left out")
-            await check_route(sight.connection, Route(source.key, target, move))
-            async for one in sight.contents.scan_folder(source.key):
+            await check_route(sight.connection, Route(source.path, target, move))
+            async for one in sight.contents.scan_folder(source.path):
                 if one.current:
-                    check_unretained(one.key, one.versions if move else (), self.began)
+                    check_unretained(one.path, one.versions if move else (), self.began)
 
     async def _is_unfinished(self, item: Item) -> bool:
         """Whether a file still has the temporary name of an upload. A program that may only add can rename it."""
         if item.version is None or item.kind is not Kind.FILE:
             return False
-        writer = self._saves.writer_of(item.key)
-        is_only_version = len((await self._view.sight.contents.look_up(item.key)).versions) == 1
+        writer = self._saves.writer_of(item.path)
+        is_only_version = len((await self._view.sight.contents.look_up(item.path)).versions) == 1
         if writer == self.guard.key.id:
-            return is_draft(item.key) or (is_only_version and self._is_fresh(item.version))
-        return writer is None and is_draft(item.key) and is_only_version  # the node may have restarted meanwhile
+            return is_draft(item.path) or (is_only_version and self._is_fresh(item.version))
+        return writer is None and is_draft(item.path) and is_only_version  # the node may have restarted meanwhile
 
-    async def _take_back(self, draft: Item, key: str) -> None:
+    async def _take_back(self, draft: Item, stored_path: str) -> None:
         """Restore the history of a file that was deleted a moment ago for this draft, below the draft."""
-        sight, dots = self._view.sight, self._saves.take_deleted(key, self.began)
+        sight, dots = self._view.sight, self._saves.take_deleted(stored_path, self.began)
         if not dots or draft.version is None or draft.kind is not Kind.FILE or not self._is_fresh(draft.version):
             return
         with suppress(CapsaError):  # what fails stays in the bin
-            removed = [one.version for one in removed_versions_of(await sight.contents.look_up(key), sight.contents)]
-            wanted = [RestoreRequest(one, key) for one in reversed(removed) if one.dot in dots]
+            removed = [
+                one.version for one in removed_versions_of(await sight.contents.look_up(stored_path), sight.contents)
+            ]
+            wanted = [RestoreRequest(one, stored_path) for one in reversed(removed) if one.dot in dots]
             for some in batched(wanted, RESTORED_MAX):
                 await sight.files.restorer.reinstate(some, ignore_progress)
 
@@ -385,36 +395,38 @@ class DriveView:
         if there is not None:
             await self._check_replaceable(there, folder)
         await self._add_folder(target, None, properties_of(folder), replaces=there is not None, exact_name=exact_name)
-        inside = [Change(one.key, self._removal_of) async for one in sight.contents.scan(target + SEPARATOR)]
+        inside = [Change(one.path, self._removal_of) async for one in sight.contents.scan(target + SEPARATOR)]
         if inside:
             await ChangeSet(sight.files.recorder, inside, {*folders_of(target), target}).publish()
 
     async def _check_replaceable(self, there: Item, source: Item) -> None:
         """Raise why an item cannot be deleted, with one head, for another one to take its place."""
         sight, versions = self._view.sight, 0
-        if source.key.startswith(there.key + SEPARATOR):
-            raise DeniedError(f"{source.key} is inside {there.key}, so it cannot replace that folder.")
-        if await sight.rules_of(there.key):
-            raise DeniedError(f"This would replace the settings of the bucket {there.key}.", "Name a folder in it.")
-        await self.check_removal(there.key, as_folder=there.kind is Kind.FOLDER)
+        if source.path.startswith(there.path + SEPARATOR):
+            raise DeniedError(f"{source.path} is inside {there.path}, so it cannot replace that folder.")
+        if await sight.rules_of(there.path):
+            raise DeniedError(f"This would replace the settings of the bucket {there.path}.", "Name a folder in it.")
+        await self.check_removal(there.path, as_folder=there.kind is Kind.FOLDER)
         sight.contents.check_whole("Nothing can be replaced now")
-        async for one in sight.contents.scan_folder(there.key):
-            check_unretained(one.key, self._removal_of(one).ended, self.began)
+        async for one in sight.contents.scan_folder(there.path):
+            check_unretained(one.path, self._removal_of(one).ended, self.began)
             if (versions := versions + len(one.versions)) > VERSIONS_MAX:
-                raise RefusedError(f"{there.key} has too many files to be replaced at once.", "Delete it first.")
+                raise RefusedError(f"{there.path} has too many files to be replaced at once.", "Delete it first.")
 
-    async def _delete_with(self, key: str, transaction: CatalogTransaction) -> None:
+    async def _delete_with(self, stored_path: str, transaction: CatalogTransaction) -> None:
         """Delete a key, and all that lies in it, with the head that brings what takes its place."""
         changes = [
-            Change(one.key, self._removal_of) async for one in transaction.before.scan_folder(key) if one.versions
+            Change(one.path, self._removal_of)
+            async for one in transaction.before.scan_folder(stored_path)
+            if one.versions
         ]
-        await ChangeSet(self._view.sight.files.recorder, changes, set(folders_of(key))).add_to(transaction)
+        await ChangeSet(self._view.sight.files.recorder, changes, set(folders_of(stored_path))).add_to(transaction)
 
     async def _hide_with(self, file: Item, transaction: CatalogTransaction) -> None:
         """Hide a file with the head that brings its copy, unless it got a new version meanwhile."""
-        sight, current = self._view.sight, (await transaction.before.look_up(file.key)).current
+        sight, current = self._view.sight, (await transaction.before.look_up(file.path)).current
         if current is not None and as_seen(file)(version_id(current)):
-            await ChangeSet(sight.files.recorder, [Change(file.key, partial(hiding, sight))]).add_to(transaction)
+            await ChangeSet(sight.files.recorder, [Change(file.path, partial(hiding, sight))]).add_to(transaction)
 
     def _removal_of(self, view: PathView) -> Edit:
         """Return how this program deletes a key: without the right to delete, it only hides it."""
@@ -422,24 +434,24 @@ class DriveView:
             return Edit(tuple(history_of(view)))
         return hiding(self._view.sight, view)
 
-    async def check_removal(self, key: str, *, as_folder: bool) -> None:
+    async def check_removal(self, stored_path: str, *, as_folder: bool) -> None:
         """Raise why the program may neither remove nor hide a key."""
-        await self.guard.check_change(self._view.sight, key, self.guard.removal_right(), as_folder=as_folder)
+        await self.guard.check_change(self._view.sight, stored_path, self.guard.removal_right(), as_folder=as_folder)
 
     async def delete(self, item: Item, expected: Expected | None) -> None:
         """Remove an item into the bin. It is only hidden if the program may not delete, or is saving a new version."""
         sight, is_folder = self._view.sight, item.kind is Kind.FOLDER
-        steps_aside = not is_folder and self._saves.makes_way(item.key, None, self.began)
-        await self.check_removal(item.key, as_folder=is_folder)
-        versions = (await sight.contents.look_up(item.key)).versions
+        steps_aside = not is_folder and self._saves.makes_way(item.path, None, self.began)
+        await self.check_removal(item.path, as_folder=is_folder)
+        versions = (await sight.contents.look_up(item.path)).versions
         if steps_aside or self.guard.removal_right() is not Right.DELETE:
-            await hide(sight, item.key, expected, recursive=is_folder)
+            await hide(sight, item.path, expected, recursive=is_folder)
         else:
-            await sight.check_not_lockable(item.key)
-            await remove(sight.connection, item.key, version=None, recursive=is_folder, expected=expected)
+            await sight.check_not_lockable(item.path)
+            await remove(sight.connection, item.path, version=None, recursive=is_folder, expected=expected)
         if not is_folder and not steps_aside:
-            self._saves.note_deleted(item.key, frozenset(one.dot for one in versions), self.began)
-        await self._left(item.key)
+            self._saves.note_deleted(item.path, frozenset(one.dot for one in versions), self.began)
+        await self._left(item.path)
 
     async def _drop(self, placeholder: VersionEntry) -> None:
         def decide(now: PathView) -> Edit:
@@ -448,10 +460,10 @@ class DriveView:
         with suppress(CapsaError):  # it does no harm
             await self._view.submit(Change(placeholder.key, decide))
 
-    async def _left(self, key: str) -> None:
+    async def _left(self, stored_path: str) -> None:
         """Let a folder that only its files had made outlast the last of them."""
-        self._saves.note_gone(key)
+        self._saves.note_gone(stored_path)
         with suppress(CapsaError):  # what was asked for is done
             await self._view.refresh()
-            if await self.find(folder := key.rpartition(SEPARATOR)[0]) is None:
+            if await self.find(folder := stored_path.rpartition(SEPARATOR)[0]) is None:
                 await self._add_folder(folder, None, {})

@@ -65,32 +65,32 @@ class FileView:
         files = tuple(self._shown(file) for file in found.files if guard.key.reaches(file.key))
         return Listing(files, tuple(filter(guard.key.reaches, found.folders)), found.next)
 
-    async def look_up(self, key: str, *, version: str | None = None, at: str | None = None) -> File:
+    async def look_up(self, path: str, *, version: str | None = None, at: str | None = None) -> File:
         """Return one file."""
-        return self._shown(await self._client.look_up(await self._readable(key), version=version, at=at))
+        return self._shown(await self._client.look_up(await self._readable(path), version=version, at=at))
 
-    async def current(self, key: str) -> File:
+    async def current(self, path: str) -> File:
         """Return a file as it is now, for the condition of a change: a program need not be allowed to read it."""
         if self._program is not None:
             guard, look = self._program
-            guard.key.check_reach(key := await (await look()).contents.spelling(spellings(key)), as_folder=True)
-        return self._shown(await self._client.look_up(key))
+            guard.key.check_reach(path := await (await look()).contents.spelling(spellings(path)), as_folder=True)
+        return self._shown(await self._client.look_up(path))
 
-    async def history(self, key: str) -> list[Version]:
+    async def history(self, path: str) -> list[Version]:
         """Return the versions of a file, newest first."""
         return [
-            replace(one, file=self._shown(one.file)) for one in await self._client.history(await self._readable(key))
+            replace(one, file=self._shown(one.file)) for one in await self._client.history(await self._readable(path))
         ]
 
-    async def open(self, key: str, *, version: str | None = None, at: str | None = None) -> AsyncStoredFile:
+    async def open(self, path: str, *, version: str | None = None, at: str | None = None) -> AsyncStoredFile:
         """Open a file for reading."""
-        return await self._client.open(await self._readable(key), version=version, at=at)
+        return await self._client.open(await self._readable(path), version=version, at=at)
 
-    async def _readable(self, key: str) -> str:
+    async def _readable(self, path: str) -> str:
         if self._program is not None:
             guard, look = self._program
-            guard.check_read(key := await (await look()).contents.spelling(spellings(key)))
-        return key
+            guard.check_read(path := await (await look()).contents.spelling(spellings(path)))
+        return path
 
     def _shown(self, file: File) -> File:
         return file if self._program is None else replace(file, cap="")
@@ -99,7 +99,7 @@ class FileView:
 
     async def write(
         self,
-        key: str,
+        stored_path: str,
         data: bytes | AsyncIterable[bytes],
         *,
         modified: datetime | None = None,
@@ -107,10 +107,10 @@ class FileView:
         **options: Unpack[PutArguments],
     ) -> StoredFile:
         """Store a file."""
-        await self.check_write(key := await self._stored_as(key), options)
+        await self.check_write(stored_path := await self._stored_as(stored_path), options)
         if self._program is not None and not isinstance(data, bytes):
             data = self._program[0].while_valid(data)
-        return self._told(await self._client.write(key, data, modified=modified, expected=expected, **options))
+        return self._told(await self._client.write(stored_path, data, modified=modified, expected=expected, **options))
 
     async def write_several(
         self, files: Sequence[NewFile], **options: Unpack[PutArguments]
@@ -119,35 +119,35 @@ class FileView:
         allowed, refused = [], list[StoredFile | FailedFile]()
         for file in files:
             try:
-                await self.check_write(key := await self._stored_as(file.key), options)
-                allowed.append(replace(file, key=key))
+                await self.check_write(stored_path := await self._stored_as(file.key), options)
+                allowed.append(replace(file, key=stored_path))
             except (RefusedError, UsageError) as error:
                 refused.append(FailedFile(file.key, error))
         stored = await self._client.write_several(allowed, **options)
         return refused + [one if isinstance(one, FailedFile) else self._told(one) for one in stored]
 
-    async def _stored_as(self, key: str) -> str:
+    async def _stored_as(self, path: str) -> str:
         """Return the key under which a reader finds this name: S3 and disks may have stored another normal form."""
-        if not unicodedata.is_normalized("NFC", key):
+        if not unicodedata.is_normalized("NFC", path):
             with suppress(NotFoundError):
-                return (await self._client.look_up(key)).key
-        return key
+                return (await self._client.look_up(path)).key
+        return path
 
-    async def check_write(self, key: str, options: PutArguments) -> None:
+    async def check_write(self, path: str, options: PutArguments) -> None:
         """Raise why a file may not be stored so."""
         if self._backed_up is not None:
-            await self._backed_up.check_upload(await connection_of(self._client, keys=True), key)
+            await self._backed_up.check_upload(await connection_of(self._client, keys=True), path)
         if self._program is None:
             return
         guard, look = self._program
-        await guard.check_change(sight := await look(), check_new_path(key), Right.ADD)
+        await guard.check_change(sight := await look(), check_new_path(path), Right.ADD)
         if "copies" in options:
             raise DeniedError("A program cannot choose the number of copies.")
         now = sight.connection.clock.now()
         if until := make_put_options(now, options).retain_until:
             guard.key.check_lock(until, now)
         else:
-            await sight.check_no_default_retention(key)
+            await sight.check_no_default_retention(path)
 
     async def copy(
         self,
@@ -195,19 +195,19 @@ class FileView:
     # --- removing
 
     async def remove(
-        self, key: str, *, version: str | None, recursive: bool, expected: Expected | None
+        self, path: str, *, version: str | None, recursive: bool, expected: Expected | None
     ) -> list[RemovedFile]:
         """Remove a file or a folder. A program that may not delete only hides them: no version goes."""
         if self._program is not None:
             guard, look = self._program
             sight = await look()
-            key = await sight.contents.spelling(Selection.spellings(key) if recursive else spellings(key))
+            path = await sight.contents.spelling(Selection.spellings(path) if recursive else spellings(path))
             right = guard.removal_right() if version is None else Right.DELETE
-            await guard.check_change(sight, key, right, as_folder=recursive)
+            await guard.check_change(sight, path, right, as_folder=recursive)
             if right is not Right.DELETE:
-                return await hide(sight, key, expected, recursive=recursive)
-            await sight.check_not_lockable(key)
-        return await self._client.remove(key, version=version, recursive=recursive, expected=expected)
+                return await hide(sight, path, expected, recursive=recursive)
+            await sight.check_not_lockable(path)
+        return await self._client.remove(path, version=version, recursive=recursive, expected=expected)
 
 
 def hiding(sight: Sight, view: PathView) -> Edit:
@@ -215,25 +215,25 @@ def hiding(sight: Sight, view: PathView) -> Edit:
     if view.current is None:
         return Edit()
     now_ns = int(sight.connection.clock.now() * 1e9)
-    return Edit(marker=Marker(view.key, UNPLACED, 0, sight.files.recorder.new_claim(), now_ns))
+    return Edit(marker=Marker(view.path, UNPLACED, 0, sight.files.recorder.new_claim(), now_ns))
 
 
-async def hide(sight: Sight, key: str, expected: Expected | None, *, recursive: bool) -> list[RemovedFile]:
+async def hide(sight: Sight, path: str, expected: Expected | None, *, recursive: bool) -> list[RemovedFile]:
     """Set markers on a file or on the files in a folder; the settings of that stay."""
     connection, files = sight.connection, sight.files
 
     def decide(view: PathView) -> Edit:
         if expected is not None and not expected(None if view.current is None else version_id(view.current)):
-            raise SurpriseError(key)
+            raise SurpriseError(path)
         return hiding(sight, view)
 
     async def hide_one(one: str) -> RemovedFile:
         await connection.commits.submit(files.catalog, Change(one, decide, has_condition=expected is not None))
         return RemovedFile(one, 0, 0)
 
-    keys = [view.key async for view in sight.contents.scan(Selection(key).prefix)] if recursive else []
-    if (current := (await sight.contents.look_up(key)).current) is not None and not labels_of(current).rules:
-        keys.append(key)
-    if not keys:
-        raise nothing_under(key)
-    return await in_parallel(hide_one, keys, LIST_MAX)
+    paths = [view.path async for view in sight.contents.scan(Selection(path).prefix)] if recursive else []
+    if (current := (await sight.contents.look_up(path)).current) is not None and not labels_of(current).rules:
+        paths.append(path)
+    if not paths:
+        raise nothing_under(path)
+    return await in_parallel(hide_one, paths, LIST_MAX)

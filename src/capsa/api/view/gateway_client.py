@@ -65,10 +65,10 @@ class GatewayClient(AsyncClient):
         key.check_valid(self.clock.now())
         return Guard(key, self.access_keys, self._backed_up, self.clock)
 
-    async def _looking_back(self, at: When | None, key: str) -> CommandContext:
+    async def _looking_back(self, at: When | None, path: str) -> CommandContext:
         """Show only the owner's files: a key for programs does not reach what members publish."""
-        connection = await super()._looking_back(at, key)
-        return replace(connection, view=await connection.shown()) if SIGN in key else connection
+        connection = await super()._looking_back(at, path)
+        return replace(connection, view=await connection.shown()) if SIGN in path else connection
 
     async def _look_now(self) -> Sight:
         connection = await self._unlocked()

@@ -38,19 +38,19 @@ class Sight:
         """Return what writes the catalog."""
         return self.connection.files()
 
-    async def rules_of(self, key: str) -> FolderRules | None:
+    async def rules_of(self, path: str) -> FolderRules | None:
         """Return the settings that a key has, if it is a bucket."""
-        entry = None if SEPARATOR in key else (await self.contents.look_up(key)).current
+        entry = None if SEPARATOR in path else (await self.contents.look_up(path)).current
         return None if entry is None else labels_of(entry).rules
 
-    async def check_not_lockable(self, key: str) -> None:
+    async def check_not_lockable(self, path: str) -> None:
         """Raise `DeniedError` for a bucket with Object Lock, which is to be moved or removed."""
-        if (rules := await self.rules_of(key)) and rules.lockable:
-            raise DeniedError(f"{key} is a bucket with Object Lock.", "Empty it, then remove it through S3.")
+        if (rules := await self.rules_of(path)) and rules.lockable:
+            raise DeniedError(f"{path} is a bucket with Object Lock.", "Empty it, then remove it through S3.")
 
-    async def check_no_default_retention(self, key: str) -> None:
+    async def check_no_default_retention(self, path: str) -> None:
         """Raise `DeniedError` for a key that is to be written without the retention of its bucket."""
-        top = as_stored_path(key).partition(SEPARATOR)[0]
+        top = as_stored_path(path).partition(SEPARATOR)[0]
         if (rules := await self.rules_of(top)) and rules.retention:
             raise DeniedError(f"{top} retains all that programs store in it.", "Give a retention, or use S3.")
 
@@ -73,25 +73,25 @@ class BackedUpFolders:
         """Return them. Snapshots are read again only if their part of the catalog has more entries."""
         contents = sight.contents
         if (roots := [root and root.id for root in contents.roots.values()]) != self._roots:
-            keys = PathRange.under(FOLDER + SEPARATOR)
-            counts = [await contents.drive(count_entries(root, keys)) for root in contents.roots.values()]
+            paths = PathRange.under(FOLDER + SEPARATOR)
+            counts = [await contents.drive(count_entries(root, paths)) for root in contents.roots.values()]
             if counts != self._found[0] or not contents.is_plain:
                 snapshots = await read_snapshots(sight.connection.link, contents)
                 self._found = counts if contents.is_plain else None, backed_up_by(snapshots)
             self._roots = roots if contents.is_plain else None
         return self._found[1] | self._in_settings()
 
-    async def find_around(self, sight: Sight, key: str, *, as_folder: bool = False) -> str | None:
+    async def find_around(self, sight: Sight, path: str, *, as_folder: bool = False) -> str | None:
         """Return a backed-up folder that contains a key; `as_folder`, also one that lies in it."""
-        inside = key + SEPARATOR
+        inside = path + SEPARATOR
         for folder in await self.find(sight):
             if inside.startswith(folder + SEPARATOR) or (as_folder and folder.startswith(inside)):
                 return folder
         return None
 
-    async def check_upload(self, connection: CommandContext, key: str) -> None:
+    async def check_upload(self, connection: CommandContext, path: str) -> None:
         """Raise `RefusedError` if the owner uploads into a backup: no snapshot, and no restore, would have the file."""
-        if folder := await self.find_around(Sight(connection, await connection.contents()), as_stored_path(key)):
+        if folder := await self.find_around(Sight(connection, await connection.contents()), as_stored_path(path)):
             raise RefusedError(
                 f"{folder} is the backup of a folder on a disk, so nothing can be uploaded into it.",
                 "Put the file into that folder on the disk, or upload it to another folder.",
@@ -128,10 +128,10 @@ class Guard:
             self.check_valid()
             yield piece
 
-    def check_read(self, key: str) -> None:
+    def check_read(self, path: str) -> None:
         """Check that it may read a file."""
         self.key.need(Right.READ)
-        self.key.check_reach(key)
+        self.key.check_reach(path)
 
     def narrow(self, prefix: str) -> str:
         """Return the beginning of the keys that it may list, of those that begin with `prefix`."""
@@ -145,10 +145,10 @@ class Guard:
         """Return by which right it removes files: with `ADD` alone, that only hides them."""
         return Right.DELETE if Right.DELETE in self.key.rights or Right.ADD not in self.key.rights else Right.ADD
 
-    async def check_change(self, sight: Sight, key: str, *rights: Right, as_folder: bool = False) -> None:
+    async def check_change(self, sight: Sight, path: str, *rights: Right, as_folder: bool = False) -> None:
         """Check that it may change a file by these rights; `as_folder`, also all that lies in it."""
         self.check_valid()
         self.key.need(*rights)
-        self.key.check_reach(key, as_folder=as_folder)
-        if folder := await self._backed_up.find_around(sight, key, as_folder=as_folder):
+        self.key.check_reach(path, as_folder=as_folder)
+        if folder := await self._backed_up.find_around(sight, path, as_folder=as_folder):
             raise DeniedError(f"{folder} is backed up by capsa, so programs can only read it.", "Use another folder.")

@@ -22,7 +22,7 @@ def check_name_form(item: Item, exact_name: bytes | None) -> None:
     """
     if exact_name not in (None, item.name) and name_form_for(item, None) is not None:
         raise RefusedError(
-            f"{item.key} exists under the same name in another Unicode form.",
+            f"{item.path} exists under the same name in another Unicode form.",
             "If these are two files or folders, rename one of them. Otherwise use the name as the server lists it.",
         )
 
@@ -31,7 +31,7 @@ def check_renaming(source: Item, name_form: bytes | None) -> None:
     """Raise `RefusedError` if a copy or a move could not record the form of the item's new name."""
     if name_form and _filing_of(source) is None:
         raise RefusedError(
-            f"{source.key} was not stored through WebDAV, so its new name must be in Unicode normal form C.",
+            f"{source.path} was not stored through WebDAV, so its new name must be in Unicode normal form C.",
             "Choose another name, or upload it under the new name.",
         )
 
@@ -39,7 +39,7 @@ def check_renaming(source: Item, name_form: bytes | None) -> None:
 def name_form_for(item: Item, exact_name: bytes | None) -> bytes | None:
     """Return the `Filing.name_form` of an item's next version. Without an `exact_name`, the item keeps its form."""
     if exact_name is not None:
-        return b"" if exact_name == Item(item.key).name else exact_name
+        return b"" if exact_name == Item(item.path).name else exact_name
     filing = _filing_of(item)
     return b"" if filing is None else filing.name_form
 

@@ -86,17 +86,17 @@ class ObjectView:
     async def rules(self, name: str) -> FolderRules:
         """Return the settings of the top-level folder that a name begins with. A program's own always exists."""
         top, sight, program = name.partition(SEPARATOR)[0], self.sight, self.guard.key
-        key = stored_form(top)
-        is_own = bool(program.folder) and program.leads_to_folder(key + SEPARATOR)
+        path = stored_form(top)
+        is_own = bool(program.folder) and program.leads_to_folder(path + SEPARATOR)
         if not is_own:
-            program.check_reach(key, as_folder=True)
-        if (rules := sight.rules.get(key)) is not None:
+            program.check_reach(path, as_folder=True)
+        if (rules := sight.rules.get(path)) is not None:
             return rules
-        entry = (await sight.contents.look_up(key)).current
+        entry = (await sight.contents.look_up(path)).current
         if entry is not None and entry.kind is Kind.FOLDER:
-            return sight.rules.setdefault(key, labels_of(entry).rules or FolderRules())
-        if await sight.contents.is_folder(key):
-            return sight.rules.setdefault(key, FolderRules())
+            return sight.rules.setdefault(path, labels_of(entry).rules or FolderRules())
+        if await sight.contents.is_folder(path):
+            return sight.rules.setdefault(path, FolderRules())
         sight.contents.check_whole(_UNKNOWN)
         if not is_own:
             raise NoFolderError(f"There is no folder {top}.")
@@ -105,14 +105,14 @@ class ObjectView:
     async def layers(self, name: str, right: Right = Right.READ) -> list[Layer]:
         """Return the versions and markers of an object, the newest first, to a program with this right."""
         try:
-            key = path_of_name(name)
+            path = path_of_name(name)
         except UsageError:  # so it was never stored
             return []
-        if self.guard.key.leads_to_folder(key + SEPARATOR) and not self.guard.key.reaches(stored_form(name)):
+        if self.guard.key.leads_to_folder(path + SEPARATOR) and not self.guard.key.reaches(stored_form(name)):
             return []  # programs ask whether their folder is a file
         self.guard.key.need(right)
-        self.guard.key.check_reach(key, as_folder=_is_folder(name))
-        layers = _layers(await self.sight.contents.look_up(key), _is_folder(name))
+        self.guard.key.check_reach(path, as_folder=_is_folder(name))
+        layers = _layers(await self.sight.contents.look_up(path), _is_folder(name))
         if not layers or isinstance(layers[0], Marker):
             self.sight.contents.check_whole(_UNKNOWN)
         return layers
@@ -146,7 +146,7 @@ class ObjectView:
             if end >= 0:
                 found += [Listed(common)] if (common := name[: end + len(delimiter)]) >= low else []
                 cursor.skip_to(PathRange.under(common).high or "")
-            elif SEPARATOR in view.key:  # else it is the top-level folder itself
+            elif SEPARATOR in view.path:  # else it is the top-level folder itself
                 found.append(Listed(name, tuple(_layers(view, _is_folder(name))) if history else view.versions[:1]))
         return found
 
@@ -154,11 +154,11 @@ class ObjectView:
 
     async def destination(self, name: str, retain_until: int, condition: Condition | None = None) -> Destination:
         """Return how an object is to be stored; raise why it cannot be, as far as is known before its bytes come."""
-        key = await self._check_write(name, retain_until)
-        view = await self.sight.contents.look_up(key)
+        path = await self._check_write(name, retain_until)
+        view = await self.sight.contents.look_up(path)
         _check_target(view, name, condition)
         files = self.sight.files
-        return await files.destination_after(key, view.current, PutOptions(retain_until=retain_until))
+        return await files.destination_after(path, view.current, PutOptions(retain_until=retain_until))
 
     async def write(
         self,
@@ -212,7 +212,7 @@ class ObjectView:
         mover = self.sight.files.mover
         labels = await self._labelled(name, labels, private=labels_of(source).may_be_private)
         source = with_labels(replace(source, copies=max(source.copies, to.copies)), labels)
-        arrival = await mover.duplicate(source, to.key, self.room.unique_time(self.now), to.retain_until)
+        arrival = await mover.duplicate(source, to.path, self.room.unique_time(self.now), to.retain_until)
         copied = await self.record(name, arrival, condition)
         await mover.require_separate_copies(f"{name} was stored", {arrival.claim.id})
         return copied
@@ -257,12 +257,12 @@ class ObjectView:
         return await self.sight.connection.commits.submit(self.sight.files.catalog, change)
 
     async def _check_write(self, name: str, retain_until: int) -> str:
-        key = path_of_name(name)
+        path = path_of_name(name)
         await self.rules(name)
-        await self.guard.check_change(self.sight, key, Right.ADD, as_folder=_is_folder(name))
+        await self.guard.check_change(self.sight, path, Right.ADD, as_folder=_is_folder(name))
         if retain_until:
             self.guard.key.check_lock(retain_until, self.now)
-        return key
+        return path
 
     async def _labelled(self, name: str, labels: Labels, *, private: bool) -> Labels:
         replaceable = await self._keeping(name) is not Keeping.ALL
@@ -280,13 +280,13 @@ class ObjectView:
         """
         rules, keeping, is_folder = await self.rules(name), await self._keeping(name), _is_folder(name)
         try:
-            key = path_of_name(name)
+            path = path_of_name(name)
         except UsageError:  # so it was never stored
             return Edit()
         right = self.guard.removal_right() if version is None else Right.DELETE
-        await self.guard.check_change(self.sight, key, right, as_folder=is_folder)
+        await self.guard.check_change(self.sight, path, right, as_folder=is_folder)
         identifier = self.sight.connection.entropy.take(CLAIM_ID_SIZE)
-        marker = Marker(key, UNPLACED, 0, identifier, int(self.now * 1e9), keeping is not Keeping.ALL, is_folder)
+        marker = Marker(path, UNPLACED, 0, identifier, int(self.now * 1e9), keeping is not Keeping.ALL, is_folder)
 
         def decide(view: PathView) -> Edit:
             layers = _layers(view, is_folder)
@@ -300,7 +300,7 @@ class ObjectView:
                 return Edit()
             return histories.delete(view, keeping, marker, self.now)
 
-        return (await self.submit(Change(key, decide, has_condition=condition is not None))).edit
+        return (await self.submit(Change(path, decide, has_condition=condition is not None))).edit
 
 
 def _is_folder(name: str) -> bool:
@@ -332,6 +332,6 @@ def _layers(view: PathView, of_folder: bool) -> list[Layer]:
 
 def _check_target(view: PathView, name: str, condition: Condition | None) -> None:
     if view.current is not None and (view.current.kind is Kind.FOLDER) != _is_folder(name):
-        raise ClashError(name, view.key if _is_folder(name) else view.key + SEPARATOR)
+        raise ClashError(name, view.path if _is_folder(name) else view.path + SEPARATOR)
     if condition is not None:
         condition(view.current)

@@ -48,7 +48,7 @@ async def list_top_folders(view: ObjectView) -> list[TopFolder]:
     found: dict[str, int] = {}
     cursor = contents.live(PathRange())
     while (one := await contents.drive(cursor.next_path())) is not None:
-        top, slash, _ = one.key.partition(SEPARATOR)
+        top, slash, _ = one.path.partition(SEPARATOR)
         if (slash or one.versions[0].kind is Kind.FOLDER) and not is_reserved(top) and (name := name_of_path(top)):
             found.setdefault(name, one.versions[0].mtime_ns)
         if slash:
@@ -62,75 +62,75 @@ async def is_unused(view: ObjectView, name: str) -> bool:
         await view.rules(name)
     except NoFolderError:
         return True
-    key, contents = path_of_name(name), view.sight.contents
-    is_own = key == view.guard.key.folder
-    return is_own and (await contents.look_up(key)).current is None and not await contents.is_folder(key)
+    path, contents = path_of_name(name), view.sight.contents
+    is_own = path == view.guard.key.folder
+    return is_own and (await contents.look_up(path)).current is None and not await contents.is_folder(path)
 
 
 async def make_top_folder(view: ObjectView, name: str, rules: FolderRules) -> None:
     """Make a folder that `is_unused`."""
-    key = path_of_name(name)
+    path = path_of_name(name)
     rights = (Right.ADD, Right.LOCK) if rules.lockable else (Right.ADD,)
-    await view.guard.check_change(view.sight, key, *rights, as_folder=True)
-    before = (await view.sight.contents.look_up(key)).current
+    await view.guard.check_change(view.sight, path, *rights, as_folder=True)
+    before = (await view.sight.contents.look_up(path)).current
     if before is not None:
         raise TakenError(f"{name} is a file.", "Choose another name.")
-    await _write_rules(view, key, None, rules)
+    await _write_rules(view, path, None, rules)
 
 
 async def change_rules(view: ObjectView, name: str, change: Callable[[FolderRules], FolderRules]) -> None:
     """Give a folder the settings that `change` returns for those that it has."""
-    key, before = path_of_name(name), await view.rules(name)
-    view.guard.key.check_reach(key, as_folder=True)
+    path, before = path_of_name(name), await view.rules(name)
+    view.guard.key.check_reach(path, as_folder=True)
     view.guard.key.need(Right.DELETE)
     rules = change(before)
     if (rules.lockable, rules.retention) != (before.lockable, before.retention):
         view.guard.key.check_lock(view.now + rules.retention, view.now)
-    await view.guard.check_change(view.sight, key, as_folder=True)
+    await view.guard.check_change(view.sight, path, as_folder=True)
     if rules != before:
-        await _write_rules(view, key, (await view.sight.contents.look_up(key)).current, rules)
+        await _write_rules(view, path, (await view.sight.contents.look_up(path)).current, rules)
 
 
 async def remove_top_folder(view: ObjectView, name: str) -> None:
     """Remove a folder; `NotEmptyError`."""
-    key = path_of_name(name)
+    path = path_of_name(name)
     await view.rules(name)
-    await view.guard.check_change(view.sight, key, Right.DELETE, as_folder=True)
+    await view.guard.check_change(view.sight, path, Right.DELETE, as_folder=True)
     view.sight.contents.check_whole("Nothing can be removed now")
-    async for one in view.sight.contents.scan_all(key + SEPARATOR):
+    async for one in view.sight.contents.scan_all(path + SEPARATOR):
         if one.versions:
             hint = at_terminal("Files in it are only hidden: `capsa rm -r --hidden {name}` removes them.", name=name)
             raise NotEmptyError(f"{name} is not empty.", "" if one.current else hint)
-    await view.submit(Change(key, lambda now: Edit(tuple(history_of(now)) if _is_folder(now.current) else ())))
+    await view.submit(Change(path, lambda now: Edit(tuple(history_of(now)) if _is_folder(now.current) else ())))
 
 
 @asynccontextmanager
 async def keeping_top_folder(view: ObjectView, name: str) -> AsyncIterator[None]:
     """Let a folder outlast the deletion of its last file, also one that only its files had made."""
     await view.rules(name)
-    key = stored_form(name)
-    is_implied = not view.guard.key.folder and (await view.sight.contents.look_up(key)).current is None
+    path = stored_form(name)
+    is_implied = not view.guard.key.folder and (await view.sight.contents.look_up(path)).current is None
     yield
     if is_implied:
         with suppress(CapsaError):  # the deletion is done
             await view.refresh()
             if await is_unused(view, name):
-                await _write_rules(view, key, None, FolderRules())
+                await _write_rules(view, path, None, FolderRules())
 
 
-async def _write_rules(view: ObjectView, key: str, before: VersionEntry | None, rules: FolderRules) -> None:
+async def _write_rules(view: ObjectView, path: str, before: VersionEntry | None, rules: FolderRules) -> None:
     files = view.sight.files
-    intake = files.intake(await files.destination_after(key, None, PutOptions()))
+    intake = files.intake(await files.destination_after(path, None, PutOptions()))
     arrival = intake.folder(before.mtime_ns if before else view.room.unique_time(view.now))
     arrival.entry = with_labels(arrival.entry, Labels(rules=rules))
 
     def decide(now: PathView) -> Edit:
         is_same = now.current is not None and labels_of(now.current).rules == rules  # two programs made it at once
         if now.current != before and not is_same:
-            raise ChangedError(f"{key} was changed meanwhile.", "Try again.")
+            raise ChangedError(f"{path} was changed meanwhile.", "Try again.")
         return Edit((now.current,) if now.current and now.current.retain_until <= view.now else ())
 
-    await view.submit(Change(key, decide, arrival, needs_holder=True))
+    await view.submit(Change(path, decide, arrival, needs_holder=True))
 
 
 def _is_folder(version: VersionEntry | None) -> bool:

@@ -18,7 +18,7 @@ from capsa.core.files.pages import Kind
 class Item(Struct, frozen=True, gc=False):
     """A file, a link or a folder. A folder that only its files make has no `version`."""
 
-    key: str
+    path: str
     version: VersionEntry | None = None
 
     @property
@@ -28,7 +28,7 @@ class Item(Struct, frozen=True, gc=False):
     @property
     def name(self) -> bytes:
         """Return its name in its folder, as a disk would have it."""
-        return unspell(last_part(self.key)) if self.version is None else listed_name(self.version)
+        return unspell(last_part(self.path)) if self.version is None else listed_name(self.version)
 
 
 class Children(Struct, frozen=True):
@@ -59,12 +59,12 @@ class Tree:
             folder += part + SEPARATOR
         return folder[:-1]
 
-    async def find(self, key: str) -> Item | None:
+    async def find(self, stored_path: str) -> Item | None:
         """Return what has this key; the empty one is the folder of everything."""
-        if not key:
-            return Item(key)
-        view = await self._contents.look_up(key)
-        return item_of(view) if view.current is not None or await self._contents.is_folder(key) else None
+        if not stored_path:
+            return Item(stored_path)
+        view = await self._contents.look_up(stored_path)
+        return item_of(view) if view.current is not None or await self._contents.is_folder(stored_path) else None
 
     async def children(self, folder: str, limit: int, start: str = "") -> Children:
         """Return up to `limit` items of a folder, from the key `start` on. What lies deeper is not read."""
@@ -75,14 +75,14 @@ class Tree:
         items: list[Item] = []
         while (view := (yield from cursor.next_path())) is not None:
             if len(items) == limit:
-                return Children(items, view.key)
-            if (end := view.key.find(SEPARATOR, len(prefix))) < 0:
+                return Children(items, view.path)
+            if (end := view.path.find(SEPARATOR, len(prefix))) < 0:
                 items.append(item_of(view))
                 continue
-            cursor.skip_to(PathRange.under(view.key[: end + 1]).high or "")
-            if items and items[-1].key == view.key[:end]:
+            cursor.skip_to(PathRange.under(view.path[: end + 1]).high or "")
+            if items and items[-1].path == view.path[:end]:
                 continue
-            own = yield from look_up(self._contents.roots.values(), view.key[:end])
+            own = yield from look_up(self._contents.roots.values(), view.path[:end])
             if own.current is None:  # else it was listed by its own key
                 items.append(item_of(own))
         return Children(items)
@@ -95,4 +95,4 @@ def item_of(view: PathView) -> Item:
         version is None or (version.kind is Kind.FOLDER and version.lamport < view.metadata[0].lamport)
     ):
         version = view.metadata[0]
-    return Item(view.key, version)
+    return Item(view.path, version)

@@ -157,8 +157,8 @@ class Uploads:
     ) -> PartRecord:
         """Take a part, durably, in place of an earlier one of this number; the rest is as for `ObjectView.write`."""
         record, connection = upload.record, view.sight.connection
-        await view.guard.check_change(view.sight, key := path_of_name(record.name), Right.ADD)
-        to = Destination(key, upload.claim, record.copies, record.secret)
+        await view.guard.check_change(view.sight, stored_path := path_of_name(record.name), Right.ADD)
+        to = Destination(stored_path, upload.claim, record.copies, record.secret)
         try:
             chunks = await view.sight.files.intake(to, view.room).take_part(pieces, observe)
         except CapsaError:
@@ -188,7 +188,7 @@ class Uploads:
             await self.find(view, record.name, upload.id)  # it may have ended meanwhile
             # A claim of its own for each try: an earlier one may have been released.
             new = await view.destination(record.name, 0, condition)
-            to = Destination(new.key, new.claim, record.copies, record.secret, record.retain_until)
+            to = Destination(new.path, new.claim, record.copies, record.secret, record.retain_until)
             to = await view.with_default_retention(record.name, to)
             intake = view.sight.files.intake(to, view.room)
             try:

@@ -49,14 +49,14 @@ class RestoreRequest(Struct, frozen=True):
     """A removed version of a file, and the stored path to restore it to."""
 
     version: VersionEntry
-    key: str
+    path: str
 
 
 class PendingRestore(Struct):
     """The state of one file version while it is being restored."""
 
     version: VersionEntry
-    key: str
+    path: str
     claim: OpenClaim
     fetched: int = 0
     """The number of bytes that were fetched from other nodes."""
@@ -71,7 +71,7 @@ class PendingRestore(Struct):
     @property
     def entry(self) -> VersionEntry:
         """The new catalog entry for the restored version."""
-        return as_another(self.version, self.key, self.claim.id, self.claim.retain_until)
+        return as_another(self.version, self.path, self.claim.id, self.claim.retain_until)
 
     @property
     def root(self) -> BlockId:
@@ -84,13 +84,13 @@ class PendingRestore(Struct):
         """
         if self.error is not None:
             return
-        what = f"{self.key} cannot be restored"
+        what = f"{self.path} cannot be restored"
         if not lost:
             what += f" now: no node that answers has block {format_block_id(info.block)}."
             self.error = UnreachableError(what, "Run the command again when more nodes are running.")
         elif info.block == self.root:
             self.error = NotFoundError(
-                f"{self.key} is no longer in the bin: no node has its first block.",
+                f"{self.path} is no longer in the bin: no node has its first block.",
                 at_terminal("`capsa bin list` shows what can still be restored, such as other versions."),
             )
         else:
@@ -161,7 +161,7 @@ class BinRestorer:
         restoring = await self._open(wanted)
         whole = await self._claim_all(restoring, progress)
         stored = await self._recorder.transact(partial(_reinstate, whole, only_if)) if whole else []
-        return [*(Stored(one.key, error=one.error) for one in restoring if one.error is not None), *stored]
+        return [*(Stored(one.path, error=one.error) for one in restoring if one.error is not None), *stored]
 
     async def fetch(self, versions: Sequence[VersionEntry], progress: Progress) -> None:
         """Copy all available blocks of the versions to the local node, which keeps unclaimed blocks for some days."""
@@ -182,7 +182,7 @@ class BinRestorer:
     async def _restore_folders(self, stored: Sequence[Stored]) -> None:
         """Restore the times and permissions of folders that were removed with their last files."""
         with suppress(ChangedError, NotFoundError):
-            folders = folders_around([one.key for one in stored if one.error is None])
+            folders = folders_around([one.path for one in stored if one.error is None])
             views = await (await self._catalog.contents()).look_up_all(folders)
             gone = [view.removed_metadata[0] for view in views.values() if view.removed_metadata and not view.metadata]
             for batch in batched(gone, RESTORED_MAX):
@@ -191,20 +191,20 @@ class BinRestorer:
                 )
 
     async def _restore(self, wanted: Sequence[RestoreRequest], progress: Progress) -> list[Stored]:
-        path_statuses = await (await self._catalog.contents()).survey(one.key for one in wanted)
+        path_statuses = await (await self._catalog.contents()).survey(one.path for one in wanted)
         outcomes: dict[str, Stored] = {}
         returning: list[RestoreRequest] = []
         for one in wanted:
-            current = path_statuses[one.key].current
-            if (refusal := _refusal(one, path_statuses[one.key])) is not None:
-                outcomes[one.key] = Stored(one.key, error=refusal)
+            current = path_statuses[one.path].current
+            if (refusal := _refusal(one, path_statuses[one.path])) is not None:
+                outcomes[one.path] = Stored(one.path, error=refusal)
             elif current is not None:
-                [outcomes[one.key]] = await self._catalog.describe([current])
+                [outcomes[one.path]] = await self._catalog.describe([current])
             else:
                 returning.append(one)
         if returning:
-            outcomes.update({stored.key: stored for stored in await self._restore_as_newest(returning, progress)})
-        return [outcomes[one.key] for one in wanted]
+            outcomes.update({stored.path: stored for stored in await self._restore_as_newest(returning, progress)})
+        return [outcomes[one.path] for one in wanted]
 
     async def _restore_as_newest(
         self, wanted: Sequence[RestoreRequest], progress: Progress, *, further: bool = False
@@ -212,11 +212,11 @@ class BinRestorer:
         return await self.finish([replace(one, further=further) for one in await self._open(wanted)], progress)
 
     async def _open(self, wanted: Sequence[RestoreRequest]) -> list[PendingRestore]:
-        claims = await self._journal.open_again([(one.key, one.version.claim) for one in wanted])
+        claims = await self._journal.open_again([(one.path, one.version.claim) for one in wanted])
         restoring = []
         for one, claim in zip(wanted, claims, strict=True):
             until = one.version.retain_until if one.version.retain_until > self._clock.now() else 0
-            restoring.append(PendingRestore(one.version, one.key, OpenClaim(claim, one.version.copies, until)))
+            restoring.append(PendingRestore(one.version, one.path, OpenClaim(claim, one.version.copies, until)))
         return restoring
 
     async def finish(self, restoring: Sequence[PendingRestore], progress: Progress = ignore_progress) -> list[Stored]:
@@ -225,7 +225,7 @@ class BinRestorer:
         The caller must have recorded their claims in the journal.
         """
         whole = await self._claim_all(restoring, progress)
-        failed = [Stored(one.key, error=one.error) for one in restoring if one.error is not None]
+        failed = [Stored(one.path, error=one.error) for one in restoring if one.error is not None]
         return [*failed, *(await self._record(whole) if whole else ())]
 
     # --- fetching blocks
@@ -342,27 +342,27 @@ async def _reinstate(
     Each new entry replaces any existing entry for the same file (a twin), whose claim was released or belongs to an
     earlier attempt. A twin that has moved to another pack passes on its version id. If that twin was shared, it stays.
     """
-    before, keys = transaction.before, [one.key for one in restoring]
-    views, path_statuses = await before.look_up_all(keys), await before.survey(keys)
+    before, paths = transaction.before, [one.path for one in restoring]
+    views, path_statuses = await before.look_up_all(paths), await before.survey(paths)
     before.lamport = max(before.lamport, *(one.version.lamport for one in restoring))  # a thief may have set it back
     stored: list[Stored] = []
     added: list[tuple[VersionEntry, PendingRestore]] = []
     for one in restoring:
-        if only_if is not None and not only_if(views[one.key], one.version):
+        if only_if is not None and not only_if(views[one.path], one.version):
             continue
-        if (clash := path_statuses[one.key].clash(one.version.kind)) is not None:
-            error = RefusedError(f"{one.key} cannot be restored: {clash} is in the way.", "Move that, and try again.")
-            stored.append(Stored(one.key, error=error))
+        if (clash := path_statuses[one.path].clash(one.version.kind)) is not None:
+            error = RefusedError(f"{one.path} cannot be restored: {clash} is in the way.", "Move that, and try again.")
+            stored.append(Stored(one.path, error=error))
             continue
         entry = one.entry
-        there = (*views[one.key].versions, *views[one.key].metadata)
+        there = (*views[one.path].versions, *views[one.path].metadata)
         twins = [other for other in there if other.lamport == entry.lamport and _is_twin(other, entry)]
-        twins = [twin for twin in twins if twin.cap == entry.cap or not is_shared(views[one.key], twin)]
+        twins = [twin for twin in twins if twin.cap == entry.cap or not is_shared(views[one.path], twin)]
         if twins and entry.packing and twins[0].id != entry.claim:
             entry = with_packing(entry, replace(entry.packing, first=twins[0].id))
         if all(twin.claim != entry.claim for twin in twins):  # else committed before the connection was lost
             entry = transaction.add_version(entry, entry.lamport)
-            transaction.remove(one.key, twins, release=False)
+            transaction.remove(one.path, twins, release=False)
             for twin in twins:
                 transaction.replace_claim(twin.claim, entry.claim)
         added.append((entry, one))
@@ -381,9 +381,9 @@ def _is_twin(one: VersionEntry, other: VersionEntry) -> bool:
 def _refusal(one: RestoreRequest, path_status: PathStatus) -> RefusedError | None:
     """Return why a version cannot be restored to the requested path, by the rules of a put; None if it can."""
     if (clash := path_status.clash(one.version.kind)) is not None:
-        what = f"{one.key} cannot be restored: {clash} is stored, and a file cannot also be a folder."
+        what = f"{one.path} cannot be restored: {clash} is stored, and a file cannot also be a folder."
         return RefusedError(what, _AS)
     current, version = path_status.current, one.version
     if current is None or (current.kind, current.size, current.digest) == (version.kind, version.size, version.digest):
         return None
-    return RefusedError(f"{one.key} cannot be restored: different content is now stored under this path.", _AS)
+    return RefusedError(f"{one.path} cannot be restored: different content is now stored under this path.", _AS)

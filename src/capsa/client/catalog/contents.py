@@ -177,44 +177,44 @@ class CatalogView:
         """
         for text in spellings[: len(spellings) if len(spellings) > 1 else 0]:
             ranges = [PathRange.under(text)] if prefix else [PathRange.only(text), PathRange.under(text + SEPARATOR)]
-            for keys in ranges:
-                cursor = UnionCursor(self.roots.values(), keys)
+            for paths in ranges:
+                cursor = UnionCursor(self.roots.values(), paths)
                 while (view := await self.drive(cursor.next_path())) is not None:
                     if view.versions or view.removed:
                         return text
         return usual(spellings)
 
-    async def is_folder(self, key: str) -> bool:
+    async def is_folder(self, path: str) -> bool:
         """Whether any file is stored below a path."""
-        return await anext(aiter(self.scan(key + SEPARATOR)), None) is not None
+        return await anext(aiter(self.scan(path + SEPARATOR)), None) is not None
 
-    async def look_up(self, key: str) -> PathView:
+    async def look_up(self, path: str) -> PathView:
         """Return all catalog entries of one path, including its removed versions."""
-        return await self.drive(look_up(self.roots.values(), key))
+        return await self.drive(look_up(self.roots.values(), path))
 
-    async def look_up_all(self, keys: Iterable[str]) -> dict[str, PathView]:
+    async def look_up_all(self, paths: Iterable[str]) -> dict[str, PathView]:
         """Return all catalog entries of each given path, in one walk of the trees."""
-        return await self.drive(look_up_all(self.roots.values(), keys))
+        return await self.drive(look_up_all(self.roots.values(), paths))
 
-    async def views_of(self, keys: Iterable[str]) -> AsyncIterator[list[PathView]]:
+    async def views_of(self, paths: Iterable[str]) -> AsyncIterator[list[PathView]]:
         """Yield the catalog entries of the given paths in sorted order, in batches of up to `LIST_MAX` paths."""
-        for some in batched(sorted(keys), LIST_MAX):
+        for some in batched(sorted(paths), LIST_MAX):
             yield [*(await self.look_up_all(some)).values()]
 
-    def live(self, keys: PathRange) -> LiveCursor:
+    def live(self, paths: PathRange) -> LiveCursor:
         """Return a cursor over the paths in a range that have a current version."""
-        return LiveCursor(self.roots.values(), keys, self.spent)
+        return LiveCursor(self.roots.values(), paths, self.spent)
 
-    async def views(self, keys: PathRange, limit: int) -> list[PathView]:
+    async def views(self, paths: PathRange, limit: int) -> list[PathView]:
         """Return the entries of the first `limit` paths in a range that have a current version."""
-        return await self.drive(self.live(keys).next_paths(limit))
+        return await self.drive(self.live(paths).next_paths(limit))
 
-    async def kept(self, keys: PathRange, limit: int, *, only_hidden: bool = False) -> list[PathView]:
+    async def kept(self, paths: PathRange, limit: int, *, only_hidden: bool = False) -> list[PathView]:
         """Return the entries of the first `limit` paths in a range that have a version, even behind a delete marker.
 
         With `only_hidden`, only the paths that a delete marker hides are returned.
         """
-        cursor = UnionCursor(self.roots.values(), keys)
+        cursor = UnionCursor(self.roots.values(), paths)
         found: list[PathView] = []
         while len(found) < limit and (view := await self.drive(cursor.next_path())) is not None:
             if view.hidden if only_hidden else view.versions:
@@ -229,15 +229,15 @@ class CatalogView:
 
     async def scan_all(self, prefix: str = "", after: str = "") -> AsyncIterator[PathView]:
         """Yield the entries of all paths that begin with `prefix`, including removed files, after the path `after`."""
-        keys = PathRange.under(prefix)
-        cursor = UnionCursor(self.roots.values(), keys.after(after) if after else keys)
+        paths = PathRange.under(prefix)
+        cursor = UnionCursor(self.roots.values(), paths.after(after) if after else paths)
         while (view := await self.drive(cursor.next_path())) is not None:
             yield view
 
-    async def scan_folder(self, key: str) -> AsyncIterator[PathView]:
+    async def scan_folder(self, path: str) -> AsyncIterator[PathView]:
         """Yield the entries of a path and of everything below it, including removed files. An empty path means all."""
-        for keys in PathRange.of_folder(key):
-            cursor = UnionCursor(self.roots.values(), keys)
+        for paths in PathRange.of_folder(path):
+            cursor = UnionCursor(self.roots.values(), paths)
             while (view := await self.drive(cursor.next_path())) is not None:
                 yield view
 
@@ -247,6 +247,6 @@ class CatalogView:
             if view.removed:
                 yield view
 
-    async def survey(self, keys: Iterable[str]) -> dict[str, PathStatus]:
+    async def survey(self, paths: Iterable[str]) -> dict[str, PathStatus]:
         """Return the entries of each path, and any stored file above or below it that could conflict with a write."""
-        return await self.drive(survey(self.roots.values(), keys))
+        return await self.drive(survey(self.roots.values(), paths))

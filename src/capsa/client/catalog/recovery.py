@@ -31,7 +31,7 @@ class Recovered(Struct, frozen=True):
     """The number of other members that answered."""
     others: int
     """The total number of other members."""
-    keys: int
+    paths: int
     """The number of stored paths in the recovered catalogs."""
     fallen_back: tuple[NodeId, ...]
     """The devices for which an earlier catalog is read, because the newest catalog is unavailable."""
@@ -71,7 +71,7 @@ async def recover(link: ControlClient, owner: Owner, pages: CatalogPageCache | N
     return Recovered(
         answered=len(heard.answered),
         others=heard.others,
-        keys=await _count_paths(contents),
+        paths=await _count_paths(contents),
         fallen_back=tuple(fallen_back),
         unreadable=tuple(unreadable),
         behind=tuple(NodeId(line.device) for line in heard.behind),

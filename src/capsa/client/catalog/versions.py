@@ -68,13 +68,13 @@ def pick(view: PathView, wanted: str | None) -> VersionEntry:
     """
     if wanted is None:
         if view.current is None:
-            raise _hidden(view) if view.versions else nothing_under(view.key)
+            raise _hidden(view) if view.versions else nothing_under(view.path)
         return view.current
     named = _named(view, wanted, _see_history(view))
     present = [entry for entry in named if entry in view.versions]
     if not present:
         what = "was removed" if named else "does not exist"
-        raise NotFoundError(f"Version {wanted} of {view.key} {what}.", _see_history(view))
+        raise NotFoundError(f"Version {wanted} of {view.path} {what}.", _see_history(view))
     return _only(present, view, wanted)
 
 
@@ -90,13 +90,13 @@ def pick_removed(view: PathView, wanted: str | None) -> VersionEntry:
     if not view.removed:
         what = "is stored, and not in the bin" if view.versions else "was never stored, or is unknown to this computer"
         older = at_terminal(
-            "`capsa history {key}` lists its versions, and `capsa get {key} --version N` fetches one.", key=view.key
+            "`capsa history {path}` lists its versions, and `capsa get {path} --version N` fetches one.", path=view.path
         )
-        raise NotFoundError(f"{view.key} {what}.", older if len(view.versions) > 1 else _SEE_BIN)
+        raise NotFoundError(f"{view.path} {what}.", older if len(view.versions) > 1 else _SEE_BIN)
     binned = _binned(view)
     if not binned:
         raise NotFoundError(
-            f"{view.key} was moved, and is not in the bin.", at_terminal("`capsa find` finds files by name.")
+            f"{view.path} was moved, and is not in the bin.", at_terminal("`capsa find` finds files by name.")
         )
     if wanted is None:
         return binned[0]
@@ -104,7 +104,7 @@ def pick_removed(view: PathView, wanted: str | None) -> VersionEntry:
     removed = [entry for entry in named if entry in binned]
     if not removed:
         what = "was not removed" if named else "does not exist"
-        raise NotFoundError(f"Version {wanted} of {view.key} {what}.", _SEE_BIN)
+        raise NotFoundError(f"Version {wanted} of {view.path} {what}.", _SEE_BIN)
     return removed[-1] if _is_number(wanted) else _only(removed, view, wanted)
 
 
@@ -119,7 +119,7 @@ def _named(view: PathView, wanted: str, listing: Advice) -> list[VersionEntry]:
 
 def _only(found: list[VersionEntry], view: PathView, wanted: str) -> VersionEntry:
     if len({one.id for one in found}) > 1:  # two computers may have moved one version to other packs
-        raise UsageError(f"{wanted!r} matches several versions of {view.key}.", "Give more characters of the id.")
+        raise UsageError(f"{wanted!r} matches several versions of {view.path}.", "Give more characters of the id.")
     return found[0]
 
 
@@ -151,11 +151,11 @@ def _is_named(entry: VersionEntry, place: int, wanted: str) -> bool:
 
 
 def _see_history(view: PathView) -> Advice:
-    return at_terminal("`capsa history {key}` lists the versions.", key=view.key)
+    return at_terminal("`capsa history {path}` lists the versions.", path=view.path)
 
 
 def _hidden(view: PathView) -> NotFoundError:
     hint = at_terminal(
-        "`capsa bin restore {key}` restores it, and `capsa history {key}` lists its versions.", key=view.key
+        "`capsa bin restore {path}` restores it, and `capsa history {path}` lists its versions.", path=view.path
     )
-    return NotFoundError(f"A program has deleted {view.key}.", hint)
+    return NotFoundError(f"A program has deleted {view.path}.", hint)

@@ -55,7 +55,7 @@ async def find_added(contents: CurrentContents, folder: str, since: FolderState,
     """
     if not contents.is_plain or any(tree.entries and device not in contents.roots for device, tree in since.items()):
         return None
-    keys = set[str]()
+    paths = set[str]()
     for device, root in contents.roots.items():
         before = since.get(device, TreeState(-1, 0, frozenset()))
         if contents.newest[device].sequence < before.sequence:
@@ -64,13 +64,13 @@ async def find_added(contents: CurrentContents, folder: str, since: FolderState,
         for leaf in await _leaves(contents, root, folder) if missing else ():
             for entry in () if _name(leaf) in before.leaves else (await contents.drive(fetch(leaf))).items:
                 if entry.dot.device == device and entry.dot.sequence > before.sequence and is_under(entry.key, folder):
-                    keys.add(entry.key)
+                    paths.add(entry.key)
                     missing -= 1
-            if len(keys) > limit:
+            if len(paths) > limit:
                 return None
         if missing:
             return None
-    return keys
+    return paths
 
 
 def is_later(dot: Dot, state: FolderState) -> bool:
@@ -79,12 +79,12 @@ def is_later(dot: Dot, state: FolderState) -> bool:
 
 
 async def _count(contents: CurrentContents, root: PageRef | None, folder: str) -> int:
-    return sum([await contents.drive(count_entries(root, keys)) for keys in PathRange.of_folder(folder)])
+    return sum([await contents.drive(count_entries(root, paths)) for paths in PathRange.of_folder(folder)])
 
 
 async def _leaves(contents: CurrentContents, root: PageRef | None, folder: str) -> list[Place]:
-    keys = PathRange(folder, PathRange.of_folder(folder)[-1].high)
-    return [*filter(keys.may_reach, (await contents.drive(pages_of(root)))[0])]
+    paths = PathRange(folder, PathRange.of_folder(folder)[-1].high)
+    return [*filter(paths.may_reach, (await contents.drive(pages_of(root)))[0])]
 
 
 def _name(leaf: Place) -> bytes:

@@ -40,8 +40,8 @@ class Backlog:
         jobs = [job for job, _ in self._waiting]
         size = sum(job.size if job.repeatable and job.size is not None else _SIZE_MAX for job in jobs)
         is_due = 2 * len(jobs) > BATCH_FILES or size >= _SIZE_MAX or now - self._since >= WAIT_SECONDS
-        keys = {job.key for job in following}
-        return self._take() if is_due or not keys or any(job.key in keys for job in jobs) else []
+        paths = {job.path for job in following}
+        return self._take() if is_due or not paths or any(job.path in paths for job in jobs) else []
 
     def _take(self) -> list[Planned]:
         waiting, self._waiting = self._waiting, []

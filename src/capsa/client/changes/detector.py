@@ -87,45 +87,45 @@ class ChangeDetector:
         good: list[Job] = []
         for job in jobs:
             try:
-                check_put_path(job.key)
+                check_put_path(job.path)
             except UsageError as error:
-                statuses[job.key] = FileStatus(job, error=error)
+                statuses[job.path] = FileStatus(job, error=error)
             else:
                 good.append(job)
         contents = await self._catalog.contents()
-        path_statuses = await contents.survey(job.key for job in good)
+        path_statuses = await contents.survey(job.path for job in good)
         held: list[_Pair] = []
         unread: list[VersionEntry] = []
         for job in good:
-            path_status = path_statuses[job.key]
+            path_status = path_statuses[job.path]
             current = next(iter(path_status.metadata), None) if job.folder_metadata else path_status.current
             reason = await self._clash(job, path_status)
             if reason is None and once and job.size is None and job.repeatable:
                 reason = await self._failure(job)  # it may not exist
             if reason is not None:
-                statuses[job.key] = FileStatus(job, error=reason)
+                statuses[job.path] = FileStatus(job, error=reason)
             elif current is None or not (job.repeatable or once):
-                statuses[job.key] = FileStatus(job, ChangeKind.NEW, current)
+                statuses[job.path] = FileStatus(job, ChangeKind.NEW, current)
                 unread += [] if current is None else [current]
             else:
                 held.append((job, current))
         known = {} if options.reread else await self._recall(held, options.reread_devices)
-        for key in await self._catalog.find_lost([version for job, version in held if job.key in known]):
-            del known[key]
-        doubted = (version for job, version in held if contents.partial or job.key not in known)
+        for path in await self._catalog.find_lost([version for job, version in held if job.path in known]):
+            del known[path]
+        doubted = (version for job, version in held if contents.partial or job.path not in known)
         released = await self._catalog.give_up_released([*doubted, *unread])
         for job, version in held:
             if version.claim in released:
-                known.pop(job.key, None)
-            elif job.key in known:
-                statuses[job.key] = FileStatus(job, ChangeKind.UNCHANGED, version, metadata=known[job.key])
-        unknown = [(job, version) for job, version in held if job.key not in known]
+                known.pop(job.path, None)
+            elif job.path in known:
+                statuses[job.path] = FileStatus(job, ChangeKind.UNCHANGED, version, metadata=known[job.path])
+        unknown = [(job, version) for job, version in held if job.path not in known]
         for some in batched(unknown, COMPARED_TOGETHER, size_max=STEP_SIZE, size=lambda pair: pair[1].size):
             compared = await self._compare(some)
             for status in await self._compare_modes(compared if once else await self._prove(compared, released)):
-                statuses[status.job.key] = status
+                statuses[status.job.path] = status
         await self._catalog.prove(unread)  # one of them may have the same bytes
-        return [statuses[job.key] for job in jobs]
+        return [statuses[job.path] for job in jobs]
 
     async def _recall(self, held: Sequence[_Pair], reread_devices: Container[int]) -> dict[str, Fingerprint | None]:
         """Find the files that are unchanged according to the fingerprints in the journal.
@@ -134,17 +134,17 @@ class ChangeDetector:
         stored version.
         """
         fingerprinted = {
-            job.key: (job.fingerprint, version)
+            job.path: (job.fingerprint, version)
             for job, version in held
             if job.fingerprint is not None and job.fingerprint.device not in reread_devices
         }
-        seen = [SeenFile(key, fingerprint, version.id) for key, (fingerprint, version) in fingerprinted.items()]
+        seen = [SeenFile(path, fingerprint, version.id) for path, (fingerprint, version) in fingerprinted.items()]
         same = await self._journal.recall(seen)
-        other = await self._journal.recall([replace(one, other_mode=True) for one in seen if one.key not in same])
+        other = await self._journal.recall([replace(one, other_mode=True) for one in seen if one.path not in same])
         return {
-            key: fingerprint if key in other or not fingerprint.has_mtime(version.mtime_ns) else None
-            for key, (fingerprint, version) in fingerprinted.items()
-            if key in same or key in other
+            path: fingerprint if path in other or not fingerprint.has_mtime(version.mtime_ns) else None
+            for path, (fingerprint, version) in fingerprinted.items()
+            if path in same or path in other
         }
 
     async def _failure(self, job: Job) -> CapsaError | None:
@@ -160,7 +160,7 @@ class ChangeDetector:
         clash = path_status.clash(Kind.FOLDER)
         if job.folder_metadata:
             is_taken = path_status.current is not None and path_status.current.kind is not Kind.FOLDER
-            clash = job.key if is_taken else clash
+            clash = job.path if is_taken else clash
         elif clash is None and path_status.below is not None:
             try:
                 kind = await self._workers.run(Lane.SEAL, _kind_of, job) if job.repeatable else Kind.FILE
@@ -168,10 +168,10 @@ class ChangeDetector:
                 return error
             clash = path_status.clash(kind)
             if clash is not None and kind is Kind.LINK:
-                return LinkClashError(job.key, clash)
+                return LinkClashError(job.path, clash)
         elif clash is not None and job.repeatable and (failure := await self._failure(job)) is not None:
             return failure  # do not replace anything by a file that cannot be read
-        return None if clash is None else ClashError(job.key, clash)
+        return None if clash is None else ClashError(job.path, clash)
 
     async def _compare(self, pairs: Sequence[_Pair]) -> list[FileStatus]:
         now_ns = int(self._clock.now() * 1e9)
@@ -184,7 +184,7 @@ class ChangeDetector:
             seen = (
                 None
                 if fingerprint is None or fingerprint.is_racy(now_ns)
-                else SeenFile(job.key, fingerprint, version.id)
+                else SeenFile(job.path, fingerprint, version.id)
             )
             what = ChangeKind.UNCHANGED if outcome.same else ChangeKind.CHANGED
             statuses.append(FileStatus(job, what, version, seen=seen, metadata=fingerprint))
@@ -290,12 +290,12 @@ class LinkClashError(ClashError):
     files only if a snapshot keeps them.
     """
 
-    def __init__(self, key: str, other: str) -> None:
-        super().__init__(key, other)
-        self.message = f"{key} is a link now, but files are stored below it: they are kept."
+    def __init__(self, path: str, other: str) -> None:
+        super().__init__(path, other)
+        self.message = f"{path} is a link now, but files are stored below it: they are kept."
         self.hint = at_terminal(
-            "Store the folder that it leads to with --as {key}, or move them to the bin with `capsa rm -r FOLDER`.",
-            key=quote(key),
+            "Store the folder that it leads to with --as {path}, or move them to the bin with `capsa rm -r FOLDER`.",
+            path=quote(path),
         )
         self.args = (self.message,)
 

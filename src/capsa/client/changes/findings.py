@@ -52,47 +52,49 @@ class Findings:
         """The only paths that may differ from the previous snapshot; None if any path may differ."""
         return self.scan.changed_paths if self.scan and self.scan.is_incremental else None
 
-    def note(self, key: str, error: CapsaError | None = None, *, is_folder: bool = False, version: bytes = b"") -> None:
+    def note(
+        self, path: str, error: CapsaError | None = None, *, is_folder: bool = False, version: bytes = b""
+    ) -> None:
         """Record the outcome of storing a file or a folder's metadata. A file that has vanished is not a failure.
 
         `version` is the id of the stored version with the content that was read.
         """
         if error is None:
-            self._stored.add((key, is_folder))
+            self._stored.add((path, is_folder))
             self._versions.add(version)
         if error is None or isinstance(error, NotFoundError):
-            self.failed.discard(key)
+            self.failed.discard(path)
         else:
-            self.failed.add(key)
+            self.failed.add(path)
         if (changed := self.changed_paths) is not None:  # it may have appeared after the scan
-            changed.add(key)
+            changed.add(path)
 
     def note_skipped(self, skipped: Skipped) -> None:
         """Record a file that the scan skipped, such as a special file or a cloud placeholder."""
         if isinstance(skipped, Placeholder):
             self.placeholders.add(skipped)
         else:
-            self.skipped[skipped.key] = skipped.what
+            self.skipped[skipped.path] = skipped.what
 
     def is_new(self, found: Found) -> bool:
         """Record an item that the directory walk found; return False if an earlier walk of this put has handled it."""
         if not isinstance(found, Job):
-            return not any(found.key in keys for keys in (self.failed, self.skipped, self.placeholders.found))
-        if not found.is_folder and self._is_unchanged(found.key):
+            return not any(found.path in paths for paths in (self.failed, self.skipped, self.placeholders.found))
+        if not found.is_folder and self._is_unchanged(found.path):
             return False
-        file = found.key, found.fingerprint and found.fingerprint.inode
+        file = found.path, found.fingerprint and found.fingerprint.inode
         if file in self._met:
-            return (found.key, found.folder_metadata) not in self._stored and found.key not in self.failed
+            return (found.path, found.folder_metadata) not in self._stored and found.path not in self.failed
         self._met.add(file)
         return True
 
-    def has(self, key: str) -> bool:
+    def has(self, path: str) -> bool:
         """Whether a file or folder was found, and is stored."""
-        return (key, False) in self._stored or (key, True) in self._stored or self._is_unchanged(key)
+        return (path, False) in self._stored or (path, True) in self._stored or self._is_unchanged(path)
 
-    def has_entered(self, key: str) -> bool:
+    def has_entered(self, path: str) -> bool:
         """Whether the file system that is mounted at a path was read, and not just stored as an empty mount point."""
-        return self.has(key) and self.skipped.get(key) not in ("mount", "kernel")
+        return self.has(path) and self.skipped.get(path) not in ("mount", "kernel")
 
     def was_read(self, version: VersionEntry) -> bool:
         """Whether this version has what the put found on the disk."""
@@ -106,30 +108,30 @@ class Findings:
             return version.is_folder_metadata == self.scan.has_entries(version.key)
         if (version.key, version.is_folder_metadata) in self._stored:
             return True
-        return any(is_within(version, keys) for keys in (self.failed, self.passed, self.placeholders.found) if keys)
+        return any(is_within(version, paths) for paths in (self.failed, self.passed, self.placeholders.found) if paths)
 
-    def _is_unchanged(self, key: str) -> bool:
-        return self.scan is not None and self.scan.is_unchanged(key)
+    def _is_unchanged(self, path: str) -> bool:
+        return self.scan is not None and self.scan.is_unchanged(path)
 
     # --- for the next backup
 
-    def mark_for_recheck(self, key: str) -> None:
+    def mark_for_recheck(self, path: str) -> None:
         """Make the next backup compare a file or folder with the catalog, even if its metadata is unchanged."""
         if self.scan is not None:
-            self.scan.mark_for_recheck(key)
+            self.scan.mark_for_recheck(path)
 
-    def check_shown(self, key: str, shown: Sequence[VersionEntry]) -> None:
+    def check_shown(self, path: str, shown: Sequence[VersionEntry]) -> None:
         """Make the next backup check a path again, unless the snapshot has exactly what this put read."""
-        if self.scan is not None and not self.scan.is_unchanged(key):
-            is_right = self.scan.has(key) and all(map(self.was_read, shown)) if shown else not self.has(key)
+        if self.scan is not None and not self.scan.is_unchanged(path):
+            is_right = self.scan.has(path) and all(map(self.was_read, shown)) if shown else not self.has(path)
             if not is_right:
-                self.scan.mark_for_recheck(key)
+                self.scan.mark_for_recheck(path)
 
     def recheck_unstored(self) -> None:
         """Make the next backup check again every scanned file that this put did not store as it is."""
         assert self.scan is not None
-        for key in (*self.failed, *self.changing):
-            self.scan.mark_for_recheck(key)
-        for key in self.scan.paths_to_compare():
-            if not self.has(key):
-                self.scan.mark_for_recheck(key)
+        for path in (*self.failed, *self.changing):
+            self.scan.mark_for_recheck(path)
+        for path in self.scan.paths_to_compare():
+            if not self.has(path):
+                self.scan.mark_for_recheck(path)

@@ -42,19 +42,19 @@ class Placeholders:
         self._renamed_folders: set[str] = set()
 
     def add(self, placeholder: Placeholder) -> None:
-        self.found[shorten(placeholder.key)] = placeholder
+        self.found[shorten(placeholder.path)] = placeholder
 
     async def compare(self, contents: CatalogView) -> None:
         """Find the placeholders that differ from their stored versions, or have none."""
         self.not_backed_up = set(self.found)
         async for views in contents.views_of(self.found):
-            self.not_backed_up -= {view.key for view in views if _is_stored(self.found[view.key], view.current)}
-            for view in (one for one in views if self.found[one.key].is_folder and not _folders_in(one)):
-                self._folder_names.add(last_part(view.key))
-                self._folder_times.add(self.found[view.key].mtime_ns // _SECOND_NS)
-        self._folded_paths = {_fold(key) for key in self.not_backed_up}
+            self.not_backed_up -= {view.path for view in views if _is_stored(self.found[view.path], view.current)}
+            for view in (one for one in views if self.found[one.path].is_folder and not _folders_in(one)):
+                self._folder_names.add(last_part(view.path))
+                self._folder_times.add(self.found[view.path].mtime_ns // _SECOND_NS)
+        self._folded_paths = {_fold(path) for path in self.not_backed_up}
         self._has_unacknowledged = not self.not_backed_up <= self.acknowledged
-        files = (one for key, one in self.found.items() if key in self.not_backed_up and not one.is_folder)
+        files = (one for path, one in self.found.items() if path in self.not_backed_up and not one.is_folder)
         self._looks = {(one.size, one.mtime_ns // _SECOND_NS) for one in files}
 
     @property
@@ -68,12 +68,14 @@ class Placeholders:
         The folder is remembered as renamed if a new online-only folder has the same name or modification time.
         """
         for folder in _folders_in(view):
-            if last_part(view.key) in self._folder_names or not self._folder_times.isdisjoint(_around(folder.mtime_ns)):
-                self._renamed_folders.add(view.key)
+            if last_part(view.path) in self._folder_names or not self._folder_times.isdisjoint(
+                _around(folder.mtime_ns)
+            ):
+                self._renamed_folders.add(view.path)
 
-    def has_other_spelling(self, key: str) -> bool:
+    def has_other_spelling(self, path: str) -> bool:
         """Whether a path is at or below a placeholder that is not backed up, ignoring case and Unicode form."""
-        parts = _fold(key).split(SEPARATOR)
+        parts = _fold(path).split(SEPARATOR)
         return any(SEPARATOR.join(parts[: end + 1]) in self._folded_paths for end in range(len(parts)))
 
     def may_be_renamed(self, version: VersionEntry) -> bool:
@@ -91,8 +93,8 @@ class Placeholders:
         return not self._looks.isdisjoint(product((version.size, None), _around(version.mtime_ns)))
 
 
-def _fold(key: str) -> str:
-    return unicodedata.normalize("NFC", key).casefold()
+def _fold(path: str) -> str:
+    return unicodedata.normalize("NFC", path).casefold()
 
 
 def _around(time_ns: int) -> range:

@@ -53,7 +53,7 @@ class PutRules:
         for status in statuses:
             job, version = status.job, status.version
             if (error := self._refusal(status)) is not None:
-                plan.refused.append(Stored(job.key, error=error))
+                plan.refused.append(Stored(job.path, error=error))
             elif version is None or status.what is not ChangeKind.UNCHANGED:
                 plan.to_send.append(status)
             else:
@@ -72,7 +72,7 @@ class PutRules:
         else:
             plan.to_send.append(status)
         if _looks_different(status):
-            plan.touched.add(job.key)
+            plan.touched.add(job.path)
         has_other_attributes = job.attributes and job.attributes != attributes_of(version)
         if has_other_attributes and status.metadata is None and self._renews(job) and labels_of(version) is NO_LABELS:
             plan.to_note.append(describe(version, job.attributes))
@@ -81,7 +81,7 @@ class PutRules:
         """Return what a put would do with one file."""
         size = status.version.size if status.version and status.what is ChangeKind.UNCHANGED else status.job.size
         what = status.what.value if status.what else None
-        return Preview(status.job.key, size or 0, what, self._refusal(status), _looks_different(status))
+        return Preview(status.job.path, size or 0, what, self._refusal(status), _looks_different(status))
 
     def policy(self, status: FileStatus, *, private: bool = False) -> StoragePolicy:
         """Return the number of copies, the retention and the privacy with which to store a file.
@@ -115,7 +115,7 @@ class PutRules:
     def _refusal(self, status: FileStatus) -> CapsaError | None:
         """Return why a file is not stored, as far as this is known before it is opened; None if it is."""
         if status.what is ChangeKind.CHANGED and not self._options.new_version:
-            return exists_already(status.job.key)
+            return exists_already(status.job.path)
         return status.error
 
 

@@ -55,7 +55,7 @@ class OpenPut:
 class SeenFile(Struct, frozen=True):
     """A journal record that links a local file's fingerprint to the stored version with the same content."""
 
-    key: str
+    path: str
     fingerprint: Fingerprint
     claim: bytes
     """The id of the stored version, which is the id of its first claim."""
@@ -66,7 +66,7 @@ class SeenFile(Struct, frozen=True):
 class Origin(Struct, frozen=True, gc=False):
     """A journal record of the location on disk from which a stored file was read."""
 
-    key: str
+    path: str
     version: str
     """The id of the stored version."""
     place: str
@@ -101,7 +101,7 @@ class Journal:
         With `counted`, the claim ids are consecutive from one random id. With `as_pages`, they are marked like the
         claims on catalog pages, which even full holders accept.
         """
-        names = tuple(self._put_name(job.key, private) for job in jobs)
+        names = tuple(self._put_name(job.path, private) for job in jobs)
         once = tuple(name for name, job in zip(names, jobs, strict=True) if not job.repeatable)
         if once:
             await self._link.ask(ForgetPuts(once), Done)
@@ -124,7 +124,7 @@ class Journal:
 
     async def open_again(self, returning: Sequence[tuple[str, ClaimId]]) -> list[ClaimId]:
         """Record pending restores, given as pairs of path and old claim id, and return their new claim ids."""
-        names = tuple(self._return_name(key, claim) for key, claim in returning)
+        names = tuple(self._return_name(path, claim) for path, claim in returning)
         claims = [self._new_claim() for _ in returning]
         await self._link.ask(OpenPuts(names, tuple(claims)), PutsOpened)
         return claims
@@ -136,12 +136,12 @@ class Journal:
     def _new_claim(self) -> ClaimId:
         return ClaimId(self._entropy.take(CLAIM_ID_SIZE))
 
-    def _return_name(self, key: str, claim: ClaimId) -> bytes:
-        hasher = blake3(key.encode(), key=self._name_key)
+    def _return_name(self, path: str, claim: ClaimId) -> bytes:
+        hasher = blake3(path.encode(), key=self._name_key)
         return hasher.update(length_prefixed(b"", _RETURNING, claim)).digest()
 
-    def _put_name(self, key: str, private: bool) -> bytes:
-        hasher = blake3(key.encode(), key=self._name_key)
+    def _put_name(self, path: str, private: bool) -> bytes:
+        hasher = blake3(path.encode(), key=self._name_key)
         if private:
             hasher.update(length_prefixed(b"", _PRIVATE))  # no path has a zero byte
         return hasher.digest()
@@ -150,7 +150,7 @@ class Journal:
 
     async def recall(self, files: Sequence[SeenFile]) -> set[str]:
         """Return the paths of the files for which the journal has the same fingerprint and version."""
-        return await self._recall(files, self._seen_line)
+        return {one.path for one in await self._recall(files, self._seen_line)}
 
     async def remember(self, files: Sequence[SeenFile]) -> None:
         """Record the fingerprints of files, replacing the earlier fingerprints of their paths."""
@@ -158,7 +158,7 @@ class Journal:
 
     async def recall_private(self, versions: Sequence[VersionEntry]) -> set[str]:
         """Return the paths of the given versions that the journal records as private."""
-        return await self._recall(versions, self._private_line)
+        return {one.key for one in await self._recall(versions, self._private_line)}
 
     async def remember_private(self, versions: Sequence[VersionEntry]) -> None:
         """Record that the versions are private, replacing the earlier records of their paths."""
@@ -166,11 +166,11 @@ class Journal:
 
     async def came_from(self, origins: Sequence[Origin]) -> set[str]:
         """Return the stored paths of the versions that this computer last read from the given locations on disk."""
-        return await self._recall(origins, self._origin_line)
+        return {one.path for one in await self._recall(origins, self._origin_line)}
 
     async def restored_to(self, origins: Sequence[Origin]) -> set[str]:
         """Return the stored paths of the versions that this computer has restored to the given locations on disk."""
-        return await self._recall(origins, self._restored_line)
+        return {one.path for one in await self._recall(origins, self._restored_line)}
 
     async def note_restored(self, origins: Sequence[Origin]) -> None:
         """Record the locations on disk to which files were restored, in addition to earlier locations."""
@@ -190,52 +190,52 @@ class Journal:
         `current` maps paths to the ids of their current versions. The other paths have no origin to lose and need no
         confirmation; they are returned.
         """
-        new = [one for one in origins if one.key not in current]
-        changed = [one for one in origins if one.key in current]
-        earlier = [replace(one, version=current[one.key]) for one in changed]
+        new = [one for one in origins if one.path not in current]
+        changed = [one for one in origins if one.path in current]
+        earlier = [replace(one, version=current[one.path]) for one in changed]
         unconfirmed = await self.announced_from(earlier)  # the last put died after its commit
         try:
-            await self._remember(new + [one for one in earlier if one.key in unconfirmed], self._origin_line)
+            await self._remember(new + [one for one in earlier if one.path in unconfirmed], self._origin_line)
             await self._remember(changed, self._announced_line)
         except NoSpaceError:  # the commit may still fit
             return set()
-        return {one.key for one in new}
+        return {one.path for one in new}
 
     async def announced_from(self, origins: Sequence[Origin]) -> set[str]:
         """Return the paths of the origins that `announce_origins` has recorded and `note_origins` has not confirmed."""
-        return await self._recall(origins, self._announced_line)
+        return {one.path for one in await self._recall(origins, self._announced_line)}
 
-    async def recall_folder(self, key: str, mark: bytes) -> bool:
+    async def recall_folder(self, path: str, mark: bytes) -> bool:
         """Whether `mark` equals the value that `remember_folder` last recorded for a folder."""
-        recalled = await self._link.ask(Recall((self._folder_name(key),), (self._hash(mark),)), Recalled)
+        recalled = await self._link.ask(Recall((self._folder_name(path),), (self._hash(mark),)), Recalled)
         return bool(recalled.indexes)
 
-    async def remember_folder(self, key: str, mark: bytes) -> None:
+    async def remember_folder(self, path: str, mark: bytes) -> None:
         """Record the hash of an opaque value for a folder in the journal, replacing the previous value."""
-        await self._link.ask(Remember((self._folder_name(key),), (self._hash(mark),)), Done)
+        await self._link.ask(Remember((self._folder_name(path),), (self._hash(mark),)), Done)
 
-    def _folder_name(self, key: str) -> bytes:
-        return self._hash(key.encode() + _FOLDER_MARK)
+    def _folder_name(self, path: str) -> bytes:
+        return self._hash(path.encode() + _FOLDER_MARK)
 
     async def forget_origins(self, origins: Sequence[Origin]) -> None:
         """Forget that files were found at these places, or restored to them."""
         await self._forget(origins, self._restored_line)
         for line_of in (self._origin_line, self._announced_line):
-            found = await self._recall(origins, line_of)
-            await self._forget([one for one in origins if one.key in found], line_of)
+            found = {one.path for one in await self._recall(origins, line_of)}
+            await self._forget([one for one in origins if one.path in found], line_of)
 
-    async def forget(self, keys: Sequence[str]) -> None:
+    async def forget(self, paths: Sequence[str]) -> None:
         """Delete the fingerprints, origins and privacy records of the given paths from the journal."""
         marks = b"", _ORIGIN_MARK, _ANNOUNCED_MARK, _PRIVATE_MARK
-        names = [self._hash(key.encode() + mark) for key in keys for mark in marks]
+        names = [self._hash(path.encode() + mark) for path in paths for mark in marks]
         for some in batched(names, LIST_MAX):
             await self._link.ask(ForgetFiles(tuple(some)), Done)
 
-    async def _recall(self, facts: Sequence[_Fact], line_of: Callable[[_Fact], _Line]) -> set[str]:
+    async def _recall(self, facts: Sequence[_Fact], line_of: Callable[[_Fact], _Line]) -> list[_Fact]:
         if not facts:
-            return set()
+            return []
         recalled = await self._link.ask(Recall(*zip(*map(line_of, facts), strict=True)), Recalled)
-        return {facts[index].key for index in recalled.indexes if index < len(facts)}
+        return [facts[index] for index in recalled.indexes if index < len(facts)]
 
     async def _remember(self, facts: Sequence[_Fact], line_of: Callable[[_Fact], _Line]) -> None:
         if facts:
@@ -246,7 +246,7 @@ class Journal:
             await self._link.ask(ForgetFiles(tuple(name for name, _ in map(line_of, facts))), Done)
 
     def _seen_line(self, seen: SeenFile) -> _Line:
-        key, found = seen.key.encode(), seen.fingerprint
+        key, found = seen.path.encode(), seen.fingerprint
         numbers = (found.size, found.mtime_ns, found.inode, found.device, found.ctime_ns)
         packed = b"".join([number.to_bytes(16, "big", signed=True) for number in numbers])
         return self._hash(key), self._hash(packed + bytes((seen.other_mode,)) + seen.claim + key)
@@ -256,7 +256,7 @@ class Journal:
         return name, self._hash(name + version.claim)
 
     def _origin_line(self, origin: Origin, mark: bytes = _ORIGIN_MARK) -> _Line:
-        name = self._hash(origin.key.encode() + mark)
+        name = self._hash(origin.path.encode() + mark)
         return name, self._hash(name + f"{origin.version}\0{origin.place}".encode("utf-8", "surrogateescape"))
 
     def _announced_line(self, origin: Origin) -> _Line:

@@ -47,7 +47,7 @@ class NewVersion(Struct):
 class Change(Struct, frozen=True):
     """A requested change to one path in the catalog."""
 
-    key: str
+    path: str
     decide: Callable[[PathView], Edit]
     """Computes the edit from the path's entries while the catalog is locked. It may raise to refuse the change."""
     arrival: NewVersion | None = None
@@ -107,12 +107,12 @@ class ChangeSet:
         """
 
         async def record(transaction: CatalogTransaction) -> tuple[dict[str, Changed], HeadReplication | None]:
-            changes = [change for change in self._changes if change.key not in self.refused]
+            changes = [change for change in self._changes if change.path not in self.refused]
             statuses = await _look_up(transaction.before, changes)
-            if self._tried and all(_is_committed(one, statuses[key].view) for key, one in self._tried.items()):
+            if self._tried and all(_is_committed(one, statuses[path].view) for path, one in self._tried.items()):
                 return self._tried, None
             self._tried = await self._add_all(transaction, changes, statuses)
-            accepted = [change for change in changes if change.key in self._tried]
+            accepted = [change for change in changes if change.path in self._tried]
             spread = await transaction.publish(
                 cargo=cargo(accepted),
                 more_follow=more_follow,
@@ -124,13 +124,13 @@ class ChangeSet:
         try:
             changed, spread = await self._recorder.transact(record)
         except NoHolderError as refusal:  # the other changes, such as removals, get a head of their own
-            promised = (change.key for change in self._changes if change.is_promised and change.key in self._tried)
-            self.refused |= {key: refusal.for_path(key) for key in promised}
+            promised = (change.path for change in self._changes if change.is_promised and change.path in self._tried)
+            self.refused |= {path: refusal.for_path(path) for path in promised}
             self._tried = {}
             changed, spread = await self._recorder.transact(record)
         if spread is None:
             return changed
-        return {key: replace(one, known_by=spread.known_by, withheld=spread.withheld) for key, one in changed.items()}
+        return {path: replace(one, known_by=spread.known_by, withheld=spread.withheld) for path, one in changed.items()}
 
     async def add_to(self, transaction: CatalogTransaction) -> None:
         """Add all changes to another operation's transaction, or raise the error of the first refused change."""
@@ -144,19 +144,19 @@ class ChangeSet:
         no_holder = await self._find_no_holder(changes)
         changed, files, emptied, now = {}, set[str](), set[str](), self._recorder.clock.now()
         for change in changes:
-            status = statuses[change.key]
-            if status.above is None and (above := next((one for one in folders_of(change.key) if one in files), None)):
+            status = statuses[change.path]
+            if status.above is None and (above := next((one for one in folders_of(change.path) if one in files), None)):
                 status = replace(status, above=above)
             try:
                 edit = _decide(transaction, change, status, now, no_holder)
-                changed[change.key] = one = _add(transaction, change, edit, status)
+                changed[change.path] = one = _add(transaction, change, edit, status)
             except CapsaError as error:
-                self.refused[change.key] = error
+                self.refused[change.path] = error
                 continue
             if one.version is not None and one.version.kind is not Kind.FOLDER:
-                files.add(change.key)
+                files.add(change.path)
             elif one.version is None and status.view.versions and {*status.view.versions} <= {*one.edit.ended}:
-                emptied.add(change.key)
+                emptied.add(change.path)
         folders = (folder for folder in folders_around(emptied) if folder not in self._spared_folders)
         await forget_folders(transaction, folders, emptied, now)
         return changed
@@ -164,8 +164,8 @@ class ChangeSet:
     async def _find_no_holder(self, changes: Sequence[Change]) -> NoHolderError | None:
         """Return why the changes that need a target are refused; None if there are none, or a target is there."""
         try:
-            if key := next((change.key for change in changes if change.needs_target), None):
-                await require_target(self._recorder.link, key)
+            if path := next((change.path for change in changes if change.needs_target), None):
+                await require_target(self._recorder.link, path)
         except NoHolderError as error:
             return error
         return None
@@ -176,9 +176,9 @@ async def _look_up(contents: CatalogView, changes: Sequence[Change]) -> dict[str
 
     Conflicting files above and below a path are looked up only if the change may make a version visible.
     """
-    views = await contents.look_up_all(change.key for change in changes if not change.arrival)
-    statuses = await contents.survey(one.key for one in changes if one.arrival or views[one.key].markers)
-    return {key: PathStatus(view) for key, view in views.items()} | statuses
+    views = await contents.look_up_all(change.path for change in changes if not change.arrival)
+    statuses = await contents.survey(one.path for one in changes if one.arrival or views[one.path].markers)
+    return {path: PathStatus(view) for path, view in views.items()} | statuses
 
 
 def _decide(
@@ -190,20 +190,20 @@ def _decide(
         before.check_whole(CONDITION_UNKNOWN)
     edit = change.decide(view)
     if change.needs_target and no_holder:
-        raise no_holder.for_path(change.key)
+        raise no_holder.for_path(change.path)
     if change.needs_target and edit.has_already:  # no head would follow, and so no target would be updated
-        raise NoHolderError(change.key)
+        raise NoHolderError(change.path)
     shown = change.arrival.entry if change.arrival else None if edit.marker else current_without(view, edit.ended)
     if shown and shown != view.current and not edit.renews and (other := status.clash(shown.kind)):
-        raise ClashError(change.key, other)
-    check_unretained(change.key, edit.ended, now)
+        raise ClashError(change.path, other)
+    check_unretained(change.path, edit.ended, now)
     if before.gaps and (change.arrival or edit.marker) and not edit.renews:
         return replace(edit, ended=(), superseded=None)  # they stay as older versions
     if edit.ended or edit.renews:
         before.check_whole("Nothing can be removed now")
     if len(transaction.ended) + sum(isinstance(one, VersionEntry) for one in edit.ended) > VERSIONS_MAX:
         raise BusyError(
-            f"{change.key} has too many versions to remove at once.", advise("Try again, or use `capsa rm PATH`.")
+            f"{change.path} has too many versions to remove at once.", advise("Try again, or use `capsa rm PATH`.")
         )
     return edit
 
@@ -213,11 +213,11 @@ def _add(transaction: CatalogTransaction, change: Change, edit: Edit, status: Pa
     if edit.has_already:
         return Changed(edit, edit.has_already)
     lamport = place_of_renewal(status.view, edit.renews, transaction.lamport) if edit.renews else None
-    transaction.remove(change.key, edit.ended, unlisted=edit.unlisted)
+    transaction.remove(change.path, edit.ended, unlisted=edit.unlisted)
     version = None
     if arrival := change.arrival:
         if old := edit.renews or edit.superseded:
-            transaction.remove(change.key, [old], unlisted=edit.unlisted, release=False)
+            transaction.remove(change.path, [old], unlisted=edit.unlisted, release=False)
             at_once = not edit.renews and arrival.claim.durable > old.copies
             transaction.replace_claim(old.claim, arrival.claim.id, at_once=at_once)
         version = transaction.add_version(arrival.entry, lamport)
@@ -242,9 +242,9 @@ def _is_committed(changed: Changed, view: PathView) -> bool:
 class ClashError(RefusedError):
     """A write would make one path both a file (or link) and a folder. `other` is the conflicting stored path."""
 
-    def __init__(self, key: str, other: str) -> None:
+    def __init__(self, path: str, other: str) -> None:
         super().__init__(
-            f"{key} cannot be stored: {other} is stored, and a file cannot also be a folder.",
+            f"{path} cannot be stored: {other} is stored, and a file cannot also be a folder.",
             at_terminal(
                 "Store it under another path with --as, or use 'put -r --new-version', which moves the old one to "
                 "the bin."

@@ -16,9 +16,9 @@ _FOLDERS_MAX: Final = 8192
 """The maximum number of folders whose metadata one commit removes. Leftover metadata is never shown."""
 
 
-def folders_around(keys: Iterable[str]) -> list[str]:
+def folders_around(paths: Iterable[str]) -> list[str]:
     """Return the given paths, which may have been folders, and all their ancestors, sorted."""
-    return sorted({folder for key in keys for folder in (*folders_of(key), key)})
+    return sorted({folder for path in paths for folder in (*folders_of(path), path)})
 
 
 async def forget_folders(
@@ -26,10 +26,10 @@ async def forget_folders(
 ) -> None:
     """Remove the metadata of the folders that become empty when the paths in `removed` go, unless it is retained."""
     in_order, views = sorted(removed), await transaction.before.look_up_all(folders)
-    for key in sorted(key for key, view in views.items() if view.metadata)[:_FOLDERS_MAX]:
-        going = [entry for entry in views[key].metadata if entry.retain_until <= now][:REMOVES_MAX]
-        if going and not await _keeps_files(transaction.before, key, removed, in_order):
-            transaction.remove(key, going)
+    for path in sorted(path for path, view in views.items() if view.metadata)[:_FOLDERS_MAX]:
+        going = [entry for entry in views[path].metadata if entry.retain_until <= now][:REMOVES_MAX]
+        if going and not await _keeps_files(transaction.before, path, removed, in_order):
+            transaction.remove(path, going)
 
 
 async def _keeps_files(contents: CatalogView, folder: str, removed: Collection[str], in_order: Sequence[str]) -> bool:
@@ -42,6 +42,6 @@ async def _keeps_files(contents: CatalogView, folder: str, removed: Collection[s
     if end and in_order[end - 1] in inside and await contents.views(inside.after(in_order[end - 1]), 1):
         return True
     async for view in contents.scan(folder + SEPARATOR):
-        if view.key not in removed:
+        if view.path not in removed:
             return True
     return False

@@ -86,13 +86,13 @@ class CommitGroup:
             except _SendSeparatelyError:
                 await self._record([change.arrival for change in self._undecided() if change.arrival])
         except CapsaError as error:
-            self._outcomes |= {change.key: error for change in self._undecided()}
+            self._outcomes |= {change.path: error for change in self._undecided()}
         failed = [one for one in arrivals if one.is_open and isinstance(self._outcomes[one.entry.key], CapsaError)]
         await self._recorder.signer.give_up([one.entry.claim for one in failed])  # unless a head names them
-        return [self._outcomes[change.key] for change in self._changes]
+        return [self._outcomes[change.path] for change in self._changes]
 
     def _undecided(self) -> list[Change]:
-        return [change for change in self._changes if change.key not in self._outcomes]
+        return [change for change in self._changes if change.path not in self._outcomes]
 
     async def _record(self, claimed_first: Sequence[NewVersion]) -> None:
         try:
@@ -107,7 +107,7 @@ class CommitGroup:
         finally:
             self._outcomes |= commit.refused
         for change in self._undecided():
-            self._conclude(change, changed[change.key])
+            self._conclude(change, changed[change.path])
 
     def _cargo_of(self, changes: Sequence[Change]) -> _UnclaimedVersions | None:
         cargo = _UnclaimedVersions(self._catalog, (change.arrival for change in changes))
@@ -117,7 +117,7 @@ class CommitGroup:
         if change.arrival and changed.known_by is None:  # the node went away before it could say who has the head
             changed = replace(changed, known_by=2 if change.is_promised else 1)
         copies, known_by = self._recorder.owner.copies, changed.known_by
-        self._outcomes[change.key] = changed
+        self._outcomes[change.path] = changed
         if known_by is not None and self.has_all_copies is None:
             counts = (one.arrival.claim.durable for one in self._changes if one.arrival)
             self.has_all_copies = min((known_by, *counts)) > copies

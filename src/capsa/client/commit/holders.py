@@ -28,17 +28,17 @@ class NoHolderError(UnreachableError):
     If no `reason` is given, the message says that the other nodes are offline or full.
     """
 
-    def __init__(self, key: str, reason: str = "", hint: Hint = "") -> None:
+    def __init__(self, path: str, reason: str = "", hint: Hint = "") -> None:
         if reason:
-            super().__init__(f"{key} was not stored, because it needs a copy outside this computer. {reason}", hint)
+            super().__init__(f"{path} was not stored, because it needs a copy outside this computer. {reason}", hint)
         else:
-            message = f"No other computer accepted {key}: they are offline or full."
+            message = f"No other computer accepted {path}: they are offline or full."
             super().__init__(message, at_terminal("`capsa status` says which."))
         self._reason = reason
 
-    def for_path(self, key: str) -> NoHolderError:
+    def for_path(self, path: str) -> NoHolderError:
         """Return the same refusal for another file."""
-        return NoHolderError(key, self._reason, self.advice)
+        return NoHolderError(path, self._reason, self.advice)
 
 
 def lacks_remote_copy(others_wanted: int, durable: int) -> bool:
@@ -46,32 +46,32 @@ def lacks_remote_copy(others_wanted: int, durable: int) -> bool:
     return others_wanted > 0 and durable < 2
 
 
-async def require_target(link: ControlClient, key: str) -> None:
+async def require_target(link: ControlClient, path: str) -> None:
     """Raise `NoHolderError` unless a backup target is available for a file that no other node has accepted."""
-    await _ask(link, key, HoldOnTarget())
+    await _ask(link, path, HoldOnTarget())
 
 
-async def stage_on_target(link: ControlClient, key: str, claim: OpenClaim) -> None:
+async def stage_on_target(link: ControlClient, path: str, claim: OpenClaim) -> None:
     """Copy most of a large file to a backup target before it is claimed; raise `NoHolderError` if there is no target.
 
     The target update that completes a write blocks all other writes, so little must be left for it to copy.
     """
     batches = [*batched(claim.unsigned, LIST_MAX, size_max=STAGED_SIZE, size=lambda block: block[1])]
     for batch in batches[:-1] or [[]]:
-        await _ask(link, key, HoldOnTarget(claim.id, tuple(block for block, _ in batch)))
+        await _ask(link, path, HoldOnTarget(claim.id, tuple(block for block, _ in batch)))
 
 
-async def update_target(link: ControlClient, key: str) -> None:
+async def update_target(link: ControlClient, path: str) -> None:
     """Copy the current catalog and its files to a backup target, or raise `NoHolderError`.
 
     This is for writes that commit nothing, and so would not update the target otherwise.
     """
-    await _ask(link, key, HoldOnTarget(update=True))
+    await _ask(link, path, HoldOnTarget(update=True))
 
 
-async def _ask(link: ControlClient, key: str, request: HoldOnTarget) -> None:
+async def _ask(link: ControlClient, path: str, request: HoldOnTarget) -> None:
     held = HeldOnTarget(is_held=False)
     with suppress(UnknownKindError):  # a node of an older capsa still runs
         held = await link.ask(request, HeldOnTarget)
     if not held.is_held:
-        raise NoHolderError(key, held.reason, held.hint)
+        raise NoHolderError(path, held.reason, held.hint)

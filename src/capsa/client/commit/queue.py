@@ -97,12 +97,12 @@ class CommitQueue:
     def _take(self) -> list[_Waiting]:
         """Dequeue the next independent changes: their paths are distinct, and none is inside another."""
         taken, left = list[_Waiting](), deque[_Waiting]()
-        keys, folders = set[str](), set[str]()
+        paths, folders = set[str](), set[str]()
         for one in self._waiting:
-            key, above = one.change.key, tuple(folders_of(one.change.key))
-            is_free = key not in keys and key not in folders and keys.isdisjoint(above)
+            path, above = one.change.path, tuple(folders_of(one.change.path))
+            is_free = path not in paths and path not in folders and paths.isdisjoint(above)
             (taken if is_free and len(taken) < LIST_MAX else left).append(one)
-            keys.add(key)
+            paths.add(path)
             folders.update(above)
         self._waiting = left
         return taken

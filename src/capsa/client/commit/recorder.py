@@ -311,18 +311,18 @@ class CatalogTransaction:
         self.entries.append(entry)
         return entry
 
-    def add_removal(self, key: str, dots: Iterable[Dot], *, unlisted: bool = False) -> None:
+    def add_removal(self, path: str, dots: Iterable[Dot], *, unlisted: bool = False) -> None:
         """Add tombstones for the entries of a path that have the given dots (unique ids).
 
         With `unlisted`, the entries are marked as moved, so that the bin does not show them.
         """
         mark = (MOVED,) if unlisted else ()
         for some in batched(dots, REMOVES_MAX - len(mark)):
-            self.entries.append(RemovalEntry(key, self.next_dot, self.lamport, (*mark, *some)))
+            self.entries.append(RemovalEntry(path, self.next_dot, self.lamport, (*mark, *some)))
 
-    def remove(self, key: str, layers: Collection[Layer], *, unlisted: bool = False, release: bool = True) -> None:
+    def remove(self, path: str, layers: Collection[Layer], *, unlisted: bool = False, release: bool = True) -> None:
         """Remove versions or delete markers of a path. The versions' claims are released unless `release` is false."""
-        self.add_removal(key, sorted({one.dot for one in layers}), unlisted=unlisted)
+        self.add_removal(path, sorted({one.dot for one in layers}), unlisted=unlisted)
         self.ended += [one.claim for one in layers if release and isinstance(one, VersionEntry)]
 
     def replace_claim(self, old: ClaimId, new: ClaimId, *, at_once: bool = True) -> None:
@@ -375,9 +375,9 @@ class CatalogTransaction:
 
     async def _note_seen_versions(self) -> None:
         """Record which versions of other computers the new ones follow (`capsa.core.conflicts`)."""
-        keys = [one.key for one in self.entries if isinstance(one, VersionEntry) and is_tracked(one)]
-        for key, view in (await self.before.look_up_all(keys)).items():
-            self.add_removal(key, note_for_write(view, self._recorder.owner.device))
+        paths = [one.key for one in self.entries if isinstance(one, VersionEntry) and is_tracked(one)]
+        for path, view in (await self.before.look_up_all(paths)).items():
+            self.add_removal(path, note_for_write(view, self._recorder.owner.device))
 
     async def join_branches(self, ended: Sequence[bytes]) -> bool:
         """Copy entries from a branch of a forked catalog; close the `ended` chains when nothing of them remains.

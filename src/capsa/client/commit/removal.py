@@ -39,7 +39,7 @@ _Version: TypeAlias = str | Mapping[str, str] | None
 class Removed(Struct, frozen=True):
     """The outcome of removing one stored path."""
 
-    key: str
+    path: str
     versions: int = 0
     """The number of versions that were removed."""
     size: int = 0
@@ -59,7 +59,7 @@ class Remover:
 
     async def remove(
         self,
-        keys: Sequence[str],
+        paths: Sequence[str],
         version: _Version = None,
         expected: Expected | None = None,
         *,
@@ -75,13 +75,13 @@ class Remover:
         Errors that end the command, such as those of the node, are raised. The removals yielded before remain in
         effect.
         """
-        for some in batched(dict.fromkeys(keys), PATHS_MAX):
+        for some in batched(dict.fromkeys(paths), PATHS_MAX):
             (await self._recorder.contents()).check_whole(_NOT_NOW)  # else a hidden file would seem to be missing
-            left = {key: Removed(key) for key in some}
+            left = {path: Removed(path) for path in some}
             while left:
                 outcomes = await self._remove_first(left, version, expected, spared_folders)
                 if version is None:  # so that a later put does not take the files for unchanged
-                    await self._journal.forget([one.key for one in outcomes if one.error is None])
+                    await self._journal.forget([one.path for one in outcomes if one.error is None])
                 for outcome in outcomes:
                     yield outcome
 
@@ -93,47 +93,47 @@ class Remover:
 
         def decide(view: PathView) -> Edit:
             if expected is not None and not expected(None if view.current is None else version_id(view.current)):
-                raise SurpriseError(view.key)
-            wanted = version[view.key] if isinstance(version, Mapping) else version
+                raise SurpriseError(view.path)
+            wanted = version[view.path] if isinstance(version, Mapping) else version
             chosen = _choose(view, wanted, self._recorder.clock.now())
             if len(chosen) > VERSIONS_MAX:
-                unfinished.add(view.key)
+                unfinished.add(view.path)
                 return Edit(chosen[-VERSIONS_MAX:])  # the oldest
             return Edit((*chosen, *(view.markers if len(chosen) == len(view.versions) else ())))
 
-        commit = ChangeSet(self._recorder, [Change(key, decide) for key in left], spared_folders)
-        for key, changed in (await commit.publish()).items():
+        commit = ChangeSet(self._recorder, [Change(path, decide) for path in left], spared_folders)
+        for path, changed in (await commit.publish()).items():
             sizes = [one.size for one in changed.edit.ended if isinstance(one, VersionEntry)]
-            left[key] = Removed(key, left[key].versions + len(sizes), left[key].size + sum(sizes), changed.withheld)
+            left[path] = Removed(path, left[path].versions + len(sizes), left[path].size + sum(sizes), changed.withheld)
         if commit.refused:
             contents = await self._recorder.contents()
-        for key, error in commit.refused.items():
+        for path, error in commit.refused.items():
             if isinstance(error, IncompleteError):
                 raise error
             if isinstance(error, BusyError):  # the head is full
-                unfinished.add(key)
+                unfinished.add(path)
             else:
-                unfinished.discard(key)
-                left[key] = await _failed(contents, key, error)
-        return [left.pop(key) for key in [*left] if key not in unfinished]
+                unfinished.discard(path)
+                left[path] = await _failed(contents, path, error)
+        return [left.pop(path) for path in [*left] if path not in unfinished]
 
     async def remove_under(self, selection: Selection, *, only_hidden: bool = False) -> AsyncIterator[Removed]:
         """Remove all versions of the files in a selection, and yield the outcomes in path order."""
         (await self._recorder.contents()).check_whole(_NOT_NOW)
         expected = (lambda held: held is None) if only_hidden else None
         async for views in self._views_under(selection, only_hidden=only_hidden):
-            async for outcome in self.remove([view.key for view in views], None, expected):
+            async for outcome in self.remove([view.path for view in views], None, expected):
                 if not isinstance(outcome.error, NotFoundError | SurpriseError):  # else another command was first
                     yield outcome
         if not only_hidden:
             await self._forget_empty_folders(selection)
 
     async def _views_under(self, selection: Selection, *, only_hidden: bool) -> AsyncIterator[list[PathView]]:
-        for keys in PathRange.of_folder(selection.key):
-            rest = keys
+        for paths in PathRange.of_folder(selection.path):
+            rest = paths
             while views := await (await self._recorder.contents()).kept(rest, PATHS_MAX, only_hidden=only_hidden):
                 yield views
-                rest = rest.after(views[-1].key)
+                rest = rest.after(views[-1].path)
 
     async def _forget_empty_folders(self, selection: Selection) -> None:
         """Remove the metadata of folders that had no files to remove, as when none of them could be stored."""
@@ -143,17 +143,17 @@ class Remover:
             await forget_folders(transaction, folders, (), self._recorder.clock.now())
             await transaction.publish()
 
-        views = (await self._recorder.contents()).scan_folder(selection.key)
-        async for some in abatched((view.key async for view in views if view.metadata), PATHS_MAX):
+        views = (await self._recorder.contents()).scan_folder(selection.path)
+        async for some in abatched((view.path async for view in views if view.metadata), PATHS_MAX):
             await self._recorder.transact(partial(forget, folders=some))
 
-    async def preview(self, keys: Sequence[str], version: str | None = None) -> AsyncIterator[Removed]:
+    async def preview(self, paths: Sequence[str], version: str | None = None) -> AsyncIterator[Removed]:
         """Yield what `remove` would do, without doing it."""
-        contents, left = await self._recorder.contents(), list(dict.fromkeys(keys))
+        contents, left = await self._recorder.contents(), list(dict.fromkeys(paths))
         for some in batched(left, PATHS_MAX):
             views = await contents.look_up_all(some)
-            for key in some:
-                yield await self._preview(contents, views[key], version)
+            for path in some:
+                yield await self._preview(contents, views[path], version)
 
     async def preview_under(self, selection: Selection, *, only_hidden: bool = False) -> AsyncIterator[Removed]:
         """Yield what `remove_under` would do, without doing it."""
@@ -166,8 +166,8 @@ class Remover:
         try:
             chosen = _choose(view, version, self._recorder.clock.now())
         except CapsaError as error:
-            return await _failed(contents, view.key, error)
-        return Removed(view.key, len(chosen), sum(entry.size for entry in chosen))
+            return await _failed(contents, view.path, error)
+        return Removed(view.path, len(chosen), sum(entry.size for entry in chosen))
 
 
 def _choose(view: PathView, wanted: str | None, now: float) -> tuple[VersionEntry, ...]:
@@ -176,15 +176,15 @@ def _choose(view: PathView, wanted: str | None, now: float) -> tuple[VersionEntr
     Raises `RefusedError` if a version is retained, and the errors of `pick`.
     """
     if not view.versions:
-        raise nothing_under(view.key)
+        raise nothing_under(view.path)
     chosen = view.versions if wanted is None else (pick(view, wanted),)
-    check_unretained(view.key, chosen, now)
+    check_unretained(view.path, chosen, now)
     return chosen
 
 
-async def _failed(contents: CatalogView, key: str, error: CapsaError) -> Removed:
-    if isinstance(error, NotFoundError) and await contents.is_folder(key):
+async def _failed(contents: CatalogView, path: str, error: CapsaError) -> Removed:
+    if isinstance(error, NotFoundError) and await contents.is_folder(path):
         error = NotFoundError(
-            f"{key} is a folder, not a file.", at_terminal("`capsa rm -r {key}` removes everything in it.", key=key)
+            f"{path} is a folder, not a file.", at_terminal("`capsa rm -r {path}` removes everything in it.", path=path)
         )
-    return Removed(key, error=error)
+    return Removed(path, error=error)

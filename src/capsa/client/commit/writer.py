@@ -125,20 +125,20 @@ class Catalog:
         self._given_up |= released
         return released
 
-    def expect(self, key: str, expected: Expected) -> None:
+    def expect(self, path: str, expected: Expected) -> None:
         """Make writes to a path conditional: they fail with `SurpriseError` unless its version satisfies `expected`.
 
         While the catalog has gaps, the condition cannot be checked, and they fail with `IncompleteError`.
         """
-        self._expected[key] = expected
+        self._expected[path] = expected
 
     def put(self, arrival: NewVersion, *, further: bool = False, new_metadata: bool = False) -> Change:
         """Return the change that adds a version as a put does (`capsa.core.catalog.histories.put`)."""
-        key, expected = arrival.entry.key, self._expected.get(arrival.entry.key)
+        path, expected = arrival.entry.key, self._expected.get(arrival.entry.key)
 
         def decide(view: PathView) -> Edit:
             if expected is not None and not expected(None if view.current is None else version_id(view.current)):
-                raise SurpriseError(key)
+                raise SurpriseError(path)
             return histories.put(
                 view,
                 arrival.entry,
@@ -148,7 +148,7 @@ class Catalog:
                 out_of_reach=self._out_of_reach,
             )
 
-        return Change(key, decide, arrival, has_condition=expected is not None, needs_holder=self.needs_holder)
+        return Change(path, decide, arrival, has_condition=expected is not None, needs_holder=self.needs_holder)
 
     async def add(self, changes: Sequence[Change]) -> list[tuple[Stored, VersionEntry | None]]:
         """Commit versions whose claims are signed; return each outcome, with the catalog entry or None if it failed.
@@ -156,19 +156,19 @@ class Catalog:
         A path that has other content, or that would be both a file and a folder, fails with `RefusedError`. If the node
         restarts meanwhile, the commit is repeated, without sending blocks and claims again.
         """
-        commit = ChangeSet(self.recorder, sorted(changes, key=lambda change: change.key))
+        commit = ChangeSet(self.recorder, sorted(changes, key=lambda change: change.path))
         changed = await commit.publish()
         others = [one.edit.has_already for one in changed.values() if one.edit.has_already]  # another put was first
-        kept = {one.key: one for one in await self.describe(others)}
+        kept = {one.path: one for one in await self.describe(others)}
         outcomes: list[tuple[Stored, VersionEntry | None]] = []
-        for key, arrival in ((change.key, change.arrival) for change in changes):
-            if arrival and (one := changed.get(key)) and one.version:
+        for path, arrival in ((change.path, change.arrival) for change in changes):
+            if arrival and (one := changed.get(path)) and one.version:
                 new = Stored.of(one.version, arrival.claim.durable, one.known_by, new_bytes=arrival.new_bytes)
                 if one.version.copies != self.asked_copies:
                     new = new.with_goal(self._owner.lowered_goal)
-                outcomes.append((kept.get(key, new), one.version))
+                outcomes.append((kept.get(path, new), one.version))
             else:
-                outcomes.append((Stored(key, error=commit.refused[key]), None))
+                outcomes.append((Stored(path, error=commit.refused[path]), None))
         return outcomes
 
     async def describe(self, versions: Sequence[VersionEntry]) -> list[Stored]:

@@ -32,13 +32,13 @@ async def resolve_conflicts(files: FileWriter) -> list[str]:
     has_displaced = False
     async for view in contents.scan_all():
         if view.implicitly_removed:
-            removed.append(view.key)
+            removed.append(view.path)
         for version in displaced_shares(view):
             has_displaced = True
             if _is_still_stored(view, version):
-                displaced.append(RestoreRequest(version, view.key))
-    for keys in batched(removed, PATHS_MAX):
-        await files.recorder.transact(partial(_record_removals, keys))
+                displaced.append(RestoreRequest(version, view.path))
+    for paths in batched(removed, PATHS_MAX):
+        await files.recorder.transact(partial(_record_removals, paths))
     for requests in batched(displaced, RESTORED_MAX):
         await files.restorer.reinstate(requests, only_if=_is_still_stored)
     return await _find_invalid_caps(await files.catalog.contents()) if has_displaced else []
@@ -49,12 +49,12 @@ def _is_still_stored(view: PathView, version: VersionEntry) -> bool:
     return any(old.dot == version.dot and new in view.versions for old, new in displaced_shares(view).items())
 
 
-async def _record_removals(keys: Sequence[str], transaction: CatalogTransaction) -> None:
-    for view in (await transaction.before.look_up_all(keys)).values():
+async def _record_removals(paths: Sequence[str], transaction: CatalogTransaction) -> None:
+    for view in (await transaction.before.look_up_all(paths)).values():
         for version in view.implicitly_removed:
             # The claim of a moved version may keep the renamed file's only remote copy: reconciliation checks that.
             has_moved = view.has_moved(version)
-            transaction.remove(view.key, [version], unlisted=has_moved, release=not has_moved)
+            transaction.remove(view.path, [version], unlisted=has_moved, release=not has_moved)
     await transaction.publish()
 
 
@@ -66,9 +66,9 @@ async def _find_invalid_caps(contents: CatalogView) -> list[str]:
             if successor not in view.versions:
                 renamed.add((successor.digest, successor.mtime_ns))
             elif not is_shared(view, successor):
-                paths.add(view.key)
+                paths.add(view.path)
     if renamed:
         async for view in contents.scan_all():
             if any((one.digest, one.mtime_ns) in renamed and not is_shared(view, one) for one in view.versions):
-                paths.add(view.key)
+                paths.add(view.path)
     return sorted(paths)

@@ -44,7 +44,7 @@ class CompactionRules(Struct, frozen=True):
 
     def allow(self, version: VersionEntry) -> bool:
         """Whether a packed version may move, as far as its own entry tells."""
-        is_published = any(f"{version.key}{SEPARATOR}".startswith(key and key + SEPARATOR) for key in self.published)
+        is_published = any(f"{version.key}{SEPARATOR}".startswith(path and path + SEPARATOR) for path in self.published)
         is_selected = self.puts or (version.packing is not None and version.packing.movable)
         return is_selected and version.retain_until <= self.now and not is_published
 

@@ -141,7 +141,7 @@ async def find_copies(link: ControlClient, versions: Sequence[VersionEntry], *, 
 class VerifiedVersion(Struct):
     """The result of verifying the copies of one file version, or of metadata, which has an empty path."""
 
-    key: str = ""
+    path: str = ""
     copies: CopyStatus = CopyStatus(0, 0)
     """The copies of the least replicated block."""
     blocks: int = 0
@@ -210,7 +210,9 @@ class CopyVerifier:
         unknown = [version for place, version in enumerate(batch) if place not in known]
         walked = iter(await _once_a_pack(self._walk, unknown))
         return [
-            VerifiedVersion(version.key).add(known[place]) if place in known else replace(next(walked), key=version.key)
+            VerifiedVersion(version.key).add(known[place])
+            if place in known
+            else replace(next(walked), path=version.key)
             for place, version in enumerate(batch)
         ]
 

@@ -176,10 +176,10 @@ class DrillAttempt:
             self._miss(Miss("", reason))
         here = await CurrentContents(self._home, self._owner, [head.signed for head in known], self._home_pages).read()
         async for views in abatched((view async for view in here.scan_all() if view.versions), BATCH_MAX):
-            found = await there.look_up_all(view.key for view in views)
+            found = await there.look_up_all(view.path for view in views)
             for view in views:
-                if not {*view.versions} <= {*found[view.key].versions, *found[view.key].removed}:
-                    self._miss(Miss(view.key, reason))
+                if not {*view.versions} <= {*found[view.path].versions, *found[view.path].removed}:
+                    self._miss(Miss(view.path, reason))
         return there
 
     async def _classify_missing_pages(self, *, lost: bool) -> Outcome:

@@ -46,7 +46,7 @@ Observer: TypeAlias = Callable[[Buffer], object]
 class Destination:
     """The path, claim and storage options of a new file version."""
 
-    key: str
+    path: str
     claim: ClaimId
     copies: int
     secret: bytes = field(repr=False)
@@ -215,7 +215,7 @@ class Intake:
 
     def folder(self, mtime_ns: int) -> NewVersion:
         """Return a new version for an empty folder, ready to be committed."""
-        metadata = Metadata(name_on_page(last_part(self._to.key)), MEDIA_TYPE_FOLDER, mtime_ns, FOLDER_MODE)
+        metadata = Metadata(name_on_page(last_part(self._to.path)), MEDIA_TYPE_FOLDER, mtime_ns, FOLDER_MODE)
         return self._arrival(folder_root(metadata, self._room.shape))
 
     async def file(self, content: Content, mtime_ns: int) -> NewVersion:
@@ -224,7 +224,7 @@ class Intake:
         Raises `NoHolderError` if the file needs copies and no holder accepts its chunks. The blocks of a very large
         file are claimed at once.
         """
-        name, shape, to = last_part(self._to.key), self._room.shape, self._to
+        name, shape, to = last_part(self._to.path), self._room.shape, self._to
         media_type = media_type_of(name, content.head or content.inline)
         metadata = Metadata(name_on_page(name), media_type, mtime_ns, FILE_MODE)
         if not content.chunks:
@@ -238,7 +238,7 @@ class Intake:
         assert arrival.root is not None
         await store_small_blocks(self._link, to.claim, to.copies, [*map(Block.of, pages), arrival.root])
         if not await self._signer.stage([claim]):
-            await stage_on_target(self._link, to.key, claim)
+            await stage_on_target(self._link, to.path, claim)
         if len(claim.unsigned) >= PART_BLOCKS_MAX:  # now, so that the writes of others do not wait for it
             await self._signer.commit_all([claim])
         return replace(arrival, root=None)
@@ -253,5 +253,5 @@ class Intake:
         page, to = seal_page(self._to.secret, root), self._to
         claim = claim or OpenClaim(to.claim, to.copies, to.retain_until)
         claim.unsigned.append((block := Block.of(page)).sized)
-        entry = SealedFile.of(root, page).entry(to.key, claim, blocks=blocks_below + 1)
+        entry = SealedFile.of(root, page).entry(to.path, claim, blocks=blocks_below + 1)
         return NewVersion(entry, claim, root=block, is_open=self.is_open)

@@ -63,17 +63,17 @@ class LocalCopyDropper:
         try:
             await self._drop_local_copies((), 1)  # no claims: only compacts
             while batch := await batches.next():
-                done = {one.key: one async for one in put(batch, options, progress)}
+                done = {one.path: one async for one in put(batch, options, progress)}
                 # The node cannot repair a file that all holders lost, but the folder has it.
-                lost = [job for job in batch if job.repeatable and not (done[job.key].local or done[job.key].durable)]
+                lost = [job for job in batch if job.repeatable and not (done[job.path].local or done[job.path].durable)]
                 if lost and room.takers:
-                    done |= {one.key: one async for one in put(lost, replace(options, reread=True), ignore_progress)}
+                    done |= {one.path: one async for one in put(lost, replace(options, reread=True), ignore_progress)}
                 droppable = (
-                    key for key, one in done.items() if one.local and can_drop_local_copy(one, self._to_targets)
+                    path for path, one in done.items() if one.local and can_drop_local_copy(one, self._to_targets)
                 )
                 gone = await self.drop_files(list(droppable))
-                for key, one in done.items():
-                    yield self._without_local_copy(one) if key in gone else one
+                for path, one in done.items():
+                    yield self._without_local_copy(one) if path in gone else one
         except NoSpaceError as error:
             if (short := self._short) is None:
                 raise
@@ -103,17 +103,17 @@ class LocalCopyDropper:
         self._to_targets = room is not None and room.to_targets
         current = (view.current async for view in contents.scan_folder(folder) if view.current)
         async for versions in abatched((one async for one in current if _is_worth_dropping(one)), BATCH_MAX):
-            keys = [one.key for one in versions if one.copies or self._to_targets]
-            gone = await self.drop_files(keys) if room else set()
+            paths = [one.key for one in versions if one.copies or self._to_targets]
+            gone = await self.drop_files(paths) if room else set()
             staying += sum(one.size for one in versions if one.key not in gone)
         return staying
 
-    async def drop_files(self, keys: Sequence[str]) -> set[str]:
+    async def drop_files(self, paths: Sequence[str]) -> set[str]:
         """Drop the local copies of all versions of the paths; return those whose current version was dropped."""
-        if not keys:
+        if not paths:
             return set()
         contents, home = await self._recorder.contents(), self._recorder.owner.device
-        views = (await contents.look_up_all(keys)).values()
+        views = (await contents.look_up_all(paths)).values()
         versions = [view.current for view in views if view.current]
         await self._roots.find_private(versions)  # so that it is remembered: their root pages may leave
         claims = await FileOffloader(self._link, contents, home=home, small=TINY_SIZE_MAX).claims_of(views)

@@ -178,7 +178,7 @@ class _Batch:
                 await self._pack_medium([one for one in found if isinstance(one, _MediumFile)], group)
                 for task, one in zip(tasks[batch], found, strict=True):
                     if isinstance(one, CapsaError):
-                        self._others.append(Stored(task.key, error=one))
+                        self._others.append(Stored(task.path, error=one))
                     elif isinstance(one, OpenedSource):
                         await self._pack_opened(task, one, group)
             finally:
@@ -269,11 +269,11 @@ class _Batch:
             if (twin := known.get(one.name)) is not None and not twin.stored:
                 root = inline_root(one.metadata, one.content.inline, self._shape)
                 if seal_page(self._secret, root).id == twin.pack.id:
-                    twins[one.task.key] = one.task, one.options.sealed(root, [], one.source)
+                    twins[one.task.path] = one.task, one.options.sealed(root, [], one.source)
         for draft in await self._writer.plain.send_small(list(twins.values()), spread=False):
             self._others.append(draft)
             self._progress(draft.entry.size)
-        return [one for one in files if one.task.key not in twins]
+        return [one for one in files if one.task.path not in twins]
 
     async def _find_duplicates(self, files: Sequence[_SmallFile], known: dict[bytes, Piece]) -> dict[bytes, _Twin]:
         """Find stored packed files with the same content as these small files; return their root pages by index name.
@@ -377,7 +377,7 @@ class _Batch:
             else:
                 await self._cut(task, resumed, metadata, group)
         except FileFailedError as failed:
-            self._others.append(Stored(task.key, error=failed.reason))
+            self._others.append(Stored(task.path, error=failed.reason))
 
     async def _stream(self, task: Task, opened: OpenedSource, *, ask: bool) -> None:
         try:
@@ -395,7 +395,7 @@ class _Batch:
         return not media_type.startswith(_MEDIA) and self._sampler.may_shrink(head)
 
     def _similarity_names(self, task: Task, source: Source) -> list[bytes]:
-        return [] if source.size is None else self._index.similarity_names(task.key, source.size, source.mtime_ns or 0)
+        return [] if source.size is None else self._index.similarity_names(task.path, source.size, source.mtime_ns or 0)
 
     async def _index_similar_files(self, files: Sequence[tuple[Task, OpenedSource]]) -> list[bool]:
         """Load the chunks of similar stored files into the deduplication index.

@@ -76,14 +76,14 @@ class PieceIndex:
         """Return the keyed hash under which the index stores the root page of a small file with this digest."""
         return self._name(b"f" + digest)
 
-    def similarity_names(self, key: str, size: int, mtime_ns: int) -> list[bytes]:
+    def similarity_names(self, path: str, size: int, mtime_ns: int) -> list[bytes]:
         """Return the index names under which to find stored files that may share chunks with a large, unread file.
 
         They are derived from its size, time and name. The first two find files that are probably identical.
         """
-        hints = [f"t{size} {mtime_ns}", f"n{size} {last_part(key)}", f"s{size}"]
+        hints = [f"t{size} {mtime_ns}", f"n{size} {last_part(path)}", f"s{size}"]
         if size >= _SIMILAR_PACKS * self._shape.pack_size:
-            hints += [f"l{last_part(key)}", f"b{size.bit_length()} {size >> size.bit_length() - 3}"]
+            hints += [f"l{last_part(path)}", f"b{size.bit_length()} {size >> size.bit_length() - 3}"]
         return [self._name(hint.encode()) for hint in hints]
 
     def _name(self, subject: bytes) -> bytes:

@@ -70,10 +70,10 @@ class SealedFile(Struct, frozen=True):
         """Describe an encrypted file, given its root page in plain and in encrypted form."""
         return cls(page.cap, (page,), root.kind, root.size, root.digest, root.media_type, root.mtime_ns)
 
-    def entry(self, key: str, claim: OpenClaim, *, blocks: int) -> VersionEntry:
+    def entry(self, path: str, claim: OpenClaim, *, blocks: int) -> VersionEntry:
         """Return the catalog entry that stores this file under a path."""
         return VersionEntry(
-            key=key,
+            key=path,
             dot=UNPLACED,
             lamport=0,
             kind=self.kind,

@@ -55,7 +55,7 @@ class Draft(NewVersion, kw_only=True):
     """Whether the source file had more bytes than were read."""
 
     @property
-    def key(self) -> str:
+    def path(self) -> str:
         return self.entry.key
 
 
@@ -66,8 +66,8 @@ class Task(Struct, frozen=True):
     policy: StoragePolicy
 
     @property
-    def key(self) -> str:
-        return self.opening.job.key
+    def path(self) -> str:
+        return self.opening.job.path
 
     @property
     def size(self) -> int | None:
@@ -80,7 +80,7 @@ class Task(Struct, frozen=True):
         self, file: SealedFile, claim: OpenClaim, blocks: int, new_bytes: int, packing: Packing | None = None
     ) -> Draft:
         """Return the uncommitted version for this task's file, once its blocks are on the local node."""
-        entry = file.entry(self.key, claim, blocks=blocks)
+        entry = file.entry(self.path, claim, blocks=blocks)
         entry = describe(with_packing(entry, packing) if packing else entry, self.opening.job.attributes)
         return Draft(entry, claim, new_bytes, policy=self.policy, fingerprint=file.fingerprint, growing=file.growing)
 
@@ -141,13 +141,13 @@ class Sender:
         async def send(some: Sequence[Task], found: Sequence[_Found]) -> None:
             try:
                 async for outcome in self._send(some, found, options, progress):
-                    outcomes[outcome.key] = outcome
+                    outcomes[outcome.path] = outcome
             finally:
                 slots.release()
 
         try:
             if pack is not None and (packed := [task for task in tasks if not task.policy.private]):
-                outcomes |= {one.key: one for one in await pack(packed, options, progress)}
+                outcomes |= {one.path: one for one in await pack(packed, options, progress)}
                 tasks = [task for task in tasks if task.policy.private]
             async with flat_task_group() as group:
                 for batch in in_batches([task.size for task in tasks], self._shape.inline_max):
@@ -158,15 +158,15 @@ class Sender:
         except NoSpaceError:
             await self._signer.give_up([opening.claim for opening in openings])
             raise
-        return [outcomes[job.key] for job, _ in jobs]
+        return [outcomes[job.path] for job, _ in jobs]
 
     async def _open(self, jobs: Sequence[Planned], *, packed: bool) -> list[OpenPut]:
         opened: dict[str, OpenPut] = {}
         for private in (False, True):
             if some := [job for job, policy in jobs if policy.private is private]:
                 puts = await self._journal.open(some, private=private, counted=packed and not private)
-                opened |= {one.job.key: one for one in puts}
-        return [opened[job.key] for job, _ in jobs]
+                opened |= {one.job.path: one for one in puts}
+        return [opened[job.path] for job, _ in jobs]
 
     async def _send(
         self, tasks: Sequence[Task], found: Sequence[_Found], options: PutOptions, progress: Progress
@@ -178,14 +178,16 @@ class Sender:
             yield draft
         for task, one in zip(tasks, found, strict=True):
             if isinstance(one, CapsaError):
-                yield Stored(task.key, error=one)
+                yield Stored(task.path, error=one)
             elif isinstance(one, OpenedSource):
                 yield await self.stream(task, one, options, progress)
 
     def _seal_options(self, opening: OpenPut) -> SealOptions:
         """Return how to encrypt a file that is about to be opened."""
         now_ns = int(self._clock.now() * 1e9)
-        return SealOptions(opening.secret, last_part(opening.job.key), now_ns, self._shape, opening.job.folder_metadata)
+        return SealOptions(
+            opening.secret, last_part(opening.job.path), now_ns, self._shape, opening.job.folder_metadata
+        )
 
     def read_all(
         self, tasks: Sequence[Task], read: Callable[[Task, OpenedSource], R], size_max: int
@@ -230,7 +232,7 @@ class Sender:
         except FileFailedError as failed:
             if not task.opening.job.repeatable:  # no later put continues it
                 await self._signer.give_up([task.opening.claim])
-            return Stored(task.key, error=failed.reason)
+            return Stored(task.path, error=failed.reason)
 
     async def _stream_once(
         self, task: Task, opened: OpenedSource, options: PutOptions, progress: Progress, *, spread: bool

@@ -67,13 +67,13 @@ def extension_of(media_type: str) -> str:
     return mimetypes.guess_extension(media_type, strict=False) or ""
 
 
-def own_name(root: Root, key: str = "") -> str:
+def own_name(root: Root, path: str = "") -> str:
     """Return a file's name on the disk, with the extension of its type if the name has none.
 
-    Text and plain data keep a bare name, such as `Makefile` and `LICENSE`. `key` has the full name if it is too long
+    Text and plain data keep a bare name, such as `Makefile` and `LICENSE`. `path` has the full name if it is too long
     for the page.
     """
-    name = last_part(key)
+    name = last_part(path)
     name = name_of(name if name_on_page(name) == root.name else root.name)
     if PurePath(name).suffix or root.media_type.startswith("text/"):
         return name

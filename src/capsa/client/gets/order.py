@@ -96,24 +96,24 @@ class RestoreOptions:
 
     def place(self, version: VersionEntry) -> RestorePath:
         """Return a version's destination on disk, with its original names rather than their stored forms."""
-        key = full_path(version)
-        folder, _, part = key.rpartition(SEPARATOR)
-        if key == version.key and (neighbour := self._places.get(folder)):
-            check_part(part, key)
+        path = full_path(version)
+        folder, _, part = path.rpartition(SEPARATOR)
+        if path == version.key and (neighbour := self._places.get(folder)):
+            check_part(part, path)
             return RestorePath(neighbour.folders, decode_name(exact_names(version)[0]), neighbour.inside)
-        place = (Selection(key) if version.key == self.selection.key else self.selection).place(key)
+        place = (Selection(path) if version.key == self.selection.path else self.selection).place(path)
         names = [*map(decode_name, self._names.of(version)[-1 - len(place.folders) :])]
         names[0] = self.name or names[0]
         place = RestorePath(tuple(names[:-1]), names[-1], place.inside)
         if len(self._places) >= _PLACES_MAX:
             self._places.clear()
-        if place.folders and key == version.key:
+        if place.folders and path == version.key:
             self._places[folder] = place
         return place
 
-    def may_replace(self, key: str) -> bool:
+    def may_replace(self, path: str) -> bool:
         """Whether the existing file at the destination of a stored path may be overwritten."""
-        return self.overwrite and (self.compared is None or self.compared.may_replace(key))
+        return self.overwrite and (self.compared is None or self.compared.may_replace(path))
 
     @property
     def renews(self) -> bool:
@@ -129,9 +129,9 @@ async def selected(contents: CatalogView, selection: Selection) -> AsyncIterator
     """
     async for version in _by_path(contents, selection):
         yield _with_files(version)
-    if is_deep(selection.key) and not is_shortened(selection.key):
-        async for view in contents.scan(shortened_prefix(anchor_of(selection.key))):
-            if is_under(full_path(view.versions[0]), selection.key):
+    if is_deep(selection.path) and not is_shortened(selection.path):
+        async for view in contents.scan(shortened_prefix(anchor_of(selection.path))):
+            if is_under(full_path(view.versions[0]), selection.path):
                 yield _with_files(view.versions[0])
 
 
@@ -144,30 +144,30 @@ async def _by_path(contents: CatalogView, selection: Selection) -> AsyncIterator
     folders: list[VersionEntry] = []
     empty: dict[str, VersionEntry] = {}
     is_snapshot = LISTING in contents.roots  # it has a folder even if no file in that could be read
-    if selection.key:
-        alone = await contents.look_up(selection.key)
+    if selection.path:
+        alone = await contents.look_up(selection.path)
         if is_snapshot and alone.metadata and alone.current is None:
             yield alone.metadata[0]
         else:
             folders += alone.metadata[:1]
         if alone.current is not None and _may_be_filled(alone):
-            empty[alone.key] = alone.current
+            empty[alone.path] = alone.current
         elif alone.current is not None:
             yield alone.current
     async for view in contents.scan_all(selection.prefix):
         is_folder = is_snapshot and view.metadata and view.current is None
         if is_folder or view.current is not None:
             for folder in folders:
-                if view.key.startswith(folder.key + SEPARATOR):
+                if view.path.startswith(folder.key + SEPARATOR):
                     empty.pop(folder.key, None)
                     yield folder
             # Other paths can sort between a folder and its files: `a-b` comes between `a` and `a/b`.
-            folders = [folder for folder in folders if view.key < folder.key + SEPARATOR]
+            folders = [folder for folder in folders if view.path < folder.key + SEPARATOR]
             if view.current is None:
                 yield view.metadata[0]
                 continue
             if _may_be_filled(view):
-                empty[view.key] = view.current
+                empty[view.path] = view.current
             else:
                 yield view.current
         folders += view.metadata[:1]

@@ -52,9 +52,9 @@ class RestoredOrigins:
         versions = selected(self._current, self._order.selection)
         wanted = (one.key async for one in versions if self._counts(one) and self._order.wanted(one))
         with suppress(CapsaError):
-            async for keys in abatched(wanted, LIST_MAX):
+            async for paths in abatched(wanted, LIST_MAX):
                 files: list[tuple[VersionEntry, RestorePath]] = []
-                for view in (await self._current.look_up_all(keys)).values():
+                for view in (await self._current.look_up_all(paths)).values():
                     with suppress(CapsaError):  # a name that cannot be restored
                         place = self._order.place(view.versions[0])
                         files += [(one, place) for one in view.versions]
@@ -73,7 +73,9 @@ class RestoredOrigins:
         restored, self._waiting = self._waiting, []
         with suppress(CapsaError):
             views = await self._current.look_up_all(one.key for one, _ in restored)
-            others = {key: view.versions for key, view in views.items() if view.current and self._counts(view.current)}
+            others = {
+                path: view.versions for path, view in views.items() if view.current and self._counts(view.current)
+            }
             # Compare by content: the file may have been removed since the snapshot, and stored again unchanged.
             same = ((_counterpart(one, others.get(one.key, ())), place) for one, place in restored)
             listed = [(version, place) for version, place in same if version]

@@ -91,8 +91,8 @@ async def current_in(contents: CatalogView, folder: str, span: PathRange, shown:
     Each list but the last has more entries than a leaf holds.
     """
     found: list[VersionEntry] = []
-    for keys in PathRange.of_folder(folder):
-        if (both := keys.common(span)) is None:
+    for paths in PathRange.of_folder(folder):
+        if (both := paths.common(span)) is None:
             continue
         cursor = UnionCursor(contents.roots.values(), both)
         while views := await contents.drive(cursor.next_paths(_VERSIONS_TOGETHER)):
@@ -108,11 +108,11 @@ async def _patched(
 ) -> Versions:
     """Yield a leaf's old versions in batches, with the ranges in `changed` replaced by what `current` yields."""
     old, found = deque(before), list[VersionEntry]()
-    for keys in changed:
-        while old and (old[0].key < keys.low or old[0].key in keys):
-            if (entry := old.popleft()).key not in keys:
+    for paths in changed:
+        while old and (old[0].key < paths.low or old[0].key in paths):
+            if (entry := old.popleft()).key not in paths:
                 found.append(entry)
-        async for some in current(keys):
+        async for some in current(paths):
             found += some
             if len(found) >= _VERSIONS_TOGETHER:
                 yield found

@@ -177,18 +177,18 @@ async def open_snapshots(
         return CatalogView(link, {LISTING: snapshots[0].record.listing}, lasting=lasting)
     writer = ListingWriter(_IN_MEMORY, lambda: UNCLAIMED, {})
     pages: dict[BlockId, Page] = {}
-    for keys, place in layers([one.prefix for one in snapshots]):
+    for paths, place in layers([one.prefix for one in snapshots]):
         contents = open_snapshot(link, snapshots[place], pages)
         leaves, _ = await contents.drive(pages_of(snapshots[place].record.listing))
         for span, leaf in spans_of(leaves):
-            if leaf is None or keys.common(span) is None:
+            if leaf is None or paths.common(span) is None:
                 continue
-            ends_inside = leaf.below is not None and (keys.high is None or leaf.below[0] <= keys.high)
-            if leaf.child.key in keys and ends_inside and writer.at_cut:
+            ends_inside = leaf.below is not None and (paths.high is None or leaf.below[0] <= paths.high)
+            if leaf.child.key in paths and ends_inside and writer.at_cut:
                 writer.take_over(leaf.child)
                 continue
             for entry in await contents.drive(versions_on(leaf)):
-                if entry.key in keys:
+                if entry.key in paths:
                     writer.add(entry)
     root = writer.finish()
     return CatalogView(

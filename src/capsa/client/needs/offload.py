@@ -47,7 +47,7 @@ _ORDINALS: Final = ("second", "third", "fourth", "fifth", "sixth", "seventh", "e
 class Offloaded(Struct, frozen=True):
     """The outcome of offloading one stored file, or of fetching it back."""
 
-    key: str
+    path: str
     size: int = 0
     """The total size of the versions that were offloaded or fetched back, in bytes."""
     stays: str = ""
@@ -58,7 +58,7 @@ class Offloaded(Struct, frozen=True):
 class _File(Struct, frozen=True):
     """A stored path, and those of its versions that can be offloaded."""
 
-    key: str
+    path: str
     versions: tuple[VersionEntry, ...]
     in_snapshots: frozenset[ClaimId] = frozenset()
     """The claims by which snapshots keep the same data."""
@@ -110,11 +110,11 @@ class FileOffloader:
         self._small = small
         self._own: dict[NodeId, bool] = {}
 
-    def offload(self, keys: Sequence[str]) -> AsyncIterator[Offloaded]:
+    def offload(self, paths: Sequence[str]) -> AsyncIterator[Offloaded]:
         """Offload all versions of each path, and yield the outcomes. A failed path does not stop the others."""
 
         async def named() -> AsyncIterator[PathView]:
-            for some in batched(dict.fromkeys(keys), _TOGETHER):
+            for some in batched(dict.fromkeys(paths), _TOGETHER):
                 for view in (await self._contents.look_up_all(some)).values():
                     yield view
 
@@ -122,7 +122,7 @@ class FileOffloader:
 
     def offload_under(self, selection: Selection) -> AsyncIterator[Offloaded]:
         """Offload all files in a selection, as `offload` does; nothing is yielded if there are none."""
-        return self._offload_all(view async for view in self._contents.scan_folder(selection.key) if view.versions)
+        return self._offload_all(view async for view in self._contents.scan_folder(selection.path) if view.versions)
 
     async def claims_of(self, views: Iterable[PathView]) -> list[ClaimId]:
         """Return the claims, including those of snapshots, that keep the local copies of these files."""
@@ -145,7 +145,7 @@ class FileOffloader:
     async def _select(self, view: PathView) -> _File | Offloaded:
         """Return the versions of a path to offload or fetch back, or the final outcome if there is nothing to do."""
         if not view.versions:
-            return Offloaded(view.key, error=await self._nothing(view.key))
+            return Offloaded(view.path, error=await self._nothing(view.path))
         for device in {version.dot.device for version in view.versions} - self._own.keys():
             self._own[device] = await is_own(self._link, device, home=self._home)
         large = [version for version in view.versions if self._is_large(version)]
@@ -158,8 +158,8 @@ class FileOffloader:
             )
             own += tuple(one for one in small if without_local_copy or one.dot.device != self._home)
         if not own:
-            return Offloaded(view.key, stays="device" if large else "small")
-        return _File(view.key, own)
+            return Offloaded(view.path, stays="device" if large else "small")
+        return _File(view.path, own)
 
     def _is_large(self, version: VersionEntry) -> bool:
         """Whether a version is worth offloading, because it or the pack that contains it is large."""
@@ -170,7 +170,8 @@ class FileOffloader:
         found = await ask_copies(self._link, inherited, home=self._home, prove=False)
         unknown = {copies.version.key for copies in found if not copies.counted}
         batch = [
-            Offloaded(one.key, error=_unknown("it was left unchanged")) if one.key in unknown else one for one in batch
+            Offloaded(one.path, error=_unknown("it was left unchanged")) if one.path in unknown else one
+            for one in batch
         ]
         files = [one for one in batch if isinstance(one, _File)]
         done = iter(await self._carry_out(await self._with_snapshots(files)) if files else ())
@@ -179,7 +180,7 @@ class FileOffloader:
     async def _with_snapshots(self, files: Sequence[_File]) -> list[_File]:
         """Add to each file the claims of snapshots on its data, which would otherwise keep the local copy."""
         found: defaultdict[str, set[ClaimId]] = defaultdict(set)
-        versions = [(version, file.key) for file in files for version in file.versions]
+        versions = [(version, file.path) for file in files for version in file.versions]
         # Among inherited claims on the same packs, the node cannot tell those of snapshots from those of other files.
         snapshots = await read_snapshots(self._link, self._contents) if versions else []
         others = {one.device for one in snapshots} - {self._home}
@@ -187,7 +188,7 @@ class FileOffloader:
         pages = await ListingPages.read(self._link, [one.record.listing for one in snapshots if one.device in revoked])
         with suppress(UnknownKindError):  # a node that is too old to make snapshots has none
             for some in batched(versions, _TOGETHER):
-                shown = pages.versions(PathRange.only(key) for _, key in some)
+                shown = pages.versions(PathRange.only(path) for _, path in some)
                 batches = tuple(sorted({version.claim[:BATCH_SIZE] async for version, _ in shown})[:LIST_MAX])
                 asked = SnapshotClaims(
                     tuple(one.claim for one, _ in some), tuple(one.root for one, _ in some), b"", batches
@@ -199,14 +200,15 @@ class FileOffloader:
                     if len(reply.claims) < LIST_MAX or reply.claims[-1] <= asked.after:  # an older node has no more
                         break
                     asked = replace(asked, after=reply.claims[-1])
-        return [replace(file, in_snapshots=frozenset(found[file.key])) for file in files]
+        return [replace(file, in_snapshots=frozenset(found[file.path])) for file in files]
 
-    async def _nothing(self, key: str) -> NotFoundError:
-        if await self._contents.is_folder(key):
+    async def _nothing(self, path: str) -> NotFoundError:
+        if await self._contents.is_folder(path):
             return NotFoundError(
-                f"{key} is a folder, not a file.", at_terminal("`capsa offload -r {key}` offloads all in it.", key=key)
+                f"{path} is a folder, not a file.",
+                at_terminal("`capsa offload -r {path}` offloads all in it.", path=path),
             )
-        return nothing_under(key)
+        return nothing_under(path)
 
     async def _carry_out(self, files: Sequence[_File]) -> list[Offloaded]:
         versions = [version for file in files for version in file.versions]
@@ -221,7 +223,7 @@ class FileOffloader:
                 await self._take(OffloadStep.RETURN, claims)
             except (NotFoundError, UnreachableError) as error:  # try each file alone, to find the one that fails
                 if len(files) == 1:
-                    return [Offloaded(files[0].key, error=error)]
+                    return [Offloaded(files[0].path, error=error)]
                 return [outcome for file in files for outcome in await self._carry_out([file])]
             return [self._done(file, before) for file in files]
         short = await self._take(OffloadStep.SPREAD, [claim for claim in claims if claim not in before])
@@ -235,16 +237,18 @@ class FileOffloader:
             if file.claims <= offloaded and left.claims.isdisjoint(file.all_claims):
                 outcomes.append(self._done(file, before))
             elif has_only_targets:
-                outcomes.append(Offloaded(file.key, error=_no_other_nodes()))
+                outcomes.append(Offloaded(file.path, error=_no_other_nodes()))
             else:
                 kept = not file.claims <= offloaded
-                outcomes.append(Offloaded(file.key, error=_too_few((short if kept else left).reply, status, kept=kept)))
+                outcomes.append(
+                    Offloaded(file.path, error=_too_few((short if kept else left).reply, status, kept=kept))
+                )
         return outcomes
 
     def _done(self, file: _File, before: set[ClaimId]) -> Offloaded:
         """Return the outcome for a file that succeeded. `before` has the claims that were offloaded beforehand."""
         changed = (version.size for version in file.versions if (version.claim in before) is self._undo)
-        return Offloaded(file.key, sum(changed))
+        return Offloaded(file.path, sum(changed))
 
     async def _find_offloaded(self, versions: Sequence[VersionEntry]) -> set[ClaimId]:
         found = await ask_copies(self._link, versions, home=self._home)

@@ -51,7 +51,7 @@ class ReleaseCheck(Struct, frozen=True):
 class _Weakest(Struct, frozen=True):
     """Of the needed versions with some content, the one that has the fewest copies."""
 
-    key: str
+    path: str
     claim: ClaimId
     device: NodeId
 
@@ -75,7 +75,9 @@ class ReleaseGate:
         # The claims that keep the same blocks; and, under None, those by which snapshots keep the file in any blocks.
         covering_claims: defaultdict[tuple[ClaimId, Cap | None], set[ClaimId]] = defaultdict(set)
         devices = set[NodeId]()
-        async for version, need in needed.versions([PathRange.only(key) for key in sorted({one.key for one in going})]):
+        async for version, need in needed.versions(
+            [PathRange.only(path) for path in sorted({one.key for one in going})]
+        ):
             if need.snapshots or need.claim not in leaving:
                 for old in claims.get((version.key, file_of(version)), ()):
                     if need.snapshots:
@@ -102,7 +104,7 @@ class ReleaseGate:
         if going and self._weakest is None:
             self._weakest = await self._find_weakest()
         found = ((one, (self._weakest or {}).get(content_of(one))) for one in going)
-        return [(one.claim, other) for one, other in found if other is not None and other.key != one.key]
+        return [(one.claim, other) for one, other in found if other is not None and other.path != one.key]
 
     async def _find_weakest(self) -> dict[object, _Weakest]:
         needed, weakest = self._needed, dict[object, tuple[int, int, str, ClaimId, NodeId]]()
@@ -113,7 +115,7 @@ class ReleaseGate:
             if version := need.version:
                 rank = copies, -version.lamport, version.key, need.claim, need.device
                 weakest[content_of(version)] = min(rank, weakest.get(content_of(version), rank))
-        return {content: _Weakest(key, claim, device) for content, (_, _, key, claim, device) in weakest.items()}
+        return {content: _Weakest(path, claim, device) for content, (_, _, path, claim, device) in weakest.items()}
 
 
 async def find_relied_on(

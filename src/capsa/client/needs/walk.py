@@ -148,13 +148,13 @@ class NeededData:
 
     async def in_catalog(self, within: Sequence[PathRange] | None = None) -> AsyncIterator[Need]:
         """Yield the versions in the catalog, and the files with the computers' schedules unless these are lost."""
-        for keys in [PathRange()] if within is None else within:
-            cursor = UnionCursor(self.contents.roots.values(), keys)
+        for paths in [PathRange()] if within is None else within:
+            cursor = UnionCursor(self.contents.roots.values(), paths)
             while views := await self.contents.drive(cursor.next_paths(LIST_MAX)):
                 for view in views:
                     for version in view.readable:
                         yield Need(version, version.dot.device, view)
-                    if view.snapshots and not view.key.startswith(FOLDER + SEPARATOR):
+                    if view.snapshots and not view.path.startswith(FOLDER + SEPARATOR):
                         found = await fetch_small(self.link, self.contents, view.snapshots, set())
                         for entry in (one for one in view.snapshots if one.root in found):
                             yield Need(entry, entry.dot.device)

@@ -90,16 +90,16 @@ class Publisher:
         """Return what this owner publishes."""
         return combine(await read_publications(self._link, self._owner.network, own=True))
 
-    async def publish(self, key: str, name: str, *, replacing: bool = True) -> None:
+    async def publish(self, path: str, name: str, *, replacing: bool = True) -> None:
         """Publish a stored folder under a name. If the name is taken and `replacing` is false, raise `RefusedError`."""
 
         async def add(now: Published) -> Sequence[Folder]:
             number, contents = now.next_number, await self._recorder.contents()
-            if any((one.name, one.key) == (name, key) for one in now.folders):
+            if any((one.name, one.key) == (name, path) for one in now.folders):
                 return await self._renewed(now, contents)
             if not replacing and any(one.name == name for one in now.folders):
                 raise RefusedError(f"Another folder is published as {name}.", "Choose another name.")
-            new = Folder(name, key, Mark(self._owner.device, number), number, await self._list(contents, key, None))
+            new = Folder(name, path, Mark(self._owner.device, number), number, await self._list(contents, path, None))
             return [*(one for one in now.folders if one.name != name), new]
 
         await self._change(add)
@@ -162,12 +162,12 @@ class Publisher:
 
     # --- listings
 
-    async def _list(self, contents: CurrentContents, key: str, before: PageRef | None) -> PageRef | None:
+    async def _list(self, contents: CurrentContents, path: str, before: PageRef | None) -> PageRef | None:
         """Write the listing of a folder's current files incrementally; return its root page, or None if it is empty."""
         contents.check_whole("Published folders cannot be changed now")
         graded = await ask_replication(self._link, await self.claims())
         own = {claim for claim, one in graded.items() if not one.is_lost_at_nodes}  # lost pages are written again
-        noted, seen = self._noted(key)
+        noted, seen = self._noted(path)
         base = noted if noted is not None and noted.claim in own else before
         indexes = await open_indexes(self._link, contents)
         changed, now_seen = await _find_changed(contents, indexes, seen if base == noted else b"")
@@ -176,9 +176,9 @@ class Publisher:
         new_claim, forms = partial(new_claim_in, self._recorder, self._batch), await self._recorder.forms()
         writer = ListingWriter(self._owner.keys.convergence, new_claim, known, compact=forms.for_members)
 
-        async def current(keys: PathRange) -> Versions:
+        async def current(paths: PathRange) -> Versions:
             nonlocal now_seen
-            async for entries in current_in(contents, key, keys):
+            async for entries in current_in(contents, path, paths):
                 if (thumbnails := await find_thumbnails(indexes, entries)) is None:
                     thumbnails, now_seen = {}, b""  # the next renewal looks again
                 yield [attach(entry, thumbnails.get(entry.digest)) for entry in entries]
@@ -190,13 +190,13 @@ class Publisher:
         )
         root = await _WholeLeaves(self._recorder, contents, writer).apply(leaves, PathRanges(stale), current)
         self._notes.write(
-            note_name(self._recorder, f"published {key}"), b"" if root is None else encode(root) + now_seen
+            note_name(self._recorder, f"published {path}"), b"" if root is None else encode(root) + now_seen
         )
         return before if root and before and root.id == before.id else root
 
-    def _noted(self, key: str) -> tuple[PageRef | None, bytes]:
+    def _noted(self, path: str) -> tuple[PageRef | None, bytes]:
         """Return the cached root of a folder's last published listing, and the catalog leaves of that time."""
-        noted = self._notes.read(note_name(self._recorder, f"published {key}"))
+        noted = self._notes.read(note_name(self._recorder, f"published {path}"))
         try:
             return decode(PageRef, noted[:_REF_SIZE], size_max=_REF_SIZE), noted[_REF_SIZE:]
         except FormatError:

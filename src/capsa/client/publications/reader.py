@@ -106,10 +106,10 @@ class OthersContents(CatalogView):
     """A view of another member's published or shared folder, with its files renamed to appear below `path`."""
 
     def __init__(
-        self, link: ControlClient, listing: PageRef | None, key: str, path: str, *, is_own: bool = False
+        self, link: ControlClient, listing: PageRef | None, stored_path: str, path: str, *, is_own: bool = False
     ) -> None:
         super().__init__(link, {LISTING: listing})
-        self._key = key
+        self._stored_path = stored_path
         self.path = path
         self.is_own = is_own
         """Whether the reading user is the member who publishes this folder."""
@@ -125,10 +125,10 @@ class OthersContents(CatalogView):
             return replace(entry, key=self._renamed(entry.key), known=self._entry(entry.known))
         return replace(entry, key=self._renamed(entry.key))
 
-    def _renamed(self, key: str) -> str:
-        if self._key and not f"{key}{SEPARATOR}".startswith(f"{self._key}{SEPARATOR}"):
+    def _renamed(self, stored_path: str) -> str:
+        if self._stored_path and not f"{stored_path}{SEPARATOR}".startswith(f"{self._stored_path}{SEPARATOR}"):
             raise FormatError("A folder of another member names files that are not in it.", "Tell that member.")
-        return self.path + key[len(self._key) :]
+        return self.path + stored_path[len(self._stored_path) :]
 
 
 async def open_shared(link: ControlClient, reader: FileReader, cap: Cap) -> OthersContents:

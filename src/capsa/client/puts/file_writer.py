@@ -106,7 +106,7 @@ class FileWriter:
             return self._put(jobs, options, progress)
         return self.dropper.put(self._put, jobs, options, progress)
 
-    async def destination_after(self, key: str, before: VersionEntry | None, options: PutOptions) -> Destination:
+    async def destination_after(self, path: str, before: VersionEntry | None, options: PutOptions) -> Destination:
         """Return the storage options for a new version, which by default inherits privacy and copies from `before`."""
         owner, private, copies = self.recorder.owner, options.private, options.copies
         if private is None and before is not None and labels_of(before).may_be_private:
@@ -114,7 +114,7 @@ class FileWriter:
         if copies is None:
             copies = max(owner.copies, owner.lowered_goal(before.copies) if before else 0)
         secret = self.entropy.take(SECRET_SIZE) if private else owner.keys.convergence
-        return Destination(key, self.recorder.new_claim(), copies, secret, options.retain_until)
+        return Destination(path, self.recorder.new_claim(), copies, secret, options.retain_until)
 
     def intake(self, destination: Destination, room: IntakeBuffers | None = None) -> Intake:
         """Return a receiver that encrypts and stores an async stream.

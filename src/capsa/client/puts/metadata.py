@@ -85,7 +85,7 @@ class MetadataUpdater:
             for one, page, claim in zip(known, pages, claims, strict=True)
         ]
         await self._announce_origins(known, claims)
-        stored = {one.key: one for one in await self._restorer.finish(restoring) if one.error is None}
+        stored = {one.path: one for one in await self._restorer.finish(restoring) if one.error is None}
         await self._journal.remember(
             [
                 SeenFile(one.version.key, one.fingerprint, claim)
@@ -94,7 +94,7 @@ class MetadataUpdater:
             ]
         )
         redated = {one.version.key for one in known if one.fingerprint.mtime_ns in (MTIME_MIN_NS, MTIME_MAX_NS)}
-        return {key: replace(one, metadata_changed=True, redated=key in redated) for key, one in stored.items()}
+        return {path: replace(one, metadata_changed=True, redated=path in redated) for path, one in stored.items()}
 
     async def _announce_origins(self, changes: Sequence[MetadataChange], claims: Sequence[ClaimId]) -> None:
         origins = [

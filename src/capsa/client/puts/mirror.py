@@ -51,7 +51,7 @@ class LocalState(Enum):
 class _Level(Struct):
     """One local folder on the way from the top folder to the path that is being looked up."""
 
-    key: str
+    stored_path: str
     path: str
     place: FolderPlace
     rules: Rules
@@ -80,7 +80,7 @@ class StoredFolder:
         self.folder = folder
         self.prefix = f"{prefix}{SEPARATOR}" if prefix else ""
         self._borders = borders
-        self._key = prefix
+        self._stored_path = prefix
         self._rules = rules
         self.begin()
 
@@ -98,29 +98,29 @@ class StoredFolder:
         self._mounts = Mounts(self.folder)
         self._levels: list[_Level] = []
 
-    def look_up_all(self, keys: Iterable[str]) -> dict[str, LocalState | str]:
+    def look_up_all(self, stored_paths: Iterable[str]) -> dict[str, LocalState | str]:
         """Return the local state of each stored path or, for a deleted file, its former location (`Job.place`).
 
         If a disk in the folder was mounted or unmounted since `begin`, all states are unknown.
         """
-        found = {key: self._look_up(key) for key in keys}
+        found = {stored_path: self._look_up(stored_path) for stored_path in stored_paths}
         return dict.fromkeys(found, LocalState.UNKNOWN) if self._mounts.have_changed() else found
 
     def with_former(self, place: str) -> list[str]:
         """Return a missing file's location, followed by the locations that it had before its folder was moved."""
         return [place, *(place.replace(f"\0{self._mounts.top.path}/", f"\0{path}/", 1) for path in self._former)]
 
-    def _look_up(self, key: str) -> LocalState | str:
+    def _look_up(self, stored_path: str) -> LocalState | str:
         if not self._levels:
-            top = _Level(self._key, self.folder, self._mounts.top, self._rules)
+            top = _Level(self._stored_path, self.folder, self._mounts.top, self._rules)
             self._levels = [self._listed(top, follow=True)]
-        while len(self._levels) > 1 and not key.startswith(f"{self._levels[-1].key}{SEPARATOR}"):
+        while len(self._levels) > 1 and not stored_path.startswith(f"{self._levels[-1].stored_path}{SEPARATOR}"):
             self._levels.pop()
         while True:
             here = self._levels[-1]
             if here.names is None:
                 return LocalState.UNKNOWN
-            rest = key[len(here.key) + 1 :] if here.key else key
+            rest = stored_path[len(here.stored_path) + 1 :] if here.stored_path else stored_path
             part, _, below = rest.partition(SEPARATOR)
             if part not in here.names:
                 return LocalState.UNKNOWN if self._is_excluded(here, rest) else here.place.text_of(rest)
@@ -132,7 +132,7 @@ class StoredFolder:
         """Whether the rules exclude a missing file, or a folder on the way to it."""
         if not here.rules.has_patterns:
             return False
-        path = plain(f"{here.key}{SEPARATOR}"[len(self.prefix) :] + rest) if here.key else plain(rest)
+        path = plain(f"{here.stored_path}{SEPARATOR}"[len(self.prefix) :] + rest) if here.stored_path else plain(rest)
         start = len(path) - len(plain(rest))
         ends = [end for end in range(start, len(path)) if path[end] == SEPARATOR]
         return any(here.rules.exclude(path[:end], is_folder=True) for end in ends) or here.rules.exclude(
@@ -143,21 +143,21 @@ class StoredFolder:
         """List a subfolder. An entry that is no folder, or that the scan would skip, is treated as unreadable."""
         assert above.names is not None
         path = os.path.join(above.path, above.names[part])  # noqa: PTH118 - bytes that are no text stay as they are
-        key = f"{above.key}{SEPARATOR}{part}" if above.key else part
-        here = _Level(key, path, above.place, above.rules)
+        stored_path = f"{above.stored_path}{SEPARATOR}{part}" if above.stored_path else part
+        here = _Level(stored_path, path, above.place, above.rules)
         try:
             found = read_status(path, follow=False)
         except OSError:
             return here
         if not stat.S_ISDIR(found.st_mode) or self._borders.reason(found) is not None or self._borders.spares(found):
             return here
-        if above.rules.has_patterns and above.rules.exclude(plain(key[len(self.prefix) :]), is_folder=True):
+        if above.rules.has_patterns and above.rules.exclude(plain(stored_path[len(self.prefix) :]), is_folder=True):
             return here
         here.place = self._mounts.place(above.place, part, path, found.st_dev)
         return self._listed(here)
 
     def _listed(self, here: _Level, *, follow: bool = False) -> _Level:
-        within = plain(here.key[len(self.prefix) :])
+        within = plain(here.stored_path[len(self.prefix) :])
         with suppress(CapsaError), open_folder(here.path, here.rules, within, self._borders, follow=follow) as listing:
             entries, here.rules, _ = listing
             here.names = by_part(entries)
@@ -204,7 +204,9 @@ class FolderMirror:
         matching stored files are kept. The parents of failed files are not empty, so they keep their metadata. If
         `findings` tells which paths have changed, only these are compared.
         """
-        self._occupied = {folder for key in (findings.failed if findings else ()) for folder in folders_of(key)}
+        self._occupied = {
+            folder for stored_path in (findings.failed if findings else ()) for folder in folders_of(stored_path)
+        }
         self._findings = findings or Findings()
         self._placeholders = placeholders or Placeholders()
         self.folder = folder
@@ -222,7 +224,9 @@ class FolderMirror:
         contents = await self._files.catalog.contents()
         batches = abatched(contents.scan(prefix := self.folder.prefix), LIST_MAX)
         if (scan := self._findings.scan) and scan.is_incremental:
-            batches = contents.views_of(key for key in scan.changed_paths if key.startswith(prefix))
+            batches = contents.views_of(
+                stored_path for stored_path in scan.changed_paths if stored_path.startswith(prefix)
+            )
             yield MirrorBatch(scan.unchanged_files, (), (), {})
         async for views in batches:
             share = await self._compare([view for view in views if view.current])
@@ -234,20 +238,20 @@ class FolderMirror:
         """Remove the paths with all their versions, except paths that have got a new version since the comparison."""
         expected = {version_id(view.versions[0]) for view in views}
         return self._files.remover.remove(
-            [view.key for view in views], expected=lambda held: held in expected, spared_folders=self._occupied
+            [view.path for view in views], expected=lambda held: held in expected, spared_folders=self._occupied
         )
 
     async def _compare(self, views: Sequence[PathView]) -> MirrorBatch:
-        paths = {view.key: full_path(view.versions[0]) for view in views}
+        paths = {view.path: full_path(view.versions[0]) for view in views}
         by_path = await self._files.workers.run(Lane.SEAL, self.folder.look_up_all, sorted(paths.values()))
-        states = {key: by_path[path] for key, path in paths.items()}
+        states = {stored_path: by_path[path] for stored_path, path in paths.items()}
         missing = [
             (view, place)
             for view in views
-            if isinstance(place := states[view.key], str) and not self._may_be_renamed(view)
+            if isinstance(place := states[view.path], str) and not self._may_be_renamed(view)
         ]
         origins = (
-            Origin(view.key, version_id(one), place)
+            Origin(view.path, version_id(one), place)
             for view, last in missing
             for place in self.folder.with_former(last)
             for one in self._placed(view)
@@ -256,23 +260,23 @@ class FolderMirror:
         for some in batched(origins, LIST_MAX):
             for recall in (journal.came_from, journal.announced_from, journal.restored_to):
                 found |= await recall(some)
-        own = {view.key for view in views if all(writer_of(one, view.removals) in self._own for one in view.versions)}
+        own = {view.path for view in views if all(writer_of(one, view.removals) in self._own for one in view.versions)}
         gone, retained, staying, now = [], [], {}, self._files.clock.now()
         for view, _ in missing:
-            if view.key not in found:
+            if view.path not in found:
                 if self._is_inherited(view):
-                    staying[view.key] = Staying.UNRESTORED
-            elif view.key not in own:
-                staying[view.key] = Staying.ANOTHERS
+                    staying[view.path] = Staying.UNRESTORED
+            elif view.path not in own:
+                staying[view.path] = Staying.ANOTHERS
             elif (until := max(version.retain_until for version in view.versions)) > now:
                 text = (
-                    f"{view.key} is no longer in the local folder, but it stays stored because it is retained until "
+                    f"{view.path} is no longer in the local folder, but it stays stored because it is retained until "
                     f"{show_deadline(until)}."
                 )
-                retained.append(Removed(view.key, error=RefusedError(text)))
+                retained.append(Removed(view.path, error=RefusedError(text)))
             else:
                 gone.append(view)
-        return MirrorBatch(sum(states[key] is LocalState.THERE for key in own), gone, retained, staying)
+        return MirrorBatch(sum(states[stored_path] is LocalState.THERE for stored_path in own), gone, retained, staying)
 
     def _placed(self, view: PathView) -> Sequence[VersionEntry]:
         """Return the versions of a path whose recorded locations can show that the file was in this folder.

@@ -136,8 +136,8 @@ class Mover:
         if current is None and not is_folder:
             raise nothing_under(route.source)
         await self._check_merge(contents, route, is_folder or (current is not None and current.kind is Kind.FOLDER))
-        for keys in _ranges(route):
-            cursor = UnionCursor(contents.roots.values(), keys)
+        for paths in _ranges(route):
+            cursor = UnionCursor(contents.roots.values(), paths)
             while views := await contents.drive(cursor.next_paths(VERSIONS_MAX)):
                 await self._plan(contents, route, views)
 
@@ -181,22 +181,22 @@ class Mover:
             for moved in await self._outcomes(steps, carried, known_by):
                 done = True
                 yield replace(moved, versions=moved.versions + begun)
-            rest, begun = [keys.after(steps[-1].source) for keys in rest], 0
+            rest, begun = [paths.after(steps[-1].source) for paths in rest], 0
         if not done:  # another command was first
             raise nothing_under(route.source)
         await self.require_separate_copies(f"{route.source} was {route.done}", claims)
 
     async def duplicate(
-        self, version: VersionEntry, key: str, mtime_ns: int, retain_until: int, formers: Iterable[BlockId] = ()
+        self, version: VersionEntry, path: str, mtime_ns: int, retain_until: int, formers: Iterable[BlockId] = ()
     ) -> NewVersion:
         """Prepare a copy of a version with another path, time or retention, and claim its blocks.
 
         The claim also keeps `formers`, the root pages that the file had before it was moved. The caller commits the
         copy, and must then call `require_separate_copies`.
         """
-        route, claim = Route(version.key, key, move=False), self._recorder.new_claim()
+        route, claim = Route(version.key, path, move=False), self._recorder.new_claim()
         await self._journal.note_open([claim])
-        one = self._begin(version, replace(as_another(version, key, claim, retain_until), mtime_ns=mtime_ns))
+        one = self._begin(version, replace(as_another(version, path, claim, retain_until), mtime_ns=mtime_ns))
         one.formers = [*formers]
         try:
             await self._write_roots(route, [one])
@@ -213,7 +213,7 @@ class Mover:
     async def _carry_next(
         self,
         route: Route,
-        keys: Sequence[PathRange],
+        paths: Sequence[PathRange],
         expected: Expected | None,
         make_way: MakeWay | None,
         *,
@@ -228,17 +228,17 @@ class Mover:
             route, expected = replace(route, new_version=True), None
         for left in reversed(range(_TRIES)):
             contents = await self._recorder.contents()
-            views = await _first_views(contents, keys, 1 if begun else VERSIONS_MAX, route)
+            views = await _first_views(contents, paths, 1 if begun else VERSIONS_MAX, route)
             if not views:
                 return None
             steps, whole = _steps_for_one_commit(await self._plan(contents, route, views, expected))
             versions = [(step.target, version) for step in steps for version in step.carried]
-            claims = await self._journal.open_again([(key, one.claim) for key, one in versions]) if versions else []
+            claims = await self._journal.open_again([(path, one.claim) for path, one in versions]) if versions else []
             carried = [
-                self._begin(one, as_another(one if route.move else without_rules(one), key, claim, 0))
-                for (key, one), claim in zip(versions, claims, strict=True)
+                self._begin(one, as_another(one if route.move else without_rules(one), path, claim, 0))
+                for (path, one), claim in zip(versions, claims, strict=True)
             ]
-            by_path = {view.key: view for view in views}
+            by_path = {view.path: view for view in views}
             for one in carried:
                 if one.new.key == route.target:
                     one.new = with_name_form(one.new, route.name_form)
@@ -261,7 +261,7 @@ class Mover:
         self, contents: CatalogView, route: Route, views: Iterable[PathView], expected: Expected | None = None
     ) -> list[Step]:
         present = [view for view in views if _has_something(route, view)]
-        targets = [route.target_of(view.key) for view in present]
+        targets = [route.target_of(view.path) for view in present]
         statuses, now = await contents.survey(targets), self._recorder.clock.now()
         if (
             expected is not None
@@ -270,15 +270,15 @@ class Mover:
         ):
             raise SurpriseError(route.target)
         if route.replaces:
-            statuses = {key: PathStatus(PathView.of(key, ())) for key in targets}
-        steps = [plan_step(route, view, statuses[key], now) for view, key in zip(present, targets, strict=True)]
+            statuses = {path: PathStatus(PathView.of(path, ())) for path in targets}
+        steps = [plan_step(route, view, statuses[path], now) for view, path in zip(present, targets, strict=True)]
         same = [
             (copied_version(route, view), step.there) for view, step in zip(present, steps, strict=True) if step.there
         ]
         plain = await self._find_less_private(same)
-        for index, (view, key) in enumerate(zip(present, targets, strict=True)):
-            if key in plain:
-                steps[index] = plan_step(route, view, statuses[key], now, less_private=True)
+        for index, (view, path) in enumerate(zip(present, targets, strict=True)):
+            if path in plain:
+                steps[index] = plan_step(route, view, statuses[path], now, less_private=True)
             if steps[index].carried:
                 _check_path(route, steps[index])
         return steps
@@ -527,8 +527,8 @@ async def _first_views(contents: CatalogView, ranges: Sequence[PathRange], limit
     """Return the entries of the first paths in the ranges that can be copied or moved, up to about `limit` versions."""
     views: list[PathView] = []
     count = 0
-    for keys in ranges:
-        cursor = UnionCursor(contents.roots.values(), keys)
+    for paths in ranges:
+        cursor = UnionCursor(contents.roots.values(), paths)
         while count < limit and (view := await contents.drive(cursor.next_path())) is not None:
             if _has_something(route, view):
                 views.append(view)
@@ -574,12 +574,12 @@ def _check_path(route: Route, step: Step) -> None:
         raise UsageError(f"{step.source} cannot be {route.done}: {error.message}", "Choose another name.") from None
 
 
-def _missing(route: Route, key: str, *, lost: bool) -> CapsaError:
+def _missing(route: Route, path: str, *, lost: bool) -> CapsaError:
     if lost:
         return IntegrityError(
-            f"{key} cannot be {route.done}: no node has all of it.", advise("Run `capsa verify {key}`.", key=key)
+            f"{path} cannot be {route.done}: no node has all of it.", advise("Run `capsa verify {path}`.", path=path)
         )
     return UnreachableError(
-        f"{key} cannot be {route.done} now: no node that answers has all of it.",
+        f"{path} cannot be {route.done} now: no node that answers has all of it.",
         "Run the command again when more nodes are running.",
     )

@@ -150,11 +150,11 @@ class PutPipeline:
         the disk is too full for the commit, the next batch is abandoned too.
         """
         sent = await self._encode(batch.due) if batch.sent is None else batch.sent
-        keys, small = (
-            {job.key for job in (*batch.plan.jobs, *(job for job, _ in batch.due))},
+        paths, small = (
+            {job.path for job in (*batch.plan.jobs, *(job for job, _ in batch.due))},
             self._stages.shape.inline_max,
         )
-        if not following or any(job.size is None or job.size > small or job.key in keys for job in following):
+        if not following or any(job.size is None or job.size > small or job.path in paths for job in following):
             return await self._commit(batch.due, sent), None
         outcomes, ahead = await asyncio.gather(
             self._commit(batch.due, sent), self._begin(following), return_exceptions=True
@@ -186,7 +186,7 @@ class PutPipeline:
             ]
             files = [version for version in held if version.kind is Kind.FILE]
             plain = {version.key for version in files} - await self._stages.roots.find_private(files)
-            statuses = [replace(one, not_private=True) if one.job.key in plain else one for one in statuses]
+            statuses = [replace(one, not_private=True) if one.job.path in plain else one for one in statuses]
         return _Batch(self._rules.plan(statuses))
 
     async def _report(self, plan: BatchPlan) -> list[Stored]:
@@ -195,7 +195,7 @@ class PutPipeline:
         for stored in unchanged:
             self._progress(stored.size)
         return [
-            replace(one, metadata_changed=True) if one.key in plan.touched else one for one in unchanged
+            replace(one, metadata_changed=True) if one.path in plan.touched else one for one in unchanged
         ] + plan.refused
 
     async def _with_policies(self, statuses: Sequence[FileStatus]) -> list[Planned]:
@@ -206,7 +206,7 @@ class PutPipeline:
         before = [status.version for status in statuses if status.version and self._options.private is None]
         private = await self._stages.roots.find_private(before)
         return [
-            (one.job, self._rules.policy(one, private=self._options.private or one.job.key in private))
+            (one.job, self._rules.policy(one, private=self._options.private or one.job.path in private))
             for one in statuses
         ]
 
@@ -223,7 +223,7 @@ class PutPipeline:
         stored = await self._stages.metadata.store(changes)
         for one in stored.values():
             self._progress(one.size)
-        left = await self._with_policies([one for one in plan.to_redate if one.job.key not in stored])
+        left = await self._with_policies([one for one in plan.to_redate if one.job.path not in stored])
         outcomes = [*stored.values(), *await self._store(left)]
         if plan.to_note:
             await self._catalog.note(plan.to_note)
@@ -289,12 +289,12 @@ class PutPipeline:
             return failed
         if self._options.needs_holder and not await self._recorder.signer.stage([one.claim for one in drafts]):
             await self._give_up(sent)
-            return failed + [Stored(one.key, error=NoHolderError(one.key)) for one in drafts]
+            return failed + [Stored(one.path, error=NoHolderError(one.path)) for one in drafts]
         try:
             await self._claim(drafts)
             noted = await self._announce_origins(jobs, drafts)
             added = [*zip(drafts, await self._catalog.add([*map(self._change_of, drafts)]), strict=True)]
-            seen = [SeenFile(one.key, one.fingerprint, new.id) for one, (_, new) in added if one.fingerprint and new]
+            seen = [SeenFile(one.path, one.fingerprint, new.id) for one, (_, new) in added if one.fingerprint and new]
             await self._catalog.journal.remember(seen)
         except NoSpaceError:
             await self._give_up(sent)
@@ -304,9 +304,9 @@ class PutPipeline:
 
     async def _announce_origins(self, jobs: Sequence[Planned], drafts: Sequence[Draft]) -> set[str]:
         """Record the files' locations on disk before the commit; return the paths that need no confirmation."""
-        places = {job.key: job.place for job, _ in jobs if not job.folder_metadata}
-        origins = [Origin(one.key, version_id(one.entry), place) for one in drafts if (place := places.get(one.key))]
-        current = {job.key: version_id(policy.follows) for job, policy in jobs if policy.follows}
+        places = {job.path: job.place for job, _ in jobs if not job.folder_metadata}
+        origins = [Origin(one.path, version_id(one.entry), place) for one in drafts if (place := places.get(one.path))]
+        current = {job.path: version_id(policy.follows) for job, policy in jobs if policy.follows}
         return await self._catalog.journal.announce_origins(origins, current)
 
     def _change_of(self, draft: Draft) -> Change:
@@ -326,7 +326,7 @@ def _outcome(draft: Draft, stored: Stored, noted_origins: set[str]) -> Stored:
     return replace(
         stored,
         redated=is_new and draft.entry.mtime_ns in (MTIME_MIN_NS, MTIME_MAX_NS),
-        is_origin_noted=stored.first_claim == draft.entry.id and stored.key in noted_origins,
+        is_origin_noted=stored.first_claim == draft.entry.id and stored.path in noted_origins,
         growing=is_new and draft.growing,
         metadata_changed=draft.policy.new_metadata and before is not None and before.digest == draft.entry.digest,
     )

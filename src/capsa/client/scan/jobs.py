@@ -42,7 +42,7 @@ def ignore_progress(size: int) -> None:
 class Job(Struct, frozen=True):
     """One file, link or folder to store: its stored path, how to open it, and its size if that is known."""
 
-    key: str
+    path: str
     open: Callable[[], Source]
     size: int | None = None
     repeatable: bool = True
@@ -55,7 +55,7 @@ class Job(Struct, frozen=True):
     """The file system and path at which a folder's walk found the file (`FolderPlace.text_of`)."""
     attributes: bytes = b""
     """The file's encoded owner, permissions and extended attributes; empty if unknown."""
-    path: str = ""
+    local_path: str = ""
     is_folder: bool = False
 
 
@@ -116,7 +116,7 @@ Planned: TypeAlias = tuple[Job, StoragePolicy]
 class Stored(Struct, frozen=True):
     """The outcome of storing one file. `error` is set if it failed."""
 
-    key: str
+    path: str
     cap: Cap | None = None
     size: int = 0
     blocks: int = 0
@@ -197,7 +197,7 @@ class Stored(Struct, frozen=True):
 class Preview(Struct, frozen=True):
     """What a put would do with one file. `error` is set if it would fail."""
 
-    key: str
+    path: str
     size: int = 0
     """The size of the file in bytes; 0 if unknown."""
     what: str | None = None
@@ -207,17 +207,17 @@ class Preview(Struct, frozen=True):
     """Whether the content is the same as before, but the time or permission bits differ."""
 
 
-def check_put_path(key: str) -> None:
+def check_put_path(path: str) -> None:
     """Raise `UsageError` unless a file can be stored under this path, whose last component must be a valid name."""
-    check_new_path(key)
-    name = last_part(key)
+    check_new_path(path)
+    name = last_part(path)
     try:
         if len(unspell(name)) > NAME_SIZE_MAX:
             check_name(name)  # raises the right error
         check_name(name_on_page(name))
     except FormatError as error:
         raise UsageError(
-            f"{key} cannot be stored: {error.message}", at_terminal("Store it under another path with --as.")
+            f"{path} cannot be stored: {error.message}", at_terminal("Store it under another path with --as.")
         ) from None
 
 
@@ -237,11 +237,11 @@ class Batches:
             job, self._over = self._over or next(self._jobs, None), None
             if job is None:
                 break
-            key = unicodedata.normalize("NFC", job.key)
-            if key in batch:
+            path = unicodedata.normalize("NFC", job.path)
+            if path in batch:
                 self._over = job
                 break
-            batch[key] = job if key == job.key else replace(job, key=key)
+            batch[path] = job if path == job.path else replace(job, path=path)
             size += job.size or 0
             if not len(batch) % _FOUND_AT_ONCE:
                 await asyncio.sleep(0)

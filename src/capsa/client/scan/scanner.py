@@ -46,10 +46,10 @@ class Scan:
         self._began_ns = began_ns
         self._cached = dict(cached or {})
         self._doubted = defaultdict[str, set[str]](set)
-        for key in doubtful:
-            folder, _, part = key.rpartition(SEPARATOR)
+        for path in doubtful:
+            folder, _, part = path.rpartition(SEPARATOR)
             self._doubted[folder].add(part)
-            self._doubted[key].add(ITSELF)
+            self._doubted[path].add(ITSELF)
         self._stamps_in = lru_cache(64)(lambda folder: _decode(self.rows.get(folder)))
         self.rows: Rows = {}
         self.is_incremental = cached is not None
@@ -74,7 +74,7 @@ class Scan:
         for found in walk(self._select):
             if self.changes is not None:
                 self.changes.append(found)
-                self._note_changed(() if isinstance(found, Skipped) else [found.key])
+                self._note_changed(() if isinstance(found, Skipped) else [found.path])
         for folder, row in self._cached.items() if self.is_incremental else ():  # the walk did not enter these
             self._note_changed(_path_of(folder, part) for part in _decode(row))
         self._cached = {}
@@ -84,23 +84,23 @@ class Scan:
         self.is_incremental, self.changes, self.changed_paths = False, None, set()
         self.unchanged_files = self.unchanged_size = 0
 
-    def mark_for_recheck(self, key: str) -> None:
+    def mark_for_recheck(self, path: str) -> None:
         """Make the next backup compare a file or folder with the catalog, even if its metadata is unchanged."""
         if len(self.doubtful) <= CHANGES_MAX:
-            self.doubtful.add(key)
+            self.doubtful.add(path)
 
-    def has(self, key: str) -> bool:
+    def has(self, path: str) -> bool:
         """Whether the scan found a file or folder."""
-        folder, _, part = key.rpartition(SEPARATOR)
-        return key in self.rows or self._stamps_in(folder).get(part, _SUBFOLDER) != _SUBFOLDER
+        folder, _, part = path.rpartition(SEPARATOR)
+        return path in self.rows or self._stamps_in(folder).get(part, _SUBFOLDER) != _SUBFOLDER
 
-    def has_entries(self, key: str) -> bool:
+    def has_entries(self, path: str) -> bool:
         """Whether the scan found a folder that is not empty."""
-        return key in self.rows and len(self._stamps_in(key)) > 1
+        return path in self.rows and len(self._stamps_in(path)) > 1
 
-    def is_unchanged(self, key: str) -> bool:
+    def is_unchanged(self, path: str) -> bool:
         """Whether a file or folder is as the catalog had it when the scan began."""
-        return self.is_incremental and key not in self.changed_paths and self.has(key)
+        return self.is_incremental and path not in self.changed_paths and self.has(path)
 
     def paths_to_compare(self) -> Iterator[str]:
         """Yield the paths of all scanned files and folders that are not known to be unchanged."""
@@ -130,9 +130,9 @@ class Scan:
         self._count({part: one for part, one in statuses.items() if part != ITSELF or not entries}, selected)
         return () if self.changes is None else selected
 
-    def _note_changed(self, keys: Iterable[str]) -> None:
+    def _note_changed(self, paths: Iterable[str]) -> None:
         if self.is_incremental:
-            self.changed_paths.update(keys)
+            self.changed_paths.update(paths)
         if max(len(self.changed_paths), len(self.changes or ())) > CHANGES_MAX:
             self.compare_all()
 

@@ -47,7 +47,7 @@ _DOWNLOAD_HINT: Final = advise(
 class Skipped(Struct, frozen=True):
     """A file or folder that the walk deliberately does not store. This is not a failure."""
 
-    key: str
+    path: str
     what: str
     """The reason why the entry was skipped, as one of these words:
 
@@ -74,9 +74,9 @@ class Placeholder(Skipped, frozen=True):
     is_folder: bool = False
 
 
-def only_in_cloud(key: str) -> RefusedError:
+def only_in_cloud(stored_path: str) -> RefusedError:
     """Return the error for a placeholder whose content should have been stored."""
-    return RefusedError(f"{key} is only in the cloud, and its present content is not stored.", _DOWNLOAD_HINT)
+    return RefusedError(f"{stored_path} is only in the cloud, and its present content is not stored.", _DOWNLOAD_HINT)
 
 
 Found: TypeAlias = Job | Skipped | Stored
@@ -110,7 +110,7 @@ class _Folder(Struct):
     """A folder that is being walked, with its exclusion rules and the entries that have yet to be visited."""
 
     path: str
-    key: str
+    stored_path: str
     rules: Rules
     place: FolderPlace
     rest: Iterator[_DirEntry]
@@ -119,7 +119,7 @@ class _Folder(Struct):
         return f"{self.path}{name}" if self.path.endswith(os.sep) else f"{self.path}{os.sep}{name}"
 
     def stored_path_of(self, name: str) -> str:
-        return f"{self.key}{SEPARATOR}{name}" if self.key else name
+        return f"{self.stored_path}{SEPARATOR}{name}" if self.stored_path else name
 
 
 def folder_id(path: Path) -> FolderId | None:
@@ -207,8 +207,8 @@ class _Walk:
         self._attributes = attributes
         self._open: list[_Folder] = []  # not recursion: trees may be deeper than Python's stack
 
-    def run(self, path: str, key: str, rules: Rules) -> Iterator[Found]:
-        yield from self._enter(path, key, rules, None)
+    def run(self, path: str, stored_path: str, rules: Rules) -> Iterator[Found]:
+        yield from self._enter(path, stored_path, rules, None)
         while self._open:
             here = self._open[-1]
             entry = next(here.rest, None)
@@ -216,24 +216,26 @@ class _Walk:
                 self._open.pop()
                 continue
             part = entry.order.removesuffix(SEPARATOR)
-            key = here.stored_path_of(part)
-            if (error := _path_error(key, entry.name, self._start)) is not None:
-                yield Stored(key, error=error)
+            stored_path = here.stored_path_of(part)
+            if (error := _path_error(stored_path, entry.name, self._start)) is not None:
+                yield Stored(stored_path, error=error)
             elif stat.S_ISDIR(entry.status.st_mode):
                 path = here.path_of(entry.name)
                 if self._known and self._known.is_unchanged(path):
                     continue
                 place = self._mounts.place(here.place, part, path, entry.status.st_dev)
                 mounted = entry.status if self._borders.stores_as_empty(entry.status) else None
-                yield from self._enter(path, key, here.rules, place, here.place.text_of(part), mounted)
+                yield from self._enter(path, stored_path, here.rules, place, here.place.text_of(part), mounted)
             else:
-                job = _job(here.path_of(entry.name), key, entry.status, self._attributes, here.place.text_of(part))
+                job = _job(
+                    here.path_of(entry.name), stored_path, entry.status, self._attributes, here.place.text_of(part)
+                )
                 yield replace(job, open=partial(_open_local, job, self._borders)) if HAS_PLACEHOLDERS else job
 
     def _enter(
         self,
         path: str,
-        key: str,
+        stored_path: str,
         rules: Rules,
         place: FolderPlace | None,
         found_at: str = "",
@@ -243,17 +245,17 @@ class _Walk:
 
         `mounted` is the status of a mount point that is stored as an empty folder, and is therefore not opened.
         """
-        here, is_top = _Folder(path, key, rules, place or self._mounts.top, iter(())), place is None
+        here, is_top = _Folder(path, stored_path, rules, place or self._mounts.top, iter(())), place is None
         reported: list[Skipped | Stored] = []
         try:
             status, by_name = (mounted, {}) if mounted else self._listed(here, reported, follow=is_top)
         except CapsaError as error:
-            yield Stored(key or shown(path), error=error)
+            yield Stored(stored_path or shown(path), error=error)
             return
         yield from reported
         names = {} if _are_plain(by_name) else by_part(by_name)
         entries = {part: by_name[name] for part, name in names.items()} if names else by_name
-        selected = self._select(key, status, entries)
+        selected = self._select(stored_path, status, entries)
         if wanted := [part for part, one in entries.items() if part in selected or stat.S_ISDIR(one.st_mode)]:
             here.rest = iter(sorted(_DirEntry.of(part, names.get(part, part), entries[part]) for part in wanted))
             self._open.append(here)
@@ -262,17 +264,22 @@ class _Walk:
             return
         fingerprint, attributes = self._attributes.read(here.path_of(".") if is_top else path, status)
         if is_unfinished(here.path, fingerprint.mode) and not self._borders.specials:
-            yield from [Skipped(key, "part")] if key and not entries else []
-        elif key and (entries or self._borders.specials or not has_unread):
-            opener, is_metadata = partial(FolderSource, Path(path)), bool(entries or has_unread) and not is_deep(key)
-            yield named_exactly(Job(key, opener, 0, True, fingerprint, is_metadata, found_at, attributes, path, True))
+            yield from [Skipped(stored_path, "part")] if stored_path and not entries else []
+        elif stored_path and (entries or self._borders.specials or not has_unread):
+            opener, is_metadata = (
+                partial(FolderSource, Path(path)),
+                bool(entries or has_unread) and not is_deep(stored_path),
+            )
+            yield named_exactly(
+                Job(stored_path, opener, 0, True, fingerprint, is_metadata, found_at, attributes, path, True)
+            )
 
     def _listed(
         self, here: _Folder, reported: list[Skipped | Stored], *, follow: bool
     ) -> tuple[Status, dict[str, Status]]:
         """Return the status of a folder, and those of its entries to store; `CapsaError` if it cannot be listed."""
         self._on_enter(here.path)
-        within = plain(here.key[self._start :])
+        within = plain(here.stored_path[self._start :])
         with open_folder(here.path, here.rules, within, self._borders, follow=follow) as listing:
             entries, here.rules, status = listing
             if self._known:
@@ -280,7 +287,7 @@ class _Walk:
             # A cache is skipped by default, and not at the user's request. So one that was named is stored.
             tags = [tag for tag in self._borders.tags if not (follow and tag == CACHE_TAG)]
             if tag := find_tag(here.path, entries, tags):
-                reported.append(Skipped(here.key, tag.reason))
+                reported.append(Skipped(here.stored_path, tag.reason))
                 entries, here.rules = {tag.name: entries[tag.name]} if tag.name in entries else {}, NO_RULES
             if self._only_folders:
                 entries = {name: entry for name, entry in entries.items() if entry.is_dir(follow_symlinks=False)}
@@ -315,8 +322,10 @@ class _Walk:
                 if self._borders.stores_as_empty(status):
                     statuses[name] = status
             elif HAS_PLACEHOLDERS and (entry.name != name or self._borders.spares(status)):
-                key, size = here.stored_path_of(part_of(name)), status.st_size if entry.name == name else None
-                reported.append(Placeholder(key, PLACEHOLDER, status.st_mtime_ns, size, stat.S_ISDIR(status.st_mode)))
+                stored_path, size = here.stored_path_of(part_of(name)), status.st_size if entry.name == name else None
+                reported.append(
+                    Placeholder(stored_path, PLACEHOLDER, status.st_mtime_ns, size, stat.S_ISDIR(status.st_mode))
+                )
             else:
                 statuses[name] = status
         return statuses
@@ -411,54 +420,72 @@ def _are_plain(names: Iterable[str]) -> bool:
     return joined.isascii() and joined.isprintable()
 
 
-def job_at(path: str, key: str, reader: AttributeReader) -> Job:
+def job_at(path: str, stored_path: str, reader: AttributeReader) -> Job:
     """Return the job that stores one file, link or folder, without the folder's contents. Raises `OSError`."""
     status = read_status(path, follow=False)
     if stat.S_ISDIR(status.st_mode):
         attributes = reader.read(path, status)[1]
-        return named_exactly(Job(key, partial(FolderSource, Path(path)), 0, attributes=attributes, path=path))
-    return _job(path, key, status, reader)
+        return named_exactly(
+            Job(stored_path, partial(FolderSource, Path(path)), 0, attributes=attributes, local_path=path)
+        )
+    return _job(path, stored_path, status, reader)
 
 
 def named_exactly(job: Job) -> Job:
     """Shorten a job's stored path if it is too long, and keep the original name in its attributes if it differs."""
-    key = job.key
-    if job.path.isascii() and key.isascii() and len(key) <= PATH_SIZE_MAX:  # as nearly all are
+    stored_path = job.path
+    if job.local_path.isascii() and stored_path.isascii() and len(stored_path) <= PATH_SIZE_MAX:  # as nearly all are
         return job
-    names = Path(job.path).parts or ("",)
-    if (short := shorten(key)) != key:
-        names = names[-1 - key.count(SEPARATOR, len(anchor_of(key))) :]
-    elif part_of(names[-1]) != last_part(key) or names[-1] == name_of(last_part(key)):
+    names = Path(job.local_path).parts or ("",)
+    if (short := shorten(stored_path)) != stored_path:
+        names = names[-1 - stored_path.count(SEPARATOR, len(anchor_of(stored_path))) :]
+    elif part_of(names[-1]) != last_part(stored_path) or names[-1] == name_of(last_part(stored_path)):
         return job
     else:
         names = names[-1:]
-    return replace(job, key=short, attributes=with_name(job.attributes, encode_path(SEPARATOR.join(names))))
+    return replace(job, path=short, attributes=with_name(job.attributes, encode_path(SEPARATOR.join(names))))
 
 
-def _job(path: str, key: str, status: Status, reader: AttributeReader, place: str = "") -> Job:
+def _job(path: str, stored_path: str, status: Status, reader: AttributeReader, place: str = "") -> Job:
     fingerprint, attributes = reader.read(path, status)
     if stat.S_ISLNK(status.st_mode):
-        job = Job(key, partial(LinkSource, Path(path)), size=0, place=place, attributes=attributes, path=path)
+        job = Job(
+            stored_path, partial(LinkSource, Path(path)), size=0, place=place, attributes=attributes, local_path=path
+        )
     else:
         is_regular = stat.S_ISREG(status.st_mode)
         opener = partial(FileSource, path, follow=False) if is_regular else partial(SpecialSource, fingerprint)
-        job = Job(key, opener, fingerprint.size, fingerprint=fingerprint, place=place, attributes=attributes, path=path)
+        job = Job(
+            stored_path,
+            opener,
+            fingerprint.size,
+            fingerprint=fingerprint,
+            place=place,
+            attributes=attributes,
+            local_path=path,
+        )
     return named_exactly(job)
 
 
 def _open_local(job: Job, borders: ScanLimits) -> Source:
     """Open a file, unless it has become a placeholder since it was listed."""
-    if (status := status_of(job.path, follow=False)) is not None and borders.spares(status):
-        raise RefusedError(f"{shown(job.path)} was moved to the cloud before it was read.", _DOWNLOAD_HINT)
+    if (status := status_of(job.local_path, follow=False)) is not None and borders.spares(status):
+        raise RefusedError(f"{shown(job.local_path)} was moved to the cloud before it was read.", _DOWNLOAD_HINT)
     return job.open()
 
 
-def _path_error(key: str, name: str, start: int) -> UsageError | None:
+def _path_error(stored_path: str, name: str, start: int) -> UsageError | None:
     """Return the error if a file cannot be stored under this path, or None. Short ASCII paths pass quickly."""
-    if key.isascii() and key.isprintable() and len(key) <= PATH_SIZE_MAX and len(name) <= NAME_SIZE_MAX:
+    if (
+        stored_path.isascii()
+        and stored_path.isprintable()
+        and len(stored_path) <= PATH_SIZE_MAX
+        and len(name) <= NAME_SIZE_MAX
+    ):
         return None
     try:
-        check_put_path(shorten(key) if len(anchor_of(key)) >= start else key)  # an anchor must lie in the tree
+        # An anchor must lie in the tree.
+        check_put_path(shorten(stored_path) if len(anchor_of(stored_path)) >= start else stored_path)
     except UsageError as error:
         return UsageError(error.message, "Rename it, or exclude it.")
     return None

@@ -54,16 +54,16 @@ class _Types:
         return self._places[name]
 
 
-async def read_names(contents: CatalogView, keys: PathRange) -> AsyncIterator[Names]:
+async def read_names(contents: CatalogView, paths: PathRange) -> AsyncIterator[Names]:
     """Yield search index rows for a range of paths directly from a catalog or snapshot, without the index on disk."""
     types, lines = _Types(()), Lines()
-    cursor = UnionCursor(contents.roots.values(), keys)
+    cursor = UnionCursor(contents.roots.values(), paths)
     while (view := await contents.drive(cursor.next_path())) is not None:
         markers = (marker.as_entry() for marker in view.markers)
-        lines.merge(view.key, (*view.versions, *view.removed, *view.removals, *markers), types.place_of)
-        if len(lines.keys) == PART_PATHS:
+        lines.merge(view.path, (*view.versions, *view.removed, *view.removals, *markers), types.place_of)
+        if len(lines.paths) == PART_PATHS:
             yield lines.cut(PART_PATHS), types.names
-    while lines.keys:
+    while lines.paths:
         yield lines.cut(PART_PATHS), types.names
 
 
@@ -76,7 +76,7 @@ class NameIndex:
         self._workers = workers
         self._contents = contents
 
-    async def parts(self, keys: PathRange = _ALL) -> AsyncIterator[Names]:
+    async def parts(self, paths: PathRange = _ALL) -> AsyncIterator[Names]:
         """Update the index, and yield in path order its parts that cover a range of paths, by default all."""
         table = await self._up_to_date()
         if table is None:
@@ -87,7 +87,7 @@ class NameIndex:
             return
         names = list(table.types)
         for ref in table.parts:
-            if ref.last >= keys.low and (keys.high is None or ref.first < keys.high):
+            if ref.last >= paths.low and (paths.high is None or ref.first < paths.high):
                 part = await self._workers.run(Lane.READ, self._load, ref)
                 if part is None:
                     await self._workers.run(Lane.READ, self._throw_away, table)
@@ -134,19 +134,19 @@ class NameIndex:
                 if lines.merge(*change, types.place_of) >= 2 * PART_PATHS:  # what lies before will not change any more
                     yield lines.cut(PART_PATHS)
                 change = await self._contents.drive(unread.next_entries())
-            while lines.keys:
-                yield lines.cut(len(lines.keys) if len(lines.keys) < 2 * PART_PATHS else PART_PATHS)
+            while lines.paths:
+                yield lines.cut(len(lines.paths) if len(lines.paths) < 2 * PART_PATHS else PART_PATHS)
 
     async def _with_implied_removals(self, change: Change, *, is_whole: bool) -> Change:
         """Add to a path's new entries the removals that apply implicitly to versions that compaction has moved.
 
         Finding these needs all entries of the path, which are looked up unless `is_whole` says that `change` has them.
         """
-        key, entries = change
+        path, entries = change
         if not any(isinstance(one, RemovalEntry) and not is_note(one) for one in entries):
             return change
-        view = PathView.of(key, entries) if is_whole else await self._contents.look_up(key)
-        return (key, [*entries, *view.removals]) if view.implicitly_removed else change
+        view = PathView.of(path, entries) if is_whole else await self._contents.look_up(path)
+        return (path, [*entries, *view.removals]) if view.implicitly_removed else change
 
     # --- the disk; all of this runs in a thread
 

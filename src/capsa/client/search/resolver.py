@@ -76,9 +76,9 @@ class Resolver:
 
         Only removed versions are looked up, unless `every` is set.
         """
-        asked = {hit.key for hit in hits if (every or hit.removed) and not hit.key.endswith(SEPARATOR)}
+        asked = {hit.path for hit in hits if (every or hit.removed) and not hit.path.endswith(SEPARATOR)}
         views = await self._contents.look_up_all(asked) if asked else {}
-        versions = [_version_of(hit, views.get(hit.key)) for hit in hits]
+        versions = [_version_of(hit, views.get(hit.path)) for hit in hits]
         there = [one for hit, one in zip(hits, versions, strict=True) if one is not None and not hit.removed]
         removed = [one for hit, one in zip(hits, versions, strict=True) if one is not None and hit.removed]
         copies = await ask_copies(self._link, there, home=self._home, prove=False, watched=self._watched)
@@ -93,7 +93,7 @@ class Resolver:
         for hit, version in zip(hits, versions, strict=True):
             if version is not None and version.dot in shown:
                 found.append(ResolvedHit(hit, VersionState.SNAPSHOT, version, snapshot=shown[version.dot]))
-            elif hit.removed and version is not None and views[hit.key].has_moved(version):
+            elif hit.removed and version is not None and views[hit.path].has_moved(version):
                 continue  # it is found under its new path
             elif hit.removed:
                 found.append(self._removed(hit, version, None if version is None else left[version.root]))
@@ -107,13 +107,13 @@ class Resolver:
 
         The catalog need not list the files, as after an import. Folders that have no entry of their own are left out.
         """
-        keys = {hit.key for hit in hits if not hit.key.endswith(SEPARATOR)}
-        then, today = await snapshot.look_up_all(keys), await self._contents.look_up_all(keys)
-        lines = [(hit, one) for hit in hits if not hit.removed and (one := _version_of(hit, then.get(hit.key)))]
+        paths = {hit.path for hit in hits if not hit.path.endswith(SEPARATOR)}
+        then, today = await snapshot.look_up_all(paths), await self._contents.look_up_all(paths)
+        lines = [(hit, one) for hit in hits if not hit.removed and (one := _version_of(hit, then.get(hit.path)))]
         listed = {
-            version.dot: replace(hit, rank=rank, hidden=today[hit.key].current is None)
+            version.dot: replace(hit, rank=rank, hidden=today[hit.path].current is None)
             for hit, version in lines
-            if (rank := _rank_of(version, today[hit.key])) is not None
+            if (rank := _rank_of(version, today[hit.path])) is not None
         }
         found = dict(zip(listed, await self.resolve([*listed.values()], every=True), strict=True))
         names = await self._snapshots_of(version for _, version in lines if version.dot not in found)

@@ -35,14 +35,14 @@ _HIDDEN: Final = "it also has versions that were hidden at that time"
 
 async def find_added(today: CatalogView, past: CatalogView, folder: str) -> AsyncIterator[PathView]:
     """Yield the files below a folder, or below all folders, that a `past` catalog did not list."""
-    files = (view async for view in today.scan(Selection(folder).prefix) if not is_reserved(view.key))
+    files = (view async for view in today.scan(Selection(folder).prefix) if not is_reserved(view.path))
     async for views in abatched(files, PATHS_MAX):
-        earlier = await past.look_up_all(view.key for view in views)
+        earlier = await past.look_up_all(view.path for view in views)
         for view in views:
-            then, now = earlier[view.key], view.versions[0]
+            then, now = earlier[view.path], view.versions[0]
             if then.current or any(one.digest == now.digest for one in then.versions):
                 continue
-            if now.kind is not Kind.FOLDER or not await past.is_folder(view.key):
+            if now.kind is not Kind.FOLDER or not await past.is_folder(view.path):
                 yield view
 
 
@@ -59,11 +59,12 @@ async def remove_added(
     today.check_whole("Nothing can be removed now")
     added = [view async for view in find_added(today, past, folder)]
     reasons = await _find_reasons_to_keep(today, past, before, added) if added else {}
-    for key, reason in reasons.items():
+    for path, reason in reasons.items():
         yield Removed(
-            key, error=RefusedError(f"{key} stays: {reason}.", advise("Check it, and remove it with `capsa rm PATH`."))
+            path,
+            error=RefusedError(f"{path} stays: {reason}.", advise("Check it, and remove it with `capsa rm PATH`.")),
         )
-    if chosen := {view.key: version_id(view.versions[0]) for view in added if view.key not in reasons}:
+    if chosen := {view.path: version_id(view.versions[0]) for view in added if view.path not in reasons}:
         await confirm(list(chosen))
         confirmed = set(chosen.values())
         async for removed in files.remover.remove(list(chosen), expected=lambda version: version in confirmed):
@@ -80,20 +81,20 @@ async def _find_reasons_to_keep(
     async for view in today.scan_removed():
         kept = {one.digest for one in view.versions}
         for one in (one for one in view.removed if one.digest in digests and one.digest not in kept):
-            then = await past.look_up(view.key)
+            then = await past.look_up(view.path)
             if one.dot.device not in known or any(old.digest == one.digest for old in then.versions):
                 moved.add(one.digest)
-    earlier, reasons = await past.look_up_all(view.key for view in added), dict[str, str]()
+    earlier, reasons = await past.look_up_all(view.path for view in added), dict[str, str]()
     for view in added:
         # Removed entries count, too: compaction records a version again under the name of the computer that runs it.
         if any(one.dot.device not in known for one in (*view.versions, *view.removed)):
-            reasons[view.key] = _UNKNOWN
+            reasons[view.path] = _UNKNOWN
         elif any(one.digest in moved for one in view.versions):
-            reasons[view.key] = _MOVED
-        elif earlier[view.key].versions:
-            reasons[view.key] = _HIDDEN
+            reasons[view.path] = _MOVED
+        elif earlier[view.path].versions:
+            reasons[view.path] = _HIDDEN
         elif any(_earliest_time(one) < before for one in view.versions):
-            reasons[view.key] = _OLDER
+            reasons[view.path] = _OLDER
     return reasons
 
 

@@ -26,7 +26,7 @@ async def read_checkpoint(contents: CatalogView, device: NodeId, folder: str) ->
     """Return the Lamport time of a device's last checkpoint of a folder; None if it has none, as with capsa 0.3.0."""
     async for view in contents.scan_all(prefix := _prefix_of(device, folder)):
         with suppress(ValueError):
-            return _LAMPORT_MAX - int(view.key.removeprefix(prefix), 16)
+            return _LAMPORT_MAX - int(view.path.removeprefix(prefix), 16)
     return None
 
 
@@ -35,8 +35,8 @@ async def write_checkpoint(recorder: Recorder, folder: str) -> None:
 
     async def add(transaction: CatalogTransaction) -> None:
         countdown = _LAMPORT_MAX - transaction.lamport  # so that the newest checkpoint sorts first
-        key = f"{_prefix_of(recorder.owner.device, folder)}{countdown:016x}"
-        transaction.entries.append(make_note(key, _MARK, b"", transaction.next_dot, transaction.lamport))
+        path = f"{_prefix_of(recorder.owner.device, folder)}{countdown:016x}"
+        transaction.entries.append(make_note(path, _MARK, b"", transaction.next_dot, transaction.lamport))
         await transaction.publish()
 
     await recorder.transact(add)

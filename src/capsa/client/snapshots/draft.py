@@ -116,8 +116,8 @@ class SnapshotDraft(ListingPatch):
         selects.
         """
 
-        async def current(keys: PathRange) -> Versions:
-            async for found in current_in(self._contents, self._record.prefix, keys, shown):
+        async def current(paths: PathRange) -> Versions:
+            async for found in current_in(self._contents, self._record.prefix, paths, shown):
                 entries = found if self._revision is UNREVISED else self._revision.apply(found)
                 yield [describe(entry, b"") for entry in entries] if self._record.name == SHARED else entries
 

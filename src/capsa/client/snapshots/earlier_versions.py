@@ -41,7 +41,7 @@ async def find_shown_only_by(going: Sequence[StoredSnapshot], staying: NeededDat
     pages = await ListingPages.read(staying.link, [one.record.listing for one in going])
     shown = (version async for version, _ in pages.versions(skipping=staying.pages.users))
     found = {(one.key, one.dot): one async for one in shown if not one.is_folder_metadata}
-    async for version, _ in staying.pages.versions([PathRange.only(key) for key, _ in found]):
+    async for version, _ in staying.pages.versions([PathRange.only(path) for path, _ in found]):
         found.pop((version.key, version.dot), None)
     for other in staying.unreadable:
         found = {
@@ -117,5 +117,5 @@ async def _remove(transaction: CatalogTransaction, *, versions: Sequence[Version
     dots = {version.dot for version in versions}
     views = await transaction.before.look_up_all(version.key for version in versions)
     for view in views.values():
-        transaction.remove(view.key, superseded(view, dots, now))
+        transaction.remove(view.path, superseded(view, dots, now))
     await transaction.publish()

@@ -59,7 +59,7 @@ class Difference(Struct, frozen=True):
     """The id of an earlier snapshot, and the only paths in which a new snapshot may differ from it."""
 
     snapshot: str
-    keys: PathRanges
+    paths: PathRanges
 
 
 class _Rewrite(Struct):
@@ -103,8 +103,8 @@ class SnapshotService:
 
     async def rename(self, snapshots: Sequence[StoredSnapshot], name: str) -> list[StoredSnapshot]:
         """Give snapshots of this device another name, or none; return those that were not forgotten meanwhile."""
-        keys = {one.entry.key for one in snapshots}
-        found = [one for one in await self._find_own(await self._recorder.contents()) if one.entry.key in keys]
+        paths = {one.entry.key for one in snapshots}
+        found = [one for one in await self._find_own(await self._recorder.contents()) if one.entry.key in paths]
         renamed = [(replace(one.record, name=name), one) for one in found if one.record.state is SnapshotState.WHOLE]
         return (await self._files.write_all(renamed))[0] if renamed else []
 
@@ -147,7 +147,7 @@ class SnapshotService:
         seen = self._seen(prefix, before.record if before else None) if is_catalog else b""
         if past is not None:
             contents, record = past[0], replace(record, created=past[1])
-        changed = since.keys if since and before and since.snapshot == before.id else None
+        changed = since.paths if since and before and since.snapshot == before.id else None
         if is_catalog:
             in_catalog, now_seen = await find_changed(contents, seen)
             changed = in_catalog if seen else None
@@ -172,7 +172,7 @@ class SnapshotService:
             self._notes.write(note_name(self._recorder, prefix), record.batch + now_seen)
         return made
 
-    async def remove_paths(self, keys: Sequence[PathRange], snapshots: Sequence[StoredSnapshot]) -> None:
+    async def remove_paths(self, paths: Sequence[PathRange], snapshots: Sequence[StoredSnapshot]) -> None:
         """Remove ranges of paths from snapshots, by rewriting them and their devices' other snapshots of those folders.
 
         Snapshots of another device, which must be gone for good, become this device's, but still name their original
@@ -187,7 +187,7 @@ class SnapshotService:
         showing = {one.id for one in snapshots}
         some = [one for one in found if (one.device, one.prefix) in series]
         some = [one for one in some if one.name != SHARED or one.id in showing]  # rewriting ends a shared cap
-        spared = await self._rewrite_snapshots(some, found, Revision(without=PathRanges(keys)), showing)
+        spared = await self._rewrite_snapshots(some, found, Revision(without=PathRanges(paths)), showing)
         await self._forgetter.release_pending()
         left = await read_snapshots(self._recorder.link, await self._recorder.contents())
         if unchanged := [one for one in left if one.id in showing]:

@@ -75,11 +75,11 @@ class SnapshotFiles:
         """
         keyed = {before.entry.key if before else _path_of(record): record for record, before in records}
         seen = {before.entry.key: before.dots for _, before in records if before}
-        files = {key: (one.created, one.encode()) for key, one in keyed.items()}
+        files = {path: (one.created, one.encode()) for path, one in keyed.items()}
         writes_whole = any(record.state is SnapshotState.WHOLE for record, _ in records)
         replaces_whole = any(before and before.record.state is SnapshotState.WHOLE for _, before in records)
         new, withheld = await self.write_files(files, seen, together, replaces_needed=writes_whole and replaces_whole)
-        return [StoredSnapshot(new[key], record) for key, record in keyed.items() if key in new], withheld
+        return [StoredSnapshot(new[path], record) for path, record in keyed.items() if path in new], withheld
 
     async def switch(self, pairs: Sequence[tuple[StoredSnapshot, StoredSnapshot]]) -> bool:
         """Atomically replace old snapshots by their rewritten versions, given as (new, old); return whether all were.
@@ -108,29 +108,29 @@ class SnapshotFiles:
         with the new catalog, or keeps the old files along with the old catalog.
         """
         recorder, owner = self._recorder, self._recorder.owner
-        keys = list(files)
-        roots = [_root(key, *files[key]) for key in keys]
+        paths = list(files)
+        roots = [_root(path, *files[path]) for path in paths]
         pages = [seal_page(owner.keys.convergence, root) for root in roots]
         openings = await self._journal.open(
-            [Job(key, _unread) for key in keys], private=False, as_pages=replaces_needed
+            [Job(path, _unread) for path in paths], private=False, as_pages=replaces_needed
         )
         claimed = [NewPage(page.id, page.block, opening.claim) for page, opening in zip(pages, openings, strict=True)]
         if not replaces_needed:
             await recorder.store_pages(claimed)
         entries = [
-            SealedFile.of(root, page).entry(key, OpenClaim(opening.claim, owner.copies), blocks=1)
-            for key, root, page, opening in zip(keys, roots, pages, openings, strict=True)
+            SealedFile.of(root, page).entry(path, OpenClaim(opening.claim, owner.copies), blocks=1)
+            for path, root, page, opening in zip(paths, roots, pages, openings, strict=True)
         ]
 
         async def add(transaction: CatalogTransaction) -> tuple[dict[str, VersionEntry], bool]:
-            there = await _current_records(transaction, keys)
+            there = await _current_records(transaction, paths)
             claims = {entry.claim: entry for some in there.values() for entry in some}
             done = {entry.key: claims[entry.claim] for entry in entries if entry.claim in claims}
             if done:  # committed before the connection was lost
                 return done, True
-            old = {key: [entry for entry in there[key] if entry.dot in dots] for key, dots in seen.items()}
-            for unit in (unit for unit in together if not all(old[key] for key in unit)):
-                old |= {key: [] for key in unit}
+            old = {path: [entry for entry in there[path] if entry.dot in dots] for path, dots in seen.items()}
+            for unit in (unit for unit in together if not all(old[path] for path in unit)):
+                old |= {path: [] for path in unit}
             new = [transaction.add_version(entry) for entry in entries if old.get(entry.key, True)]
             named = {entry.claim for entry in new}
             as_pages = [page for page in claimed if replaces_needed and page.claim in named]
@@ -151,15 +151,15 @@ class SnapshotFiles:
 
         async def take_out(transaction: CatalogTransaction) -> None:
             there = await _current_records(transaction, seen)
-            old = {key: [entry for entry in some if entry.dot in seen[key]] for key, some in there.items()}
+            old = {path: [entry for entry in some if entry.dot in seen[path]] for path, some in there.items()}
             await _publish(transaction, old)
 
         await self._recorder.transact(take_out)
 
 
-async def _current_records(transaction: CatalogTransaction, keys: Iterable[str]) -> dict[str, Sequence[VersionEntry]]:
+async def _current_records(transaction: CatalogTransaction, paths: Iterable[str]) -> dict[str, Sequence[VersionEntry]]:
     """Return the current catalog entries of the snapshot records at these paths."""
-    return {key: view.snapshots for key, view in (await transaction.before.look_up_all(keys)).items()}
+    return {path: view.snapshots for path, view in (await transaction.before.look_up_all(paths)).items()}
 
 
 async def _publish(
@@ -169,8 +169,8 @@ async def _publish(
 
     The new records are either stored already, or given in `as_pages` to be stored with the catalog pages.
     """
-    for key, some in old.items():
-        transaction.remove(key, some, release=not as_pages)
+    for path, some in old.items():
+        transaction.remove(path, some, release=not as_pages)
     records = RecordUpdate(as_pages, [entry.claim for some in old.values() for entry in some if as_pages])
     spread = await transaction.publish(records=records, renewing=True)
     return spread is not None and spread.withheld
@@ -181,8 +181,8 @@ def _path_of(record: SnapshotRecord) -> str:
     return f"{FOLDER}/{format_id(record.device)[:8]}/{moment}-{record.batch.hex()[:8]}"
 
 
-def _root(key: str, created: int, content: bytes) -> Root:
-    return inline_root(Metadata(last_part(key), MEDIA_TYPE_SNAPSHOT, created * 10**9, _MODE), content)
+def _root(path: str, created: int, content: bytes) -> Root:
+    return inline_root(Metadata(last_part(path), MEDIA_TYPE_SNAPSHOT, created * 10**9, _MODE), content)
 
 
 def _unread() -> Source:

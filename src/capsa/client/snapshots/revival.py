@@ -47,7 +47,7 @@ class Revival:
                 yield Stored("a snapshot of that time", error=reason)
         today = await read_snapshots(self._link, await self._files.catalog.contents())
         last, right, outdone = dict[str, StoredSnapshot](), list[StoredSnapshot](), list[StoredSnapshot]()
-        for old in (one for one in wanted if any(one.prefix in keys for keys in PathRange.of_folder(folder))):
+        for old in (one for one in wanted if any(one.prefix in paths for paths in PathRange.of_folder(folder))):
             twins = [one for one in today if _label(one) == _label(old) and one not in right]
             try:
                 if twin := await self._find_intact(twins, old):

@@ -102,7 +102,7 @@ async def rewind(files: FileWriter, past: CatalogView, folder: str, progress: Pr
         for some in batched([RestoreRequest(one, one.key) for one in gone], RESTORED_MAX):
             for stored in await files.restorer.reinstate(some, progress):
                 if stored.error:
-                    failed.add(stored.key)
+                    failed.add(stored.path)
                 if stored.cap not in folders:
                     yield stored
         today = await _look_up(files, views) if gone else today
@@ -119,7 +119,7 @@ async def rewind(files: FileWriter, past: CatalogView, folder: str, progress: Pr
 
 
 async def _look_up(files: FileWriter, views: Sequence[PathView]) -> dict[str, PathView]:
-    return await (await files.catalog.contents()).look_up_all(view.key for view in views)
+    return await (await files.catalog.contents()).look_up_all(view.path for view in views)
 
 
 def _current(view: PathView) -> Sequence[VersionEntry]:

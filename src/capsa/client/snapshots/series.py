@@ -38,14 +38,14 @@ async def count_changes(
     folder: str,
     shown: Shown,
     *,
-    keys: Set[str] | None = None,
+    paths: Set[str] | None = None,
     verbose: bool = False,
 ) -> Tally:
     """Count the new, changed and deleted files of a folder between the snapshot `before` and the catalog `now`.
 
     `shown` selects the versions that the next snapshot will have. The comparison can be limited to a set of paths.
     """
-    tally, olds = Tally(changes={} if verbose else None), _in_order(before, folder, keys)
+    tally, olds = Tally(changes={} if verbose else None), _in_order(before, folder, paths)
     old = await anext(olds, None)
 
     async def pass_old(*, is_gone: bool) -> None:
@@ -61,7 +61,7 @@ async def count_changes(
         tally.unshown += len(current_of(view)) - len(entries)
         return entries
 
-    async for new in _in_order(now, folder, keys, counted):
+    async for new in _in_order(now, folder, paths, counted):
         while old is not None and _place(old) < _place(new):
             await pass_old(is_gone=True)
         if old is None or _place(old) != _place(new):
@@ -90,12 +90,12 @@ def _place(version: VersionEntry) -> tuple[str, bool]:
 
 
 async def _in_order(
-    contents: CatalogView, folder: str, keys: Set[str] | None, shown: Shown = current_of
+    contents: CatalogView, folder: str, paths: Set[str] | None, shown: Shown = current_of
 ) -> AsyncIterator[VersionEntry]:
-    if keys is None:
+    if paths is None:
         found = current_in(contents, folder, PathRange(), shown)
     else:
-        found = ([entry for view in views for entry in shown(view)] async for views in contents.views_of(keys))
+        found = ([entry for view in views for entry in shown(view)] async for views in contents.views_of(paths))
     async for some in found:
         for version in sorted(some, key=_place):
             yield version

@@ -58,16 +58,16 @@ async def read_targets_records(
 
 
 async def _read(
-    link: ControlClient, contents: CatalogView, kind: type[_Record], keys: Mapping[str, NodeId]
+    link: ControlClient, contents: CatalogView, kind: type[_Record], paths: Mapping[str, NodeId]
 ) -> dict[NodeId, _Record]:
-    views = await contents.look_up_all(keys)
+    views = await contents.look_up_all(paths)
     records: dict[NodeId, _Record] = {}
     for some in batched([view.snapshots[0] for view in views.values() if view.snapshots], LIST_MAX):
         blocks = await fetch_small(link, contents, some)
         for entry in (one for one in some if one.root in blocks):
             with suppress(FormatError, IntegrityError):
                 root = parse_root(unseal(entry.root_key, Label.SEAL_PAGE, blocks[BlockId(entry.root)]))
-                if (record := kind.parse(root.inline)).device == keys[entry.key]:
+                if (record := kind.parse(root.inline)).device == paths[entry.key]:
                     records[record.device] = record
     return records
 
@@ -88,13 +88,13 @@ async def is_record_released(
 
 async def write_settings_record(files: FileWriter, record: SettingsRecord | TargetsRecord) -> None:
     """Store a device's settings or targets in the catalog, replacing its earlier record; `RefusedError` if too long."""
-    key, content = _path_of(record.device, type(record)), record.encode()
+    path, content = _path_of(record.device, type(record)), record.encode()
     if len(content) > INLINE_SIZE_MAX:
         raise RefusedError("capsa.toml is too long to be stored.", "Move patterns of 'exclude' to .capsaignore files.")
-    earlier = frozenset(entry.dot for entry in (await (await files.catalog.contents()).look_up(key)).snapshots)
+    earlier = frozenset(entry.dot for entry in (await (await files.catalog.contents()).look_up(path)).snapshots)
     writer = SnapshotFiles(files.recorder, files.journal)
     await writer.write_files(
-        {key: (record.written, content)}, {key: earlier} if earlier else {}, replaces_needed=bool(earlier)
+        {path: (record.written, content)}, {path: earlier} if earlier else {}, replaces_needed=bool(earlier)
     )
 
 

@@ -31,11 +31,11 @@ async def open_indexes(link: ControlClient, catalog: CatalogView) -> CatalogView
     """Return a combined view of all devices' thumbnail indexes, to which the catalog points."""
     cursor, roots = UnionCursor(catalog.roots.values(), PathRange.under(POINTERS)), dict[NodeId, PageRef]()
     while (found := await catalog.drive(cursor.next_entries())) is not None:
-        key, (entry, *_) = found
+        path, (entry, *_) = found
         if isinstance(entry, RemovalEntry) and (pointer := read_pointer(entry)):
             if pointer.root is not None:
                 roots[pointer.device] = pointer.root
-            cursor.skip_to(PathRange.under(key.rpartition(SEPARATOR)[0] + SEPARATOR).high or "")
+            cursor.skip_to(PathRange.under(path.rpartition(SEPARATOR)[0] + SEPARATOR).high or "")
     return CatalogView(link, roots)
 
 

@@ -86,14 +86,14 @@ class IndexWriter:
         seen = noted[len(state) :] if noted.startswith(state) else b""
         changed, self._seen = await find_changed(catalog, seen)
         missing: list[VersionEntry] = []
-        for keys in changed.ranges():
-            indexed, cursor = dict[str, bytes](), index.live(keys)
+        for paths in changed.ranges():
+            indexed, cursor = dict[str, bytes](), index.live(paths)
             while view := await index.drive(cursor.next_path()):
-                indexed[view.key] = view.versions[0].digest
-            cursor = catalog.live(keys)
+                indexed[view.path] = view.versions[0].digest
+            cursor = catalog.live(paths)
             while view := await catalog.drive(cursor.next_path()):
-                if indexed.get(view.key) == (version := view.versions[0]).digest:
-                    del indexed[view.key]
+                if indexed.get(view.path) == (version := view.versions[0]).digest:
+                    del indexed[view.path]
                 elif is_photo(version) and version.dot.device not in self._others:
                     missing.append(version)
             self._stale.update(indexed)
@@ -145,8 +145,8 @@ class IndexWriter:
         if not changes:
             return
 
-        async def current(keys: PathRange) -> Versions:
-            yield [entry] if (entry := changes[keys.low]) else []
+        async def current(paths: PathRange) -> Versions:
+            yield [entry] if (entry := changes[paths.low]) else []
 
         recorder, index = self._recorder, self._index(self._device)
         leaves, known = await index.drive(pages_of(self._roots.get(self._device)))

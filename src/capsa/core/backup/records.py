@@ -143,17 +143,17 @@ class SettingsRecord(msgspec.Struct, frozen=True, array_like=True):
         return encode(without_added(replace(self, folders=folders), 1))
 
 
-def mark_of(device: bytes, key: str) -> bytes:
+def mark_of(device: bytes, path: str) -> bytes:
     """Return what stands for one folder of one computer among those that are `settled`."""
-    return blake3(device + key.encode()).digest(_MARK_SIZE)
+    return blake3(device + path.encode()).digest(_MARK_SIZE)
 
 
-def restored_mark_of(device: bytes, key: str) -> bytes:
+def restored_mark_of(device: bytes, path: str) -> bytes:
     """Return the mark with which a computer records that it has taken over a folder without a schedule.
 
     Until that computer backs up the folder, nothing else tells its replacement that the folder is to be restored.
     """
-    return mark_of(device + b"\0", key)
+    return mark_of(device + b"\0", path)
 
 
 def is_outdated(stored: SettingsRecord, current: SettingsRecord) -> bool:
@@ -175,7 +175,7 @@ def is_outdated(stored: SettingsRecord, current: SettingsRecord) -> bool:
 class Candidate(msgspec.Struct, frozen=True):
     """A backed-up folder of another computer of the owner, which a recovered computer could restore."""
 
-    key: str
+    path: str
     is_paused: bool
     """Whether this computer replaces the folder's computer."""
     is_online: bool
@@ -197,7 +197,7 @@ def choose_for_restore(candidates: Sequence[Candidate], *, has_replaced: bool) -
     else:
         lost = [index for index in indices if not candidates[index].is_online] or list(indices)
         lost.sort(key=lambda index: -candidates[index].time)
-    first_of_path = {candidates[index].key: index for index in reversed(lost)}
+    first_of_path = {candidates[index].path: index for index in reversed(lost)}
     return sorted(first_of_path.values(), key=lambda index: (-candidates[index].time, index))
 
 
@@ -235,10 +235,12 @@ def describe_backup(
     if state in ("here", "elsewhere"):
         return f"{folder.key} is {how} on {'this computer' if state == 'here' else computer}"
     if state == "paused" and folder.is_output:
-        then = advise("to continue: `capsa backup --as={key} --daily HH:MM --stdin-from COMMAND`", key=folder.key).text
+        then = advise(
+            "to continue: `capsa backup --as={path} --daily HH:MM --stdin-from COMMAND`", path=folder.key
+        ).text
     elif state == "paused":
         if is_restored:
-            then = advise("it is restored, so take it over: `capsa resume {key}`", key=folder.key).text
+            then = advise("it is restored, so take it over: `capsa resume {path}`", path=folder.key).text
         else:
             then = f"restore it{'' if is_unscheduled else ', then resume'}: {advise_restore(folder.key, place)}"
         then = f"{warning} If the change was intended, {then}" if warning else then
@@ -250,12 +252,12 @@ def describe_backup(
     return f"{folder.key} {verb} {how} on {computer}{'.' if warning else ';'} {then}"
 
 
-def advise_restore(key: str, place: str = "") -> Advice:
+def advise_restore(path: str, place: str = "") -> Advice:
     """Return the command that restores one folder of another computer: to a `place`, or else to its recorded path."""
-    return at_terminal("`capsa resume {key} --restore --folder={place}`", key=key, place=place or None)
+    return at_terminal("`capsa resume {path} --restore --folder={place}`", path=path, place=place or None)
 
 
-def describe_pinned(key: str, pinned: Sequence[tuple[str, str]], empty_place: str = "") -> Advice:
+def describe_pinned(path: str, pinned: Sequence[tuple[str, str]], empty_place: str = "") -> Advice:
     """Warn that a folder's newest backup follows a mass change, and say how to restore the state before it.
 
     `pinned` has the id and the date of each pinned snapshot, the newest first; without any, there is no warning.
@@ -270,19 +272,19 @@ def describe_pinned(key: str, pinned: Sequence[tuple[str, str]], empty_place: st
         "may be damaged, for example by ransomware."
     )
     if pinned[1:]:
-        warning += at_terminal("Earlier snapshots are pinned, too: `capsa snapshots {key}` lists them.", key=key)
+        warning += at_terminal("Earlier snapshots are pinned, too: `capsa snapshots {path}` lists them.", path=path)
     if not empty_place:
         return warning + advise(
             "To restore the pinned snapshot, run `capsa restore {key} --at={snapshot} -o DIR`.",
             web=_PINNED_IN_WEB_UI,
-            key=key,
+            key=path,
             snapshot=snapshot,
         )
     return warning + advise(
         "To restore the pinned snapshot, run `capsa restore {key} --at={snapshot} --into={place}`. Check the files, "
         "and then run `capsa resume {key} --anyway --folder={place}`.",
         web=_PINNED_IN_WEB_UI,
-        key=key,
+        key=path,
         snapshot=snapshot,
         place=empty_place,
     )
@@ -295,10 +297,10 @@ def describe_problem(folder: FolderRecord, written: int, computer: str, now: flo
     return describe_lapse(folder.key, computer, folder.period, folder.kept or written, now)
 
 
-def describe_lapse(key: str, computer: str, period: int, since: int, now: float) -> str:
+def describe_lapse(path: str, computer: str, period: int, since: int, now: float) -> str:
     """Say that a folder is overdue which has had no backup `since` a time; nothing if that or its `period` is 0."""
     if since and period and now >= since + period + DAY:
-        return f"{computer} has not backed up {key} for {count_of(int(now - since) // DAY, 'day')}"
+        return f"{computer} has not backed up {path} for {count_of(int(now - since) // DAY, 'day')}"
     return ""
 
 

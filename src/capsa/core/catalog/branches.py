@@ -95,15 +95,15 @@ def reconcile(into: PageRef | None, source: PageRef | None, share: Iterable[Stor
     while found := (yield from cursor.next_leaf()):
         clashing |= {entry.key for entry in found if entries.get(order_of(entry), entry) != entry}
     result = [entry for entry in entries.values() if entry.key not in clashing]
-    for key in sorted(clashing):
-        ours, theirs = (yield from _entries_of(into, key)), (yield from _entries_of(source, key))
+    for path in sorted(clashing):
+        ours, theirs = (yield from _entries_of(into, path)), (yield from _entries_of(source, path))
         result += separate(ours, theirs)
     return result
 
 
-def _entries_of(root: PageRef | None, key: str) -> Steps[list[StoredEntry]]:
+def _entries_of(root: PageRef | None, path: str) -> Steps[list[StoredEntry]]:
     entries: list[StoredEntry] = []
-    cursor = Cursor(root, PathRange.only(key))
+    cursor = Cursor(root, PathRange.only(path))
     while found := (yield from cursor.next_leaf()):
         entries += found
     return entries
@@ -145,8 +145,8 @@ def writer_of(version: VersionEntry, removals: Sequence[RemovalEntry]) -> NodeId
     return version.dot.device
 
 
-def _hiding(key: str, dot: Dot) -> Entry:
-    return _under_new_dot(RemovalEntry(key, dot, 0, (dot,)))
+def _hiding(path: str, dot: Dot) -> Entry:
+    return _under_new_dot(RemovalEntry(path, dot, 0, (dot,)))
 
 
 def _moved(entry: StoredEntry) -> Entry:

@@ -31,10 +31,10 @@ def full_path(version: VersionEntry) -> str:
     return SEPARATOR.join((*version.key.split(SEPARATOR)[:-1], *map(spell, exact_names(version))))
 
 
-def is_within(version: VersionEntry, keys: Container[str]) -> bool:
+def is_within(version: VersionEntry, paths: Container[str]) -> bool:
     """Whether the version's path, or the path of one of its parent folders, is among the given paths."""
-    key = full_path(version)
-    return any(one in keys for one in (version.key, key, *folders_of(key)))
+    path = full_path(version)
+    return any(one in paths for one in (version.key, path, *folders_of(path)))
 
 
 class DiskNames:
@@ -50,5 +50,5 @@ class DiskNames:
 
     def of(self, version: VersionEntry) -> list[bytes]:
         """Return the components of a version's path, with the exact bytes that they had on the disk."""
-        folders = (self._folders.get(key) or unspell(last_part(key)) for key in folders_of(version.key))
+        folders = (self._folders.get(path) or unspell(last_part(path)) for path in folders_of(version.key))
         return [*folders, *exact_names(version)]

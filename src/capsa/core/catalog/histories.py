@@ -25,8 +25,8 @@ Layer: TypeAlias = VersionEntry | Marker
 class RetainedError(RefusedError):
     """A version cannot be removed because its retention period (object lock) has not ended."""
 
-    def __init__(self, key: str, until: int) -> None:
-        super().__init__(f"{key} is retained until {show_deadline(until)}.", "Remove it after that time.")
+    def __init__(self, path: str, until: int) -> None:
+        super().__init__(f"{path} is retained until {show_deadline(until)}.", "Remove it after that time.")
 
 
 class Keeping(Enum):
@@ -77,10 +77,10 @@ def is_replaceable(layer: Layer) -> bool:
     return layer.replaceable if isinstance(layer, Marker) else labels_of(layer).replaceable
 
 
-def check_unretained(key: str, layers: tuple[Layer, ...], now: float) -> None:
+def check_unretained(path: str, layers: tuple[Layer, ...], now: float) -> None:
     """Raise `RetainedError` if any of the given versions is still protected from removal at the Unix time `now`."""
     if (until := max(map(_retained_until, layers), default=0)) > now:
-        raise RetainedError(key, until)
+        raise RetainedError(path, until)
 
 
 def put(
@@ -129,10 +129,10 @@ def _would_end_cap(old: VersionEntry, new: VersionEntry) -> bool:
     return old.kind is Kind.FILE and is_packed and not is_movable and old.cap != new.cap
 
 
-def exists_already(key: str) -> RefusedError:
+def exists_already(path: str) -> RefusedError:
     """Return the error for a path that is already stored with different content."""
     return RefusedError(
-        f"{key} is already stored with different content.",
+        f"{path} is already stored with different content.",
         at_terminal("--new-version adds a version; --as stores it under another path."),
     )
 
@@ -173,7 +173,7 @@ def place_of_renewal(view: PathView, version: VersionEntry, lamport: int) -> int
     if sum(one.lamport == version.lamport for one in history_of(view)) == 1:
         return version.lamport
     if version != view.current:
-        raise RefusedError(f"This older version of {view.key} was moved here. Copy it, and retain the copy.")
+        raise RefusedError(f"This older version of {view.path} was moved here. Copy it, and retain the copy.")
     return lamport
 
 

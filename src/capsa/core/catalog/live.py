@@ -24,27 +24,27 @@ _PASSED_FEW: Final = 8
 class LiveCursor:
     """A cursor over the paths in a range that have a current version, in the union of several catalogs."""
 
-    def __init__(self, roots: Iterable[PageRef | None], keys: PathRange, spent: set[BlockId] | None = None) -> None:
+    def __init__(self, roots: Iterable[PageRef | None], paths: PathRange, spent: set[BlockId] | None = None) -> None:
         """Create the cursor. `spent` is a cache of the pages with only deleted paths, which it skips and adds to."""
         self._roots = tuple(roots)
-        self._keys = keys
+        self._paths = paths
         self._spent = spent
-        self._cursor = UnionCursor(self._roots, keys)
+        self._cursor = UnionCursor(self._roots, paths)
         self._scout: UnionCursor | None = None
 
-    def skip_to(self, key: str) -> None:
+    def skip_to(self, path: str) -> None:
         """Advance the cursor past all paths that sort before the given path."""
-        self._cursor.skip_to(key)
+        self._cursor.skip_to(path)
 
     def next_path(self) -> Steps[PathView | None]:
         """Return the history of the next existing path; None at the end. Raises the errors of `Cursor.next_leaf`."""
         first, passed = "", 0
         while (view := (yield from self._cursor.next_path())) is not None and view.current is None:
-            first, passed = first or view.key, passed + 1
+            first, passed = first or view.path, passed + 1
             if self._spent is not None and not passed % _PASSED_FEW:
-                yield from self._skip_spent(view.key, self._spent)
+                yield from self._skip_spent(view.path, self._spent)
         if self._spent is not None and passed >= _PASSED_FEW:
-            dead = PathRange(first, self._keys.high if view is None else view.key)
+            dead = PathRange(first, self._paths.high if view is None else view.path)
             for root in filter(None, self._roots):
                 yield from _note_spent(root, dead, self._spent)
         return view
@@ -57,10 +57,10 @@ class LiveCursor:
         return views
 
     def _skip_spent(self, after: str, spent: set[BlockId]) -> Steps[None]:
-        self._scout = self._scout or UnionCursor(self._roots, self._keys, partial(Cursor, without=spent))
+        self._scout = self._scout or UnionCursor(self._roots, self._paths, partial(Cursor, without=spent))
         self._scout.skip_to(after + "\0")
         if (found := (yield from self._scout.next_entries())) is None:
-            self._cursor = UnionCursor((), self._keys)
+            self._cursor = UnionCursor((), self._paths)
         else:
             self._cursor.skip_to(found[0])
 
@@ -97,7 +97,7 @@ class Siblings:
         """
         if (view := (yield from self._cursor.next_path())) is None:
             return None
-        name, slash, _ = view.key[len(self._prefix) :].partition(SEPARATOR)
+        name, slash, _ = view.path[len(self._prefix) :].partition(SEPARATOR)
         found = self._prefix + name + slash
         if slash:
             self._cursor.skip_to(PathRange.under(found).high or "")

@@ -38,19 +38,19 @@ class PathStatus(Struct, frozen=True):
         return self.above if self.above is not None or kind is Kind.FOLDER else self.below
 
 
-def survey(roots: Iterable[PageRef | None], keys: Iterable[str]) -> Steps[dict[str, PathStatus]]:
+def survey(roots: Iterable[PageRef | None], paths: Iterable[str]) -> Steps[dict[str, PathStatus]]:
     """Look up the history and the file-versus-folder conflicts of each path, in the union of several catalog trees.
 
     Raises the errors of `Cursor.next_leaf`.
     """
-    asked = set(keys)
-    folders = {folder for key in asked for folder in folders_of(key)}
+    asked = set(paths)
+    folders = {folder for path in asked for folder in folders_of(path)}
     ahead = _Ahead(roots, asked | folders)
     currents: dict[str, VersionEntry] = {}
     views: dict[str, PathView] = {}
     below: dict[str, str] = {}
     # No key ends with a separator, so a place that does stands for the keys below it. All come in order.
-    for place in sorted(asked | folders | {key + SEPARATOR for key in asked}):
+    for place in sorted(asked | folders | {path + SEPARATOR for path in asked}):
         if ahead.is_beyond(place):
             continue
         if not place.endswith(SEPARATOR):
@@ -61,11 +61,11 @@ def survey(roots: Iterable[PageRef | None], keys: Iterable[str]) -> Steps[dict[s
         elif _may_hold_paths(currents.get(place[:-1])):
             view = yield from ahead.first_in(PathRange.under(place))
             if view is not None:
-                below[place[:-1]] = view.key
+                below[place[:-1]] = view.path
     barring = {folder for folder in folders if not _may_hold_paths(currents.get(folder))}
     return {
-        key: PathStatus(views.get(key) or PathView(key, (), (), 0), _first_of(key, barring), below.get(key))
-        for key in asked
+        path: PathStatus(views.get(path) or PathView(path, (), (), 0), _first_of(path, barring), below.get(path))
+        for path in asked
     }
 
 
@@ -73,8 +73,8 @@ def _may_hold_paths(current: VersionEntry | None) -> bool:
     return current is None or current.kind is Kind.FOLDER
 
 
-def _first_of(key: str, folders: set[str]) -> str | None:
-    return next((folder for folder in folders_of(key) if folder in folders), None) if folders else None
+def _first_of(path: str, folders: set[str]) -> str | None:
+    return next((folder for folder in folders_of(path) if folder in folders), None) if folders else None
 
 
 class _Ahead:
@@ -94,25 +94,25 @@ class _Ahead:
         """
         if place in self._passed:
             return False
-        return self._has_ended if self._view is None else self._view.key[: len(place)] > place
+        return self._has_ended if self._view is None else self._view.path[: len(place)] > place
 
-    def first_in(self, keys: PathRange) -> Steps[PathView | None]:
+    def first_in(self, paths: PathRange) -> Steps[PathView | None]:
         """Return the history of the first existing path in a range, or of the range's lower bound if that has any
         entries.
 
         The range must not begin lower than in earlier calls. Nothing is read beyond the range, however many paths were
         removed.
         """
-        if keys.low in self._passed:
-            return self._passed.pop(keys.low)
-        if self._view is None or self._view.key < keys.low:
-            self._cursor.skip_to(keys.low)
+        if paths.low in self._passed:
+            return self._passed.pop(paths.low)
+        if self._view is None or self._view.path < paths.low:
+            self._cursor.skip_to(paths.low)
             self._view = yield from self._cursor.next_path()
-        while (view := self._view) is not None and view.key in keys:
-            if view.current is not None or view.key == keys.low:
+        while (view := self._view) is not None and view.path in paths:
+            if view.current is not None or view.path == paths.low:
                 return view
-            if view.key in self._wanted:
-                self._passed[view.key] = view
+            if view.path in self._wanted:
+                self._passed[view.path] = view
             self._view = yield from self._cursor.next_path()
         self._has_ended = self._view is None
         return None

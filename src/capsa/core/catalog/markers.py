@@ -22,7 +22,7 @@ _FIELDS: Final = Layout(">B16sq??5x")
 class Marker(Struct, frozen=True, gc=False):
     """A delete marker, which hides a path without removing its versions."""
 
-    key: str
+    path: str
     dot: Dot
     lamport: int
     id: bytes
@@ -35,7 +35,7 @@ class Marker(Struct, frozen=True, gc=False):
     def as_entry(self) -> RemovalEntry:
         """Encode the delete marker as the removal entry that the catalog stores."""
         fields = _FIELDS.pack(_MARK, self.id, self.mtime_ns, self.replaceable, self.on_folder)
-        return RemovalEntry(self.key, self.dot, self.lamport, (Dot(NodeId(fields), 0, 0),))
+        return RemovalEntry(self.path, self.dot, self.lamport, (Dot(NodeId(fields), 0, 0),))
 
 
 def marker_in(removal: RemovalEntry) -> Marker | None:

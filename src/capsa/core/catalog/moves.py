@@ -51,13 +51,13 @@ class Route(Struct, frozen=True):
         """Return "moved" or "copied", for use in messages."""
         return "moved" if self.move else "copied"
 
-    def target_of(self, key: str) -> str:
+    def target_of(self, path: str) -> str:
         """Return the destination path for a path at or below the source."""
-        return self.target + key[len(self.source) :]
+        return self.target + path[len(self.source) :]
 
-    def is_source(self, key: str) -> bool:
+    def is_source(self, path: str) -> bool:
         """Whether a path is the source itself or is below the source."""
-        return not self.source or key == self.source or key.startswith(self.source + SEPARATOR)
+        return not self.source or path == self.source or path.startswith(self.source + SEPARATOR)
 
     def check(self) -> None:
         """Raise `UsageError` if the destination is the source or is inside the source.
@@ -95,28 +95,28 @@ def plan_step(route: Route, view: PathView, target: PathStatus, now: float, *, l
     copy even if its content is the same. Raises `RefusedError` if the step would remove a retained version, hide
     different content, or turn a file into a folder.
     """
-    key = route.target_of(view.key)
+    path = route.target_of(view.path)
     versions = view.versions if route.move else view.versions[:1]
     if route.version is not None:
         versions = (route.version,)
-    there = _check(route, versions, key, target, now) if versions else None
+    there = _check(route, versions, path, target, now) if versions else None
     if less_private:
         there = None
-    renamed = route.move and last_part(key) != last_part(view.key)
+    renamed = route.move and last_part(path) != last_part(view.path)
     if route.move and any(len(former_roots(view, one)) + renamed > RENAMES_MAX for one in versions):
         raise RefusedError(
-            f"{view.key} cannot be moved: it was renamed {RENAMES_MAX} times.",
+            f"{view.path} cannot be moved: it was renamed {RENAMES_MAX} times.",
             "Copy it and remove the original, which invalidates the caps that you have shared.",
         )
     # Of two folders that are merged, the target keeps its time and permissions.
     is_free = not target.metadata and target.above is None and _is_folder(target.current)
     metadata = view.metadata[:1] if is_free and route.version is None else ()
     ended = (*view.versions, *(one for one in view.metadata if one.retain_until <= now)) if route.move else ()
-    return Step(view.key, key, (*metadata, *(() if there else reversed(versions))), ended, there)
+    return Step(view.path, path, (*metadata, *(() if there else reversed(versions))), ended, there)
 
 
 def _check(
-    route: Route, versions: Sequence[VersionEntry], key: str, target: PathStatus, now: float
+    route: Route, versions: Sequence[VersionEntry], path: str, target: PathStatus, now: float
 ) -> VersionEntry | None:
     """Raise `RefusedError` if a path cannot be copied or moved. Return any equivalent version at the destination."""
     newest, current = versions[0], target.current
@@ -126,20 +126,20 @@ def _check(
         raise RefusedError(
             f"{cannot}: it is retained until {show_deadline(until)}.", "Copy it, or move it after that time."
         )
-    if route.source != route.target and route.is_source(key):
-        raise RefusedError(f"{cannot} to {key}, which is {route.done} itself.", "Use a new name first.")
+    if route.source != route.target and route.is_source(path):
+        raise RefusedError(f"{cannot} to {path}, which is {route.done} itself.", "Use a new name first.")
     if (clash := target.clash(newest.kind)) is not None:
-        what = f"{cannot} to {key}: {clash} is stored, and a file cannot also be a folder."
+        what = f"{cannot} to {path}: {clash} is stored, and a file cannot also be a folder."
         raise RefusedError(what, _OTHER_NAME)
     if current is None:
         return None
     if (current.kind is Kind.FOLDER) != (newest.kind is Kind.FOLDER):
-        raise RefusedError(f"{cannot} to {key}: one is a folder, and the other is not.", _OTHER_NAME)
+        raise RefusedError(f"{cannot} to {path}: one is a folder, and the other is not.", _OTHER_NAME)
     if (current.kind, current.size, current.digest) == (newest.kind, newest.size, newest.digest):
         return current if not route.move and current.copies >= newest.copies else None
     if not route.new_version:
         raise RefusedError(
-            f"{key} is already stored with different content.", at_terminal("--new-version adds a version to it.")
+            f"{path} is already stored with different content.", at_terminal("--new-version adds a version to it.")
         )
     return None
 

@@ -31,7 +31,7 @@ class PathCursor(Protocol):
 
     def next_path(self) -> Steps[PathView | None]: ...
 
-    def skip_to(self, key: str) -> None: ...
+    def skip_to(self, path: str) -> None: ...
 
 
 Endings: TypeAlias = Callable[[PathView], Iterable[str]]
@@ -85,7 +85,7 @@ class NameCursor:
         self._heap: list[tuple[str, int, PathView | None, _Stream | None]] = []
         self._forks: set[str] = set()
         ranges = [*self._ranges_from(low), *(PathRange.only(stored_form(name)) for name in _folders_behind(low))]
-        self._unread = [_Stream(self._open_cursor(keys), keys.high) for keys in ranges]
+        self._unread = [_Stream(self._open_cursor(paths), paths.high) for paths in ranges]
 
     def _ranges_from(self, low: str) -> Iterator[PathRange]:
         """Yield the ranges of stored paths whose object names sort at or after `low`."""
@@ -107,23 +107,23 @@ class NameCursor:
     def _read(self, stream: _Stream) -> Steps[None]:
         """Push a stream's next path onto the merge heap. The stream is read again when that path is popped."""
         while (view := (yield from stream.cursor.next_path())) is not None:
-            if stream.high is not None and view.key >= stream.high:
+            if stream.high is not None and view.path >= stream.high:
                 return
-            if (name := name_of_path(view.key)) is None:
+            if (name := name_of_path(view.path)) is None:
                 continue
-            if not view.key.isascii():
-                self._fork(stream, view.key)
+            if not view.path.isascii():
+                self._fork(stream, view.path)
             endings = tuple(self._endings(view))
             heappush(self._heap, (name, next(self._numbers), view if "" in endings else None, stream))
             if SEPARATOR in endings:
                 heappush(self._heap, (name + SEPARATOR, next(self._numbers), view, None))
             return
 
-    def _fork(self, stream: _Stream, key: str) -> None:
+    def _fork(self, stream: _Stream, path: str) -> None:
         """Open separate streams for the escaped paths that are stored after this path but may be listed before it."""
-        for found in _BEYOND_ASCII.finditer(key):
-            fork = key[: found.start()] + SPELT_FIRST
-            if key < fork and fork not in self._forks and (stream.high is None or fork < stream.high):
+        for found in _BEYOND_ASCII.finditer(path):
+            fork = path[: found.start()] + SPELT_FIRST
+            if path < fork and fork not in self._forks and (stream.high is None or fork < stream.high):
                 self._forks.add(fork)
                 self._unread.append(_Stream(self._open_cursor(PathRange(fork, stream.high)), stream.high))
                 stream.high = fork

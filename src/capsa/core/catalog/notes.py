@@ -46,11 +46,11 @@ def with_packing(version: VersionEntry, packing: Packing | None) -> VersionEntry
     return _with(version, attributes_of(version), packing)
 
 
-def as_another(version: VersionEntry, key: str, claim: ClaimId, retain_until: int) -> VersionEntry:
+def as_another(version: VersionEntry, path: str, claim: ClaimId, retain_until: int) -> VersionEntry:
     """Return a copy of a version with a new path, claim and id, which refers to the same stored content."""
     if version.packing and version.packing.first:
         version = with_packing(version, replace(version.packing, first=b""))
-    return replace(version, key=key, claim=claim, retain_until=retain_until)
+    return replace(version, key=path, claim=claim, retain_until=retain_until)
 
 
 def _with(version: VersionEntry, attributes: bytes, packing: Packing | None) -> VersionEntry:
@@ -82,7 +82,7 @@ def note_on(version: VersionEntry, dot: Dot, lamport: int) -> RemovalEntry:
     return make_note(version.key, _mark(version), attributes_of(version), dot, lamport)
 
 
-def make_note(key: str, mark: bytes, content: bytes, dot: Dot, lamport: int) -> RemovalEntry:
+def make_note(path: str, mark: bytes, content: bytes, dot: Dot, lamport: int) -> RemovalEntry:
     """Encode arbitrary bytes as a catalog note, which is a removal entry that removes nothing.
 
     `mark` is a tag of four bytes that tells what the note applies to.
@@ -90,7 +90,7 @@ def make_note(key: str, mark: bytes, content: bytes, dot: Dot, lamport: int) -> 
     data = mark + len(content).to_bytes(2, "big") + content
     pieces = (data[start : start + _CARRIED].ljust(_CARRIED, b"\0") for start in range(0, len(data), _CARRIED))
     dots = tuple(Dot(NodeId(bytes((place,)) + piece), 0, 0) for place, piece in enumerate(pieces))
-    return RemovalEntry(key, Dot(dot.device, dot.sequence, dot.index | _NOTES), lamport, dots)
+    return RemovalEntry(path, Dot(dot.device, dot.sequence, dot.index | _NOTES), lamport, dots)
 
 
 def as_entries(version: VersionEntry) -> tuple[VersionEntry] | tuple[VersionEntry, RemovalEntry]:

@@ -25,9 +25,9 @@ class PathRange(Struct, frozen=True):
     """The exclusive upper bound of the range; None if it has none."""
 
     @classmethod
-    def only(cls, key: str) -> PathRange:
+    def only(cls, path: str) -> PathRange:
         """Return the range that contains exactly one path. This relies on paths having no control characters."""
-        return cls(key, key + "\0")
+        return cls(path, path + "\0")
 
     @classmethod
     def under(cls, prefix: str) -> PathRange:
@@ -38,16 +38,16 @@ class PathRange(Struct, frozen=True):
         return cls(prefix, stem[:-1] + chr(ord(stem[-1]) + 1) if stem else None)
 
     @classmethod
-    def of_folder(cls, key: str) -> list[PathRange]:
+    def of_folder(cls, path: str) -> list[PathRange]:
         """Return the ranges that cover a folder's own path and everything below it. An empty path covers everything.
 
         Two ranges are needed because other paths, such as `a.txt`, sort between `a` and `a/`.
         """
-        return [cls.only(key), cls.under(key + SEPARATOR)] if key else [cls()]
+        return [cls.only(path), cls.under(path + SEPARATOR)] if path else [cls()]
 
-    def after(self, key: str) -> PathRange:
+    def after(self, path: str) -> PathRange:
         """Return the part of this range that follows the given path, to continue an earlier listing."""
-        return PathRange(max(self.low, key + "\0"), self.high)
+        return PathRange(max(self.low, path + "\0"), self.high)
 
     def common(self, other: PathRange) -> PathRange | None:
         """Return the intersection of two ranges; None if it is empty."""
@@ -75,16 +75,16 @@ class PathRange(Struct, frozen=True):
         end = None if self.high is None else bisect_left(leaf.items, self.high, key=_PATH)
         return leaf.items[bisect_left(leaf.items, self.low, key=_PATH) : end]
 
-    def __contains__(self, key: str) -> bool:
-        return self.low <= key and (self.high is None or key < self.high)
+    def __contains__(self, path: str) -> bool:
+        return self.low <= path and (self.high is None or path < self.high)
 
 
 class Cursor:
     """A cursor that reads the entries in a range of paths from one catalog tree, in order."""
 
-    def __init__(self, root: PageRef | None, keys: PathRange, without: Container[bytes] = ()) -> None:
+    def __init__(self, root: PageRef | None, paths: PathRange, without: Container[bytes] = ()) -> None:
         """Create the cursor. `root` is None for an empty tree, and `without` has the page ids of subtrees to skip."""
-        self._keys = keys
+        self._paths = paths
         self._without = without
         self._ahead: list[Place | PageRef] = [] if root is None else [root]  # the next one last
 
@@ -98,29 +98,29 @@ class Cursor:
             page, below = yield from fetch_at(self._ahead[-1])
             self._ahead.pop()
             if isinstance(page, Inner):
-                places = reversed(self._keys.places_in(page, below))
+                places = reversed(self._paths.places_in(page, below))
                 self._ahead += [place for place in places if place.child.page.id not in self._without]
-            elif found := self._keys.entries_in(page):
+            elif found := self._paths.entries_in(page):
                 return found
         return ()
 
-    def skip_to(self, key: str) -> None:
+    def skip_to(self, path: str) -> None:
         """Advance the cursor past all unread entries that sort before the given path."""
-        self._keys = PathRange(max(self._keys.low, key), self._keys.high)
-        while self._ahead and isinstance(place := self._ahead[-1], Place) and not self._keys.may_reach(place):
+        self._paths = PathRange(max(self._paths.low, path), self._paths.high)
+        while self._ahead and isinstance(place := self._ahead[-1], Place) and not self._paths.may_reach(place):
             self._ahead.pop()
 
 
-def count_entries(root: PageRef | None, keys: PathRange) -> Steps[int]:
+def count_entries(root: PageRef | None, paths: PathRange) -> Steps[int]:
     """Count a catalog tree's entries in a range of paths. Only the pages at the range's ends are read."""
     count, ahead = 0, list[Place | PageRef]([] if root is None else [root])
     while ahead:
         page, below = yield from fetch_at(ahead.pop())
         if not isinstance(page, Inner):
-            count += len(keys.entries_in(page))
+            count += len(paths.entries_in(page))
             continue
-        for place in keys.places_in(page, below):
-            if place.child.key in keys and place.below is not None and place.below[0] in keys:
+        for place in paths.places_in(page, below):
+            if place.child.key in paths and place.below is not None and place.below[0] in paths:
                 count += place.child.entries
             else:
                 ahead.append(place)
@@ -132,21 +132,21 @@ class PathRanges:
 
     def __init__(self, ranges: Iterable[PathRange]) -> None:
         in_order = sorted(ranges, key=lambda one: one.low)
-        self._lows = [keys.low for keys in in_order]
-        self._highs = list(accumulate((keys.high for keys in in_order), _later))
+        self._lows = [paths.low for paths in in_order]
+        self._highs = list(accumulate((paths.high for paths in in_order), _later))
         """The running maximum of the ranges' upper bounds, with the ranges sorted by their lower bounds."""
 
-    def within(self, keys: PathRange) -> bool:
+    def within(self, paths: PathRange) -> bool:
         """Whether any range of this set overlaps the given range."""
-        place = len(self._lows) if keys.high is None else bisect_left(self._lows, keys.high)
-        return place > 0 and ((high := self._highs[place - 1]) is None or high > keys.low)
+        place = len(self._lows) if paths.high is None else bisect_left(self._lows, paths.high)
+        return place > 0 and ((high := self._highs[place - 1]) is None or high > paths.low)
 
     def inside(self, span: PathRange) -> list[PathRange]:
         """Return this set's ranges clipped to the given range, sorted, and merged where they overlap."""
         first = max(0, bisect_right(self._lows, span.low) - 1)
         end = len(self._lows) if span.high is None else bisect_left(self._lows, span.high)
         joined = _joined(self._lows[first:end], self._highs[first:end])
-        return [both for keys in joined if (both := keys.common(span))]
+        return [both for paths in joined if (both := paths.common(span))]
 
     def ranges(self) -> list[PathRange]:
         """Return this set's ranges, sorted, and merged where they overlap."""

@@ -27,7 +27,7 @@ class PathView(Struct, frozen=True):
     All tuples are sorted newest first. Entries of a newer capsa count as far as this release understands them.
     """
 
-    key: str
+    path: str
     versions: tuple[VersionEntry, ...]
     """The versions that are not removed, with their attributes. This includes versions hidden by a delete marker."""
     removed: tuple[VersionEntry, ...]
@@ -51,20 +51,20 @@ class PathView(Struct, frozen=True):
     """The path's raw notes (entries that carry metadata). Empty if the path has just one version and its attributes."""
 
     @classmethod
-    def of(cls, key: str, entries: Iterable[StoredEntry]) -> PathView:
+    def of(cls, path: str, entries: Iterable[StoredEntry]) -> PathView:
         """Build a path's history from its entries in all catalogs, which may be in any order and have duplicates."""
         entries = tuple(entries)
         if (only := _only_version(entries)) is not None:  # as nearly all keys have it
             if only.is_folder_metadata:
-                return cls(key, (), (), only.lamport, metadata=(only,))
+                return cls(path, (), (), only.lamport, metadata=(only,))
             if only.is_snapshot:
-                return cls(key, (), (), only.lamport, snapshots=(only,))
-            return cls(key, (only,), (), only.lamport)
+                return cls(path, (), (), only.lamport, snapshots=(only,))
+            return cls(path, (only,), (), only.lamport)
         removals: set[RemovalEntry] = set()
         versions: set[VersionEntry] = set()
         lamport = 0
         for entry in entries:
-            assert entry.key == key
+            assert entry.key == path
             known = entry.known if isinstance(entry, NewerEntry) else entry
             if known is None:
                 continue
@@ -87,7 +87,7 @@ class PathView(Struct, frozen=True):
         files = [entry for entry in newest_first if not (entry.is_folder_metadata or entry.is_snapshot)]
         folders = [entry for entry in newest_first if entry.is_folder_metadata]
         return cls(
-            key,
+            path,
             versions=tuple(entry for entry in files if entry.dot not in ended),
             removed=tuple(entry for entry in files if entry.dot in ended),
             lamport=lamport,
@@ -146,15 +146,15 @@ class UnionCursor:
     def __init__(
         self,
         roots: Iterable[PageRef | None],
-        keys: PathRange,
+        paths: PathRange,
         cursor: Callable[[PageRef | None, PathRange], Cursor] = Cursor,
     ) -> None:
-        self._sources = [_Source(cursor(root, keys)) for root in roots]
+        self._sources = [_Source(cursor(root, paths)) for root in roots]
 
-    def skip_to(self, key: str) -> None:
+    def skip_to(self, path: str) -> None:
         """Advance the cursor past all paths that sort before the given path."""
         for source in self._sources:
-            source.skip_to(key)
+            source.skip_to(path)
 
     def next_path(self) -> Steps[PathView | None]:
         """Return the merged history of the next path; None at the end. Raises the errors of `Cursor.next_leaf`."""
@@ -166,17 +166,17 @@ class UnionCursor:
         for source in self._sources:
             if not source.ahead:
                 yield from source.fill()
-        keys = [source.ahead[0].key for source in self._sources if source.ahead]
-        if not keys:
+        paths = [source.ahead[0].key for source in self._sources if source.ahead]
+        if not paths:
             return None
-        key = min(keys)
+        path = min(paths)
         entries: list[StoredEntry] = []
         for source in self._sources:
-            while source.ahead and source.ahead[0].key == key:
+            while source.ahead and source.ahead[0].key == path:
                 entries.append(source.ahead.popleft())
                 if not source.ahead:  # the rest of this key may be in the next leaf
                     yield from source.fill()
-        return key, entries
+        return path, entries
 
     def next_paths(self, count: int) -> Steps[list[PathView]]:
         """Return the histories of the next `count` paths, or fewer at the end.
@@ -196,42 +196,42 @@ class _Source:
         self._cursor = cursor
         self.ahead: deque[StoredEntry] = deque()
 
-    def skip_to(self, key: str) -> None:
-        while self.ahead and self.ahead[0].key < key:
+    def skip_to(self, path: str) -> None:
+        while self.ahead and self.ahead[0].key < path:
             self.ahead.popleft()
         if not self.ahead:
-            self._cursor.skip_to(key)
+            self._cursor.skip_to(path)
 
     def fill(self) -> Steps[None]:
         self.ahead += yield from self._cursor.next_leaf()
 
 
-def look_up(roots: Iterable[PageRef | None], key: str) -> Steps[PathView]:
+def look_up(roots: Iterable[PageRef | None], path: str) -> Steps[PathView]:
     """Return one path's history, possibly empty, from several catalog trees.
 
     Raises the errors of `Cursor.next_leaf`.
     """
-    keys, entries = PathRange.only(key), list[StoredEntry]()
+    paths, entries = PathRange.only(path), list[StoredEntry]()
     ahead: list[Place | PageRef] = [root for root in roots if root is not None]
     while ahead:
         page, below = yield from fetch_at(ahead.pop())
         if isinstance(page, Inner):
-            ahead += reversed(keys.places_in(page, below))
+            ahead += reversed(paths.places_in(page, below))
         else:
-            entries += keys.entries_in(page)
-    return PathView.of(key, entries) if entries else PathView(key, (), (), 0)
+            entries += paths.entries_in(page)
+    return PathView.of(path, entries) if entries else PathView(path, (), (), 0)
 
 
-def look_up_all(roots: Iterable[PageRef | None], keys: Iterable[str]) -> Steps[dict[str, PathView]]:
+def look_up_all(roots: Iterable[PageRef | None], paths: Iterable[str]) -> Steps[dict[str, PathView]]:
     """Return many paths' histories in one pass over several catalog trees. Raises the errors of `Cursor.next_leaf`."""
     cursor = UnionCursor(roots, PathRange())
     found: PathView | None = None
     ended = False
     views: dict[str, PathView] = {}
-    for key in sorted(set(keys)):
-        if not ended and (found is None or found.key < key):
-            cursor.skip_to(key)
+    for path in sorted(set(paths)):
+        if not ended and (found is None or found.path < path):
+            cursor.skip_to(path)
             found = yield from cursor.next_path()
             ended = found is None
-        views[key] = found if found is not None and found.key == key else PathView.of(key, ())
+        views[path] = found if found is not None and found.path == path else PathView.of(path, ())
     return views

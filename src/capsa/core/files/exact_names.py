@@ -36,12 +36,12 @@ def path_of_name(name: str) -> str:
     return check_path(stored_form(bare))
 
 
-def name_of_path(key: str) -> str | None:
+def name_of_path(path: str) -> str | None:
     """Return the name that a key stands for, without a folder's slash; None if no name does, as for a broken one."""
-    if key.isascii():
-        return key
+    if path.isascii():
+        return path
     try:
-        name = unspell(key).decode()
+        name = unspell(path).decode()
     except UnicodeDecodeError:
         return None
-    return name if stored_form(name) == key and not CONTROLS.search(name) else None
+    return name if stored_form(name) == path and not CONTROLS.search(name) else None

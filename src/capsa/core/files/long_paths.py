@@ -17,17 +17,17 @@ _MARK: Final = "~long-path-"
 _HASH_SIZE: Final = 16
 
 
-def shorten(key: str) -> str:
+def shorten(path: str) -> str:
     """Return the key under which a path is stored, given the key that it would have without a limit."""
-    if len(key.encode()) <= PATH_SIZE_MAX:
-        return key
-    anchor = anchor_of(key)
-    return shortened_prefix(anchor) + blake3(key[len(anchor) :].encode()).hexdigest(_HASH_SIZE)
+    if len(path.encode()) <= PATH_SIZE_MAX:
+        return path
+    anchor = anchor_of(path)
+    return shortened_prefix(anchor) + blake3(path[len(anchor) :].encode()).hexdigest(_HASH_SIZE)
 
 
-def anchor_of(key: str) -> str:
+def anchor_of(path: str) -> str:
     """Return the anchor of a deep key with its final slash; nothing if its first part is too long already."""
-    head = key.encode()[: _ANCHOR_SIZE_MAX + 1]
+    head = path.encode()[: _ANCHOR_SIZE_MAX + 1]
     return head[: head.rfind(SEPARATOR.encode()) + 1].decode()
 
 
@@ -36,11 +36,11 @@ def shortened_prefix(anchor: str) -> str:
     return anchor + _MARK
 
 
-def is_shortened(key: str) -> bool:
+def is_shortened(path: str) -> bool:
     """Whether a key has the form of those that `shorten` makes."""
-    return _MARK in key and last_part(key)[: -2 * _HASH_SIZE] == _MARK
+    return _MARK in path and last_part(path)[: -2 * _HASH_SIZE] == _MARK
 
 
-def is_deep(key: str) -> bool:
+def is_deep(path: str) -> bool:
     """Whether a folder lies below an anchor, so that the keys of its files need not begin with its own."""
-    return len(key.encode()) > _ANCHOR_SIZE_MAX or is_shortened(key)
+    return len(path.encode()) > _ANCHOR_SIZE_MAX or is_shortened(path)

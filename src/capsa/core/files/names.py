@@ -43,60 +43,60 @@ def check_path(text: str) -> str:
     if len(text) > _CHARACTERS_MAX:
         raise _too_long()
     plain = text.isascii() and text.isprintable()  # as nearly all are: no need to look at each character
-    key = text if plain else _normal(text)
-    if len(key) > PATH_SIZE_MAX:
+    path = text if plain else _normal(text)
+    if len(path) > PATH_SIZE_MAX:
         raise _too_long()
-    if _leads_elsewhere(key):
+    if _leads_elsewhere(path):
         raise UsageError(
-            f"The path {key!r} has an empty part, or one that is `.` or `..`.",
+            f"The path {path!r} has an empty part, or one that is `.` or `..`.",
             "Write paths like photos/2024/sea.jpg, without a slash at either end.",
         )
-    return key
+    return path
 
 
 def check_new_path(text: str) -> str:
     """Return `check_path` of a path to be written; `UsageError`, too, where reserved characters spell no name."""
-    key = check_path(text)
-    if has_spelling(key) and not all(is_spelling(part) for part in key.split(SEPARATOR) if has_spelling(part)):
+    path = check_path(text)
+    if has_spelling(path) and not all(is_spelling(part) for part in path.split(SEPARATOR) if has_spelling(part)):
         raise UsageError(
-            f"The path {key!a} has characters from U+10FE00 to U+10FEFF, reserved for names that are not text.",
+            f"The path {path!a} has characters from U+10FE00 to U+10FEFF, reserved for names that are not text.",
             "Use another name.",
         )
-    return key
+    return path
 
 
 def typed_new_path(path: str, *, folder: bool) -> str:
     """Return `check_new_path` of what a user typed, maybe as a path; a `folder` may have a slash behind it."""
-    key = as_stored_path(path)
-    if key.endswith(SEPARATOR) and not folder:
+    stored_path = as_stored_path(path)
+    if stored_path.endswith(SEPARATOR) and not folder:
         raise UsageError(f"{path} names a folder, but a file is to be stored.", f"Write {path}NAME.")
-    return check_new_path((key.removesuffix(SEPARATOR) if folder else key) or path)
+    return check_new_path((stored_path.removesuffix(SEPARATOR) if folder else stored_path) or path)
 
 
-def is_sound(key: str) -> bool:
+def is_sound(path: str) -> bool:
     """Whether a stored key can be shown and looked up: `check_path` without a judgement on its normal form."""
-    if key.isascii() and key.isprintable():
-        return len(key) <= PATH_SIZE_MAX and not _leads_elsewhere(key)
-    return len(key.encode()) <= PATH_SIZE_MAX and not CONTROLS.search(key) and not _leads_elsewhere(key)
+    if path.isascii() and path.isprintable():
+        return len(path) <= PATH_SIZE_MAX and not _leads_elsewhere(path)
+    return len(path.encode()) <= PATH_SIZE_MAX and not CONTROLS.search(path) and not _leads_elsewhere(path)
 
 
-def _leads_elsewhere(key: str) -> bool:
-    framed = f"/{key}/"
+def _leads_elsewhere(path: str) -> bool:
+    framed = f"/{path}/"
     return "//" in framed or "/./" in framed or "/../" in framed
 
 
 def _normal(text: str) -> str:
     """Return the key in normal form; `UsageError` if it is not Unicode, too long, or has control characters."""
-    key = unicodedata.normalize("NFC", text)
+    path = unicodedata.normalize("NFC", text)
     try:
-        size_bytes = len(key.encode())
+        size_bytes = len(path.encode())
     except UnicodeEncodeError:
         raise UsageError("This path is not valid Unicode.", "Rename it to a name that is UTF-8.") from None
     if size_bytes > PATH_SIZE_MAX:
         raise _too_long()
-    if CONTROLS.search(key):
+    if CONTROLS.search(path):
         raise UsageError("This path has a control character in it.", "Leave out line breaks, tabs and the like.")
-    return key
+    return path
 
 
 def as_stored_path(path: str) -> str:
@@ -120,10 +120,10 @@ def spellings(text: str) -> Spellings:
     to the byte. The normal one, which is what is written otherwise, is next. What an older Python stored may have
     another. Last comes what the text says if it is a key as it was shown, with bytes as in `\\xff`.
     """
-    key = as_stored_path(text)
-    if key.endswith(SEPARATOR):
+    path = as_stored_path(text)
+    if path.endswith(SEPARATOR):
         raise UsageError(f"{text} names a folder, not a file.", "Leave out the slash at the end.")
-    return _forms(key or text, check_path)
+    return _forms(path or text, check_path)
 
 
 def prefix_spellings(text: str) -> Spellings:
@@ -155,26 +155,26 @@ def _twins(text: str) -> list[str]:
     for part in text.split(SEPARATOR):
         normal = unicodedata.normalize("NFC", part)
         ways.append((part,) if part == normal else (normal, spell_exactly(unspell(part))))
-    keys = [SEPARATOR.join(way) for way in islice(product(*ways), 1, 1 + _TWINS_MAX)]
-    return [key for key in reversed(keys) if is_sound(key.removesuffix(SEPARATOR))]
+    paths = [SEPARATOR.join(way) for way in islice(product(*ways), 1, 1 + _TWINS_MAX)]
+    return [path for path in reversed(paths) if is_sound(path.removesuffix(SEPARATOR))]
 
 
-def last_part(key: str) -> str:
+def last_part(path: str) -> str:
     """Return the name of the file itself: what follows the last `/`."""
-    return key.rpartition(SEPARATOR)[2]
+    return path.rpartition(SEPARATOR)[2]
 
 
-def folders_of(key: str) -> Iterator[str]:
+def folders_of(path: str) -> Iterator[str]:
     """Yield the folders that a key lies in, outermost first: `a` and `a/b` for `a/b/c`."""
-    end = key.find(SEPARATOR)
+    end = path.find(SEPARATOR)
     while end >= 0:
-        yield key[:end]
-        end = key.find(SEPARATOR, end + 1)
+        yield path[:end]
+        end = path.find(SEPARATOR, end + 1)
 
 
-def is_under(key: str, folder: str) -> bool:
+def is_under(path: str, folder: str) -> bool:
     """Whether a key is that of a folder, or of anything below it."""
-    return f"{key}{SEPARATOR}".startswith(f"{folder}{SEPARATOR}")
+    return f"{path}{SEPARATOR}".startswith(f"{folder}{SEPARATOR}")
 
 
 def overlap(one: str, other: str) -> bool:
@@ -190,10 +190,12 @@ class NotStoredError(NotFoundError):
     """The owner's catalog has nothing under a path."""
 
 
-def nothing_under(key: str) -> NotFoundError:
+def nothing_under(path: str) -> NotFoundError:
     """Return the error for a key or folder that has no files; the key may be the path of what a member publishes."""
-    if key.startswith("@"):
-        return NotFoundError(f"Nothing is stored under {key}.", at_terminal("`capsa ls @` lists what members publish."))
+    if path.startswith("@"):
+        return NotFoundError(
+            f"Nothing is stored under {path}.", at_terminal("`capsa ls @` lists what members publish.")
+        )
     return NotStoredError(
-        f"Nothing is stored under {key}." if key else "Nothing is stored.", at_terminal("`capsa ls` lists all files.")
+        f"Nothing is stored under {path}." if path else "Nothing is stored.", at_terminal("`capsa ls` lists all files.")
     )

@@ -96,7 +96,7 @@ class Rewrite(Struct, frozen=True):
 class Footprint(Struct, frozen=True):
     """What is known of a version's packs without reading its pages."""
 
-    key: str
+    path: str
     stored: int
     """The bytes of all its pieces."""
     packs: Mapping[BlockId, int]
@@ -109,7 +109,7 @@ def estimate_use(footprints: Iterable[Footprint]) -> Counter[BlockId]:
     for one in footprints:
         total = sum(one.packs.values())
         for pack, size in one.packs.items():
-            by_file[one.key, pack] = max(by_file[one.key, pack], one.stored * size // total)
+            by_file[one.path, pack] = max(by_file[one.path, pack], one.stored * size // total)
     for (_, pack), estimate in by_file.items():
         by_pack[pack] += estimate
     return by_pack

@@ -42,9 +42,9 @@ class RestorePath(Struct, frozen=True):
 
 
 class Selection(Struct, frozen=True):
-    """The files that a user selects: the file of one key and all that lies under it; everything, if `key` is empty."""
+    """The files that a user selects: the file of one key and all that lies under it; everything, if `path` is empty."""
 
-    key: str
+    path: str
 
     @classmethod
     def of(cls, text: str) -> Selection:
@@ -65,28 +65,28 @@ class Selection(Struct, frozen=True):
     @property
     def prefix(self) -> str:
         """Return the beginning of the keys under it."""
-        return self.key + SEPARATOR if self.key else ""
+        return self.path + SEPARATOR if self.path else ""
 
-    def place(self, key: str) -> RestorePath:
+    def place(self, path: str) -> RestorePath:
         """Return where a key of the selection is restored: at the same place within the folder as it was stored from.
 
         Raises `RefusedError` if a part cannot be a file name, or is that of a file being fetched.
         """
-        assert key == self.key or key.startswith(self.prefix)
-        above = self.key.count(SEPARATOR)
-        parts = tuple(key.split(SEPARATOR)[above:])
+        assert path == self.path or path.startswith(self.prefix)
+        above = self.path.count(SEPARATOR)
+        parts = tuple(path.split(SEPARATOR)[above:])
         for part in parts:
-            check_part(part, key)
-        return RestorePath(parts[:-1], parts[-1], int(bool(self.key) and key != self.key))
+            check_part(part, path)
+        return RestorePath(parts[:-1], parts[-1], int(bool(self.path) and path != self.path))
 
 
-def check_part(part: str, key: str) -> None:
+def check_part(part: str, path: str) -> None:
     """Raise `RefusedError` if a part of a key cannot be a file name, or is that of a file being fetched."""
     if part in ("", _HERE, _ABOVE) or "\0" in part:
-        raise RefusedError(f"{key} cannot be the path of a file.", at_terminal("Fetch it alone, with get and -o."))
+        raise RefusedError(f"{path} cannot be the path of a file.", at_terminal("Fetch it alone, with get and -o."))
     if part.startswith(".") and part.endswith(PART_SUFFIX):
         raise RefusedError(
-            f"{key} has a name that capsa uses for unfinished files.", at_terminal("Fetch it alone, with get and -o.")
+            f"{path} has a name that capsa uses for unfinished files.", at_terminal("Fetch it alone, with get and -o.")
         )
 
 

@@ -41,50 +41,50 @@ class SafeSaves:
         self._written: dict[str, tuple[float, str]] = {}
         self._deleted: dict[str, tuple[float, frozenset[Hashable]]] = {}
 
-    def note_written(self, key: str, program: str, now: float) -> None:
+    def note_written(self, path: str, program: str, now: float) -> None:
         """Note that a program stored a file."""
-        _remember(self._written, key, (now, program))
+        _remember(self._written, path, (now, program))
 
-    def note_gone(self, key: str) -> None:
+    def note_gone(self, path: str) -> None:
         """Note that a file was moved or deleted."""
-        self._written.pop(key, None)
+        self._written.pop(path, None)
 
-    def note_deleted(self, key: str, versions: frozenset[Hashable], now: float) -> None:
+    def note_deleted(self, path: str, versions: frozenset[Hashable], now: float) -> None:
         """Note the versions of a file that went into the bin."""
-        _remember(self._deleted, key, (now, versions))
+        _remember(self._deleted, path, (now, versions))
 
-    def writer_of(self, key: str) -> str | None:
+    def writer_of(self, path: str) -> str | None:
         """Return the program that stored a file, if that is remembered."""
-        return self._written[key][1] if key in self._written else None
+        return self._written[path][1] if path in self._written else None
 
-    def take_deleted(self, key: str, now: float) -> frozenset[Hashable]:
+    def take_deleted(self, path: str, now: float) -> frozenset[Hashable]:
         """Return the versions that were deleted a moment ago, for the draft that takes their place."""
-        deleted, versions = self._deleted.pop(key, (now, frozenset()))
+        deleted, versions = self._deleted.pop(path, (now, frozenset()))
         return versions if is_fresh(deleted, now) else frozenset()
 
-    def makes_way(self, key: str, target: str | None, now: float) -> bool:
+    def makes_way(self, path: str, target: str | None, now: float) -> bool:
         """Whether a file that is moved to `target`, or else deleted, is surely about to get a new version."""
-        if _is_temporary(key):
+        if _is_temporary(path):
             return False
         if target is not None:
             return _is_temporary(target)
         return any(
-            draft.startswith(key) and _DRAFT.match(draft, len(key)) and is_fresh(written, now)
+            draft.startswith(path) and _DRAFT.match(draft, len(path)) and is_fresh(written, now)
             for draft, (written, _) in self._written.items()
         )
 
 
-def _remember(last: dict[str, T], key: str, value: T) -> None:
-    last.pop(key, None)
-    last[key] = value
+def _remember(last: dict[str, T], path: str, value: T) -> None:
+    last.pop(path, None)
+    last[path] = value
     if len(last) > _REMEMBERED_MAX:
         del last[next(iter(last))]
 
 
-def is_draft(key: str) -> bool:
+def is_draft(path: str) -> bool:
     """Whether a file has a name that programs use while they write it."""
-    return bool(_DRAFT.search(SEPARATOR + key))
+    return bool(_DRAFT.search(SEPARATOR + path))
 
 
-def _is_temporary(key: str) -> bool:
-    return is_draft(key) or bool(_ASIDE.search(key))
+def _is_temporary(path: str) -> bool:
+    return is_draft(path) or bool(_ASIDE.search(path))

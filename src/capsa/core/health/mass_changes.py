@@ -70,9 +70,9 @@ class FolderChange(Struct, frozen=True, array_like=True):
         message = f"A backup of {self.key} found that {self.hit:,} of {self.files:,} files were removed or changed."
         remedy = advise(
             "If that was not intended, restore the folder from the pinned snapshot that `capsa snapshots` lists. "
-            "To end this alert, run: `capsa acknowledge {key}`",
+            "To end this alert, run: `capsa acknowledge {path}`",
             web="If that was intended, acknowledge it. If not, restore the folder from an earlier day.",
-            key=self.key,
+            path=self.key,
         )
         return Finding("changes", Level.ERROR, message, remedy)
 
@@ -82,18 +82,18 @@ class ChangeTally:
 
     def __init__(self, watch: ChangeWatch) -> None:
         self._watch = watch
-        self._keys = self._old = self._old_hit = self._new = self._new_hit = 0
+        self._paths = self._old = self._old_hit = self._new = self._new_hit = 0
 
     def add(self, view: PathView) -> None:
         """Count one key. One that was first stored since is compared with its first version; one that moved is not."""
-        self._keys += bool(view.versions or view.removed)
+        self._paths += bool(view.versions or view.removed)
         # Nearly all paths take this shortcut.
         if len(view.versions) == 1 and not (view.removed or view.markers or self._watch.acknowledged):
             is_old = view.versions[0].lamport <= self._watch.since
             self._old, self._new = self._old + is_old, self._new + (not is_old)
             return
         acknowledged = (
-            at for key, at in self._watch.acknowledged.items() if (view.key + SEPARATOR).startswith(key + SEPARATOR)
+            at for path, at in self._watch.acknowledged.items() if (view.path + SEPARATOR).startswith(path + SEPARATOR)
         )
         since = max((self._watch.since, *acknowledged))
         ended = {dot for removal in view.removals if removal.lamport <= since for dot in removal.removes}
@@ -110,16 +110,16 @@ class ChangeTally:
     def result(self, lamport: int, now: float) -> ChangeWatch:
         """Return what to remember of a catalog with this highest Lamport time."""
         watch = self._watch
-        vanished = max(0, watch.keys - self._keys)  # a thief can sign a catalog without them
+        vanished = max(0, watch.keys - self._paths)  # a thief can sign a catalog without them
         old_hit, old = self._old_hit + vanished, self._old + vanished
         # New files must not hide the loss of old ones: ransomware stores its garbage under new names.
         for hit, files in ((old_hit, old), (old_hit + self._new_hit, old + self._new)):
             if hit > _FEW and 2 * hit >= files:
                 return replace(watch, hit=hit, files=files)
         if not 0 <= now - watch.at < _STEP_SECONDS:
-            acknowledged = {key: at for key, at in watch.acknowledged.items() if at > watch.then}
+            acknowledged = {path: at for path, at in watch.acknowledged.items() if at > watch.then}
             watch = replace(watch, since=watch.then, then=lamport, at=max(0, int(now)), acknowledged=acknowledged)
-        return replace(watch, keys=self._keys, hit=0, files=0)
+        return replace(watch, keys=self._paths, hit=0, files=0)
 
 
 def _content(version: VersionEntry) -> tuple[int, bytes]:

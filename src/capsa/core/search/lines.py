@@ -94,39 +94,39 @@ class Lines:
     """Lines by their keys, to be merged with what is new."""
 
     def __init__(self, part: Part | None = None) -> None:
-        self.keys: list[str] = []
+        self.paths: list[str] = []
         self.rows: list[bytes] = []
         if part is not None:
             lines = part.text.split("\n")
-            starts = [place for place, key in enumerate(lines) if key]
-            self.keys = [lines[place] for place in starts]
+            starts = [place for place, path in enumerate(lines) if path]
+            self.paths = [lines[place] for place in starts]
             bounds = pairwise([place * ROW_SIZE for place in (*starts, len(lines))])
             self.rows = [part.rows[start:end] for start, end in bounds]
 
-    def merge(self, key: str, entries: Iterable[StoredEntry], type_of: Callable[[str], int]) -> int:
+    def merge(self, path: str, entries: Iterable[StoredEntry], type_of: Callable[[str], int]) -> int:
         """Add entries of a key, in any order and with any repeats; return how many keys lie before it."""
-        last = not self.keys or key > self.keys[-1]
-        place = len(self.keys) if last else bisect_left(self.keys, key)
-        known = not last and self.keys[place] == key
+        last = not self.paths or path > self.paths[-1]
+        place = len(self.paths) if last else bisect_left(self.paths, path)
+        known = not last and self.paths[place] == path
         rows = merge_rows(self.rows[place] if known else b"", entries, type_of)
         if known:
             self.rows[place] = rows
         elif rows:
-            self.keys.insert(place, key)
+            self.paths.insert(place, path)
             self.rows.insert(place, rows)
         return place
 
     def cut(self, count: int) -> Part:
         """Take up to `count` of the first keys out, and return them as a part."""
         size = 0
-        for place in range(min(count, len(self.keys))):
-            size += len(self.keys[place]) + len(self.rows[place])
+        for place in range(min(count, len(self.paths))):
+            size += len(self.paths[place]) + len(self.rows[place])
             if size > PART_SIZE:
                 count = max(place, 1)
                 break
-        keys, rows = self.keys[:count], self.rows[:count]
-        del self.keys[:count], self.rows[:count]
-        text = "\n".join([key + "\n" * (len(row) // ROW_SIZE - 1) for key, row in zip(keys, rows, strict=True)])
+        paths, rows = self.paths[:count], self.rows[:count]
+        del self.paths[:count], self.rows[:count]
+        text = "\n".join([path + "\n" * (len(row) // ROW_SIZE - 1) for path, row in zip(paths, rows, strict=True)])
         return Part(text, "" if text.isascii() else plain(text), b"".join(rows))
 
 

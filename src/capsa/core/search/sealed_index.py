@@ -54,7 +54,7 @@ class Table(msgspec.Struct, frozen=True, array_like=True):
 
 def seal_part(keys: OwnerKeys, part: Part) -> tuple[PartRef, bytes]:
     """Return a part's block, and what the table says of it; `FormatError` if it is too large for a block."""
-    found = [key for key in part.text.split("\n") if key]
+    found = [path for path in part.text.split("\n") if path]
     block, secret = _seal(keys, part)
     return PartRef(block_id(block), secret, found[0], found[-1], len(found)), block
 

@@ -31,7 +31,7 @@ class Scope(StrEnum):
 
 
 class Query(Struct, frozen=True):
-    """The conditions that a version among some `keys` must all meet.
+    """The conditions that a version among some `paths` must all meet.
 
     `type` is a kind, a media type such as `image/jpeg`, or a half of one: `image`, `pdf`. `newer` and `older` bound the
     time of the file, in Unix seconds, and `larger` and `smaller` its size in bytes. Only `newer` is inclusive.
@@ -39,7 +39,7 @@ class Query(Struct, frozen=True):
 
     pattern: Pattern | None = None
     scope: Scope = Scope.NEWEST
-    keys: PathRange = PathRange()
+    paths: PathRange = PathRange()
     type: str = ""
     newer: float | None = None
     older: float | None = None
@@ -65,7 +65,7 @@ class Hit(Struct, frozen=True, gc=False):
     It is `hidden` if a delete marker hides its key.
     """
 
-    key: str
+    path: str
     kind: int
     media_type: str = ""
     size: int = 0
@@ -115,18 +115,18 @@ class Selector:
         ]
         if not lines:
             return []
-        keys, found = part.text.split("\n"), list[Hit]()
+        paths, found = part.text.split("\n"), list[Hit]()
         for line in lines:
             first = line
-            while not keys[first]:
+            while not paths[first]:
                 first -= 1
-            if keys[first] in self._query.keys:
-                found += self._hit(part, types, keys[first], line, line - first)
+            if paths[first] in self._query.paths:
+                found += self._hit(part, types, paths[first], line, line - first)
         return found
 
     def _by_name(self, part: Part, types: Sequence[str], pattern: Pattern) -> list[Hit]:
         text = pattern.fold(part.text) if pattern.capitals else part.plain
-        keys = None if part.text.isascii() else part.text.split("\n")  # whose places are those of the folded text
+        paths = None if part.text.isascii() else part.text.split("\n")  # whose places are those of the folded text
         with_folders, every = self._query.finds_folders, self._query.scope is Scope.ALL
         found = list[Hit]()
         for line, start, end, at in _candidates(text, pattern.literal):
@@ -135,17 +135,17 @@ class Selector:
             in_folder = with_folders and at < folded.rfind(SEPARATOR)
             if not fits and not in_folder:
                 continue
-            key = part.text[start:end] if keys is None else keys[line]
-            if key not in self._query.keys:
+            path = part.text[start:end] if paths is None else paths[line]
+            if path not in self._query.paths:
                 continue
             if in_folder and not part.facts(line)[0]:
-                found += [Hit(folder, Kind.FOLDER) for folder in self._folders(key, pattern)]
+                found += [Hit(folder, Kind.FOLDER) for folder in self._folders(path, pattern)]
             if fits:
                 for place in range(line, line + 1 + (_repeats(text, end) if every else 0)):
-                    found += self._hit(part, types, key, place, place - line)
+                    found += self._hit(part, types, path, place, place - line)
         return found
 
-    def _hit(self, part: Part, types: Sequence[str], key: str, line: int, rank: int) -> tuple[Hit, ...]:
+    def _hit(self, part: Part, types: Sequence[str], path: str, line: int, rank: int) -> tuple[Hit, ...]:
         """Return the version on a line if it is looked for."""
         state, kind, _, place, size, time = part.facts(line)
         scope = self._query.scope
@@ -160,18 +160,18 @@ class Selector:
             or not self._times[0] <= time < self._times[1]
         ):
             return ()
-        return (Hit(key, kind, types[place], size, time, state == REMOVED, rank, state == HIDDEN),)
+        return (Hit(path, kind, types[place], size, time, state == REMOVED, rank, state == HIDDEN),)
 
-    def _folders(self, key: str, pattern: Pattern) -> Iterator[str]:
+    def _folders(self, path: str, pattern: Pattern) -> Iterator[str]:
         """Yield the folders of a key that fit, but for those that were looked at before."""
-        seen, self._seen = self._seen, key
-        end = key.find(SEPARATOR)
+        seen, self._seen = self._seen, path
+        end = path.find(SEPARATOR)
         while end >= 0:
-            folder = key[: end + 1]
-            new = not seen.startswith(folder) and folder in self._query.keys
-            if new and pattern.fits(pattern.fold(key[:end])):
+            folder = path[: end + 1]
+            new = not seen.startswith(folder) and folder in self._query.paths
+            if new and pattern.fits(pattern.fold(path[:end])):
                 yield folder
-            end = key.find(SEPARATOR, end + 1)
+            end = path.find(SEPARATOR, end + 1)
 
 
 def _candidates(text: str, literal: str) -> Iterator[tuple[int, int, int, int]]:

@@ -78,19 +78,19 @@ class Usage:
 
     def add(self, part: Part) -> None:
         """Add the lines of a part, as far as they are selected."""
-        prefix, alone, start = self._selection.prefix, self._selection.key, self._start
-        key, folder, selected, sums = "", None, False, FolderUsage()
+        prefix, alone, start = self._selection.prefix, self._selection.path, self._start
+        path, folder, selected, sums = "", None, False, FolderUsage()
         for text, row in zip(part.text.split("\n"), part.all_rows(), strict=True):
             state, _, copies, _, size, _, content, _, device, sequence, number = row
             if text:
-                key, selected = text, text.startswith(prefix) or text == alone
-                if selected and (folder is None or not key.startswith(folder) or SEPARATOR in key[len(folder) :]):
+                path, selected = text, text.startswith(prefix) or text == alone
+                if selected and (folder is None or not path.startswith(folder) or SEPARATOR in path[len(folder) :]):
                     self._add_sums(folder, sums)
-                    folder, sums = key[: key.rfind(SEPARATOR, start) + 1], FolderUsage()
+                    folder, sums = path[: path.rfind(SEPARATOR, start) + 1], FolderUsage()
             if not selected or state & UNKNOWN:
                 continue
             if state & REMOVED:
-                self.removed.setdefault(key, {})[device, sequence, number] = size
+                self.removed.setdefault(path, {})[device, sequence, number] = size
                 continue
             if own := device == self._device:
                 self.here.add(content, size)
@@ -111,16 +111,16 @@ class Usage:
             place.size += sums.size
             place.older += sums.older
 
-    def add_shown(self, key: str, size: int) -> None:
+    def add_shown(self, path: str, size: int) -> None:
         """Add a removed version that a snapshot shows."""
-        for place in self._places(key):
+        for place in self._places(path):
             place.snapshots += size
 
-    def _places(self, key: str) -> Iterator[FolderUsage]:
+    def _places(self, path: str) -> Iterator[FolderUsage]:
         yield self.folders[""]
         end = self._start
         for _ in range(self._depth):
-            end = key.find(SEPARATOR, end) + 1
+            end = path.find(SEPARATOR, end) + 1
             if not end:
                 return
-            yield self.folders.setdefault(key[:end], FolderUsage())
+            yield self.folders.setdefault(path[:end], FolderUsage())

@@ -15,7 +15,7 @@ from capsa.core.catalog.view import PathView
 class Difference(Struct, frozen=True):
     """A key that is not the same: its version `before` and `after`, of which one may be None."""
 
-    key: str
+    path: str
     before: VersionEntry | None
     after: VersionEntry | None
 
@@ -35,14 +35,14 @@ class Differences:
         self,
         before: Sequence[PageRef | None],
         after: Sequence[PageRef | None],
-        keys: PathRange,
+        paths: PathRange,
         *,
         look: Callable[[VersionEntry], object] = content_of,
     ) -> None:
         """Compare what `look` finds in the current version of each key."""
         self._look = look
-        self._before = [_Tree(root, keys) for root in before]
-        self._after = [_Tree(root, keys) for root in after]
+        self._before = [_Tree(root, paths) for root in before]
+        self._after = [_Tree(root, paths) for root in after]
 
     def next_one(self) -> Steps[Difference | None]:
         """Return the next difference; None at the end. Raises `IntegrityError` if a page is not what it should be."""
@@ -66,8 +66,8 @@ class Differences:
 class _Tree:
     """What is still to be read of one tree: entries, and places of pages, the next one last."""
 
-    def __init__(self, root: PageRef | None, keys: PathRange) -> None:
-        self._keys = keys
+    def __init__(self, root: PageRef | None, paths: PathRange) -> None:
+        self._paths = paths
         self._root = root
         self.ahead: list[Place | StoredEntry] = []
 
@@ -87,22 +87,22 @@ class _Tree:
 
     def _add(self, page: Page, below: Order | None) -> None:
         if isinstance(page, Inner):
-            self.ahead += reversed([place for place in places_in(page, below) if self._keys.may_reach(place)])
+            self.ahead += reversed([place for place in places_in(page, below) if self._paths.may_reach(place)])
         else:
-            self.ahead += reversed([entry for entry in page.items if entry.key in self._keys])
+            self.ahead += reversed([entry for entry in page.items if entry.key in self._paths])
 
 
-def _take_current(trees: Sequence[_Tree], key: str) -> Steps[VersionEntry | None]:
+def _take_current(trees: Sequence[_Tree], path: str) -> Steps[VersionEntry | None]:
     """Take the entries of a key from those trees in which it comes next; return its current version."""
     entries: list[StoredEntry] = []
     for tree in trees:
-        while tree.ahead and _path_of(item := tree.ahead[-1]) == key:
+        while tree.ahead and _path_of(item := tree.ahead[-1]) == path:
             if isinstance(item, Place):
                 yield from tree.open_next()
             else:
                 entries.append(item)
                 tree.ahead.pop()
-    return PathView.of(key, entries).current if entries else None
+    return PathView.of(path, entries).current if entries else None
 
 
 def _skip_shared(trees: Sequence[_Tree]) -> bool:

@@ -63,12 +63,12 @@ class LeafEnds:
         self.reached = True
         """Whether the next key begins a leaf."""
 
-    def add(self, key: str) -> None:
+    def add(self, path: str) -> None:
         """Go on by one version."""
-        if key != self._last:
-            self._last, self._count = key, 1 if self.reached else self._count + 1
+        if path != self._last:
+            self._last, self._count = path, 1 if self.reached else self._count + 1
             is_long = self._compact and self._count >= _COMPACT_PATHS_MIN
-            self.reached = zlib.crc32(key.encode()) % (_COMPACT_LEAF_CUTS if is_long else _CUTS) == 0
+            self.reached = zlib.crc32(path.encode()) % (_COMPACT_LEAF_CUTS if is_long else _CUTS) == 0
 
 
 class ListingWriter:
@@ -225,11 +225,11 @@ def layers(prefixes: Sequence[str]) -> list[tuple[PathRange, int]]:
     Of several snapshots that show a key, the newest counts.
     """
     ranges = [PathRange.of_folder(prefix) for prefix in prefixes]
-    ends = {end for some in ranges for keys in some for end in (keys.low, keys.high)}
+    ends = {end for some in ranges for paths in some for end in (paths.low, paths.high)}
     lows = sorted(end for end in ends if end is not None)
     found: list[tuple[PathRange, int]] = []
     for low, high in zip(lows, [*lows[1:], None], strict=True):
-        there = [place for place, some in enumerate(ranges) if any(low in keys for keys in some)]
+        there = [place for place, some in enumerate(ranges) if any(low in paths for paths in some)]
         if there and found and found[-1][1] == there[-1] and found[-1][0].high == low:
             found.append((PathRange(found.pop()[0].low, high), there[-1]))
         elif there:

@@ -211,8 +211,8 @@ def _kept_as_clean(last_first: Iterable[RunRecord | None]) -> Iterator[tuple[int
     """Yield the places of the last complete run, and of the last clean version of each file that is marked now."""
     runs = [(place, run) for place, run in enumerate(last_first) if run]
     yield from [(place, "last complete") for place, run in runs if not run.unread][:1]
-    for key in runs[0][1].changing if runs else ():
-        clean = (place for place, run in runs if not any(overlap(key, other) for other in run.changing))
+    for path in runs[0][1].changing if runs else ():
+        clean = (place for place, run in runs if not any(overlap(path, other) for other in run.changing))
         yield from ((place, "last clean version") for place in islice(clean, 1))
 
 

@@ -89,9 +89,9 @@ def decode_texts(encoded: Iterable[bytes]) -> list[str]:
     return [data.decode("utf-8", "surrogateescape") for data in encoded]
 
 
-def covering(keys: Iterable[str], size_max: int = _LIST_SIZE_MAX) -> tuple[str, ...]:
+def covering(stored_paths: Iterable[str], size_max: int = _LIST_SIZE_MAX) -> tuple[str, ...]:
     """Return some keys of one folder, in order. If they need more space, folders stand for the deepest of them."""
-    paths = {tuple(key.split("/")) for key in keys}
+    paths = {tuple(stored_path.split("/")) for stored_path in stored_paths}
     while len(taken := first_few(sorted(map("/".join, paths)), size_max)) < len(paths):
         depth = max(map(len, paths))
         paths = {path[: depth - 1] for path in paths}
@@ -125,13 +125,13 @@ class Tally(Struct):
     changes: dict[str, str] | None = None
     """If they were asked for: by key, whether a file is `new`, `changed` or `gone`."""
 
-    def add(self, key: str, what: Literal["new", "changed", "gone"]) -> None:
+    def add(self, path: str, what: Literal["new", "changed", "gone"]) -> None:
         """Count a file."""
         self.new += what == "new"
         self.changed += what == "changed"
         self.gone += what == "gone"
         if self.changes is not None:
-            self.changes[key] = what
+            self.changes[path] = what
 
     @property
     def differs(self) -> bool:

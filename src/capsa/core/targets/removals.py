@@ -22,19 +22,19 @@ def find_removals(own: Iterable[PageRef | None], others: Iterable[PageRef | None
     found = list[RemovalEntry]()
     here = yield from ours.next_entries()
     while here is not None and (there := (yield from theirs.next_entries())) is not None:
-        key, entries = there
+        path, entries = there
         removals = [one for one in entries if isinstance(one, RemovalEntry) and not is_note(one)]
-        if removals and here[0] < key:
-            ours.skip_to(key)
+        if removals and here[0] < path:
+            ours.skip_to(path)
             here = yield from ours.next_entries()
-        if removals and here is not None and here[0] == key:
-            listed, remaining = _listed(key, here[1]), _listed(key, [*here[1], *removals])
+        if removals and here is not None and here[0] == path:
+            listed, remaining = _listed(path, here[1]), _listed(path, [*here[1], *removals])
             # Without the entry that replaced a version, its removal may seem to end more than it does.
-            if listed - remaining and (listed - remaining).isdisjoint(_listed(key, [*here[1], *entries])):
+            if listed - remaining and (listed - remaining).isdisjoint(_listed(path, [*here[1], *entries])):
                 found += filter(can_be_taken, dict.fromkeys(removals))
     return found
 
 
-def _listed(key: str, entries: Sequence[StoredEntry]) -> set[Dot]:
-    view = PathView.of(key, entries)
+def _listed(path: str, entries: Sequence[StoredEntry]) -> set[Dot]:
+    view = PathView.of(path, entries)
     return {one.dot for one in (*view.versions, *view.metadata, *view.snapshots)}

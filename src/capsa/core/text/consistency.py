@@ -17,12 +17,12 @@ def describe_conflicts(first: str, count: int) -> str:
     return f"{files} conflicting versions, which your computers stored without knowing of each other's change."
 
 
-def advise_on_conflict(key: str) -> Advice:
+def advise_on_conflict(path: str) -> Advice:
     """Say how to end the conflict of a file."""
     return at_terminal(
-        "`capsa history {key}` lists the versions. Store the right content with --new-version, or keep the "
-        "current version with `capsa acknowledge {key}`.",
-        key=key,
+        "`capsa history {path}` lists the versions. Store the right content with --new-version, or keep the "
+        "current version with `capsa acknowledge {path}`.",
+        path=path,
     )
 
 

@@ -43,8 +43,8 @@ class _Attached(Struct, frozen=True, array_like=True, tag=-2):
 
 def write_pointer(pointer: Pointer, dot: Dot, lamport: int) -> RemovalEntry:
     """Return a pointer's entry. Entries stay for ever, so its key sorts before those of the device's earlier ones."""
-    key = f"{POINTERS}{format_id(pointer.device)}/{_LAMPORT_MAX - lamport:016x}"
-    return make_note(key, _MARK, encode(pointer), dot, lamport)
+    path = f"{POINTERS}{format_id(pointer.device)}/{_LAMPORT_MAX - lamport:016x}"
+    return make_note(path, _MARK, encode(pointer), dot, lamport)
 
 
 def read_pointer(note: RemovalEntry) -> Pointer | None:

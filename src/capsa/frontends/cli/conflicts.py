@@ -19,5 +19,5 @@ async def report_conflicts(screen: Screen, connection: CommandContext, path: Spe
     """Warn of the conflicts of a file, or of all files in a folder."""
     first, count = "", 0
     async for view in find_conflicts(connection, path):
-        first, count = first or view.key, count + 1
+        first, count = first or view.path, count + 1
     warn_of_conflicts(screen, first, count)

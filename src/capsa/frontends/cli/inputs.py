@@ -60,8 +60,8 @@ def read_local_paths_as_stored(options: Namespace) -> None:
             from capsa.api.home.places import stored_path_at  # here, since few type a path
             from capsa.frontends.cli.homes import home_root
 
-            keys = [stored_path_at(home_root(options), str(text)) for text in typed]
-            setattr(options, name, keys if isinstance(value, list) else keys[0])
+            stored_paths = [stored_path_at(home_root(options), str(text)) for text in typed]
+            setattr(options, name, stored_paths if isinstance(value, list) else stored_paths[0])
 
 
 def _is_path(text: str) -> bool:

@@ -127,9 +127,9 @@ def sentence(error: CapsaError, about: str = "") -> str:
     return conceal(" ".join(part for part in (about, error.message, error.hint) if part))
 
 
-def about(key: str, error: CapsaError) -> str:
+def about(stored_path: str, error: CapsaError) -> str:
     """Return the prefix "PATH:" for the error of a file, or an empty string if the message already names the path."""
-    return "" if safe_line(key) in safe_line(error.message) else f"{key}:"
+    return "" if safe_line(stored_path) in safe_line(error.message) else f"{stored_path}:"
 
 
 def printable(text: str) -> str:

@@ -83,12 +83,12 @@ class Report:
             return Exit.FEWER_COPIES if self._short else Exit.DONE
         return self._failure if self.count == 1 else Exit.FAILED
 
-    def fail(self, key: str, error: CapsaError) -> None:
+    def fail(self, path: str, error: CapsaError) -> None:
         """Print the error of one file, and count the file as failed."""
         self._files["failed"] += 1
         self._failure = exit_of(error)
-        self._screen.complain(error, about=about(key, error))
-        self._screen.document({"key": key, "error": describe(error)})
+        self._screen.complain(error, about=about(path, error))
+        self._screen.document({"key": path, "error": describe(error)})
 
 
 class PutReport(Report):
@@ -193,12 +193,12 @@ class PutReport(Report):
             self._screen.note(f"{one_line(stored.key)}: its time cannot be stored; the nearest possible time is used.")
 
     def _add_planned(self, planned: PlannedFile) -> None:
-        line = {"key": planned.key, "size": planned.size, "what": planned.what}
+        line = {"key": planned.path, "size": planned.size, "what": planned.what}
         self._screen.document({**line, "metadata_changed": True} if planned.metadata_changed else line)
         self._files[planned.what] += 1
         self._other_metadata += planned.what == "unchanged" and planned.metadata_changed
         if not (planned.what == "unchanged" and self._many):
-            self._screen.say(f"{one_line(planned.key)}: {planned.what}, {show_size(planned.size)}")
+            self._screen.say(f"{one_line(planned.path)}: {planned.what}, {show_size(planned.size)}")
 
     def add_afterwards(self, result: Snapshot | RemovedFile | FailedFile | SkippedFile) -> None:
         """Print a result of the last phase of `put`: a new snapshot, or a file that `--mirror` has removed or kept."""

@@ -75,16 +75,16 @@ async def show_space_of_backup(
         await _show_excluded(connection, done.key, screen)
 
 
-async def _show_excluded(connection: CommandContext, key: str, screen: Screen) -> None:
+async def _show_excluded(connection: CommandContext, path: str, screen: Screen) -> None:
     """Say that files which a backup excludes are still stored, if that is so."""
     from capsa.api.space.report import measure_excluded  # here, since most backups exclude nothing new
 
     with suppress(CapsaError):
-        if excluded := await measure_excluded(connection, key):
+        if excluded := await measure_excluded(connection, path):
             advice = advise(
                 "Excluded files are still stored, and take up to {size}. To delete them from the backup, run: "
-                "`capsa free excluded {key}`",
+                "`capsa free excluded {path}`",
                 size=show_size(excluded),
-                key=key,
+                path=path,
             )
             screen.say(safe_line(advice.text))

@@ -49,7 +49,7 @@ class Call:
         self.share = share
         self.path = path_of(request.scope["raw_path"])
         self._is_from_apple = bool(_APPLE_AGENT.search(request.headers.get("user-agent", "")))
-        self.key = ""
+        self.stored_path = ""
         self.facts: Facts | None = None
         headers = joined_headers(request)
         self.conditions = Conditions.parse(headers, reads=request.method in ("GET", "HEAD")).with_quotes()
@@ -63,7 +63,7 @@ class Call:
 
         For a request that writes, this also raises the errors of `check_name_forms`.
         """
-        self.key, self.facts = await self.look_up(self.path)
+        self.stored_path, self.facts = await self.look_up(self.path)
         # This includes DELETE: a client that cleans up after a refused upload would delete the other file.
         if self.request.method not in _HARMLESS_METHODS:
             await self.check_name_forms(self.path)
@@ -85,11 +85,13 @@ class Call:
 
     async def look_up(self, path: bytes) -> tuple[str, Facts | None]:
         """Resolve a URL path to its stored path and the resource's metadata, which is None if nothing exists there."""
-        key, opened = await self.drive.stored_path_of(path), self.share.opened
-        if (data := self.share.scratch.files.get(key)) is not None and self.drive.guard.key.reaches(key):
-            return key, Facts(Item(key), False, opened, len(data), etag=etag_of(blake3(data).digest()))
-        item = await self.drive.find(key)
-        return key, None if item is None else Facts.of(item, opened)
+        stored_path, opened = await self.drive.stored_path_of(path), self.share.opened
+        if (data := self.share.scratch.files.get(stored_path)) is not None and self.drive.guard.key.reaches(
+            stored_path
+        ):
+            return stored_path, Facts(Item(stored_path), False, opened, len(data), etag=etag_of(blake3(data).digest()))
+        item = await self.drive.find(stored_path)
+        return stored_path, None if item is None else Facts.of(item, opened)
 
     @property
     def existing(self) -> Facts:
@@ -101,15 +103,15 @@ class Call:
     @property
     def is_scratch(self) -> bool:
         """Whether the requested file is kept only in memory, as Finder's `.DS_Store` is."""
-        return self.key in self.share.scratch.files
+        return self.stored_path in self.share.scratch.files
 
     def check_readable(self, *, inside: bool) -> None:
         """Raise an error unless the access key may see the requested resource, and with `inside` read its contents."""
         self.drive.check_readable(None if self.facts is None else self.facts.item, inside=inside)
 
-    async def check_folder_of(self, key: str) -> None:
+    async def check_folder_of(self, stored_path: str) -> None:
         """Raise a 409 error unless the parent folder of a stored path exists."""
-        if (folder := await self.drive.find(_folder_of(key))) is None or not Facts.of(folder, 0).is_folder:
+        if (folder := await self.drive.find(_folder_of(stored_path))) is None or not Facts.of(folder, 0).is_folder:
             raise DavError(409, "The parent folder does not exist.")
 
     # --- conditions
@@ -131,60 +133,60 @@ class Call:
         current, reads = await self.validators(), self.request.method in ("GET", "HEAD")
         holds = self.conditions.is_expected(current) if reads else self.conditions.allow_change(current)
         if self.conditions:
-            self._insisted_on.add(self.key)
+            self._insisted_on.add(self.stored_path)
         if not holds or (self._lists and not await self._any_list_holds()):
             raise DavError(412, "The file or its lock is not as this request expects.")
 
     async def _any_list_holds(self, only_about: str | None = None) -> bool:
         for one in self._lists:
-            key, facts = await self._subject_of(one)
+            stored_path, facts = await self._subject_of(one)
             # A lock on a folder alone also protects the names in it, and clients send its token without a URL.
-            locks = {lock.token for place in (key, _folder_of(key)) for lock in self.own_locks(place)}
-            if only_about in (None, key) and one.holds(locks, None if facts is None else facts.etag):
+            locks = {lock.token for place in (stored_path, _folder_of(stored_path)) for lock in self.own_locks(place)}
+            if only_about in (None, stored_path) and one.holds(locks, None if facts is None else facts.etag):
                 if any(condition.etag for condition in one.conditions):
-                    self._insisted_on.add(key)
+                    self._insisted_on.add(stored_path)
                 return True
         return False
 
-    async def check_destination(self, key: str) -> None:
+    async def check_destination(self, stored_path: str) -> None:
         """Raise a 412 error if the `If` header has conditions on the destination of a copy or move, and none holds.
 
         For RFC 4918, a condition list that holds for the source is enough. But a client whose lock on a document has
         expired could then move its temporary file over newer work.
         """
         subjects = [await self._subject_of(one) for one in self._lists]
-        if any(subject == key for subject, _ in subjects) and not await self._any_list_holds(key):
+        if any(subject == stored_path for subject, _ in subjects) and not await self._any_list_holds(stored_path):
             raise DavError(412, "The destination or its lock is not as this request expects.")
 
     async def _subject_of(self, one: ConditionList) -> tuple[str, Facts | None]:
-        return (self.key, self.facts) if one.url is None else await self.look_up(path_in(one.url))
+        return (self.stored_path, self.facts) if one.url is None else await self.look_up(path_in(one.url))
 
-    def expected(self, key: str, facts: Facts | None) -> ExpectedVersion | None:
+    def expected(self, stored_path: str, facts: Facts | None) -> ExpectedVersion | None:
         """Return a check, to run at commit time, that a file is still the version that passed the preconditions.
 
         Returns None for a folder, or if the request has no precondition on the file.
         """
-        if key not in self._insisted_on or (facts is not None and facts.is_folder):
+        if stored_path not in self._insisted_on or (facts is not None and facts.is_folder):
             return None
         return as_seen(None if facts is None else facts.item)
 
     # --- locks
 
-    def own_locks(self, key: str) -> list[Lock]:
+    def own_locks(self, stored_path: str) -> list[Lock]:
         """Return the locks on a path that belong to this access key, and whose tokens the request has submitted."""
-        principal, locks = self.drive.guard.key.id, self.share.locks.covering(key)
+        principal, locks = self.drive.guard.key.id, self.share.locks.covering(stored_path)
         return [lock for lock in locks if lock.principal == principal and lock.token in self._tokens]
 
-    def check_unlocked(self, key: str, *, changes_name: bool) -> None:
+    def check_unlocked(self, stored_path: str, *, changes_name: bool) -> None:
         """Raise a 423 error if a path is locked and the request lacks the lock's token.
 
         `changes_name` means that the path is created or deleted, so the locks on its parent and its contents apply too.
         """
         locks, principal = self.share.locks, self.drive.guard.key.id
-        locks.check(key, principal, self._tokens, inside=changes_name)
+        locks.check(stored_path, principal, self._tokens, inside=changes_name)
         if changes_name:
-            locks.check(_folder_of(key), principal, self._tokens)
+            locks.check(_folder_of(stored_path), principal, self._tokens)
 
 
-def _folder_of(key: str) -> str:
-    return key.rpartition(SEPARATOR)[0]
+def _folder_of(stored_path: str) -> str:
+    return stored_path.rpartition(SEPARATOR)[0]

@@ -24,7 +24,7 @@ SECONDS_MAX: Final = 3600
 class Lock(Struct):
     """A lock on a file or a folder."""
 
-    key: str
+    path: str
     principal: str
     """The id of the access key that holds the lock. No other access key can use the lock's token."""
     is_exclusive: bool = True
@@ -37,8 +37,8 @@ class Lock(Struct):
     ends: float = 0.0
     """The time at which the lock expires, in seconds of a monotonic clock."""
 
-    def covers(self, key: str) -> bool:
-        return key == self.key or (self.is_deep and (not self.key or is_under(key, self.key)))
+    def covers(self, path: str) -> bool:
+        return path == self.path or (self.is_deep and (not self.path or is_under(path, self.path)))
 
 
 class Locks:
@@ -50,35 +50,35 @@ class Locks:
         self._by_path: dict[str, list[Lock]] = {}
         self._writing: list[str] = []
 
-    def covering(self, key: str) -> list[Lock]:
+    def covering(self, path: str) -> list[Lock]:
         """Return the active locks that apply to a path: its own locks, and the deep locks on its ancestors."""
         if not self._by_path:
             return []
-        around = (lock for one in dict.fromkeys(("", *folders_of(key), key)) for lock in self._by_path.get(one, ()))
-        return [lock for lock in around if lock.covers(key) and lock.ends > self.now()]
+        around = (lock for one in dict.fromkeys(("", *folders_of(path), path)) for lock in self._by_path.get(one, ()))
+        return [lock for lock in around if lock.covers(path) and lock.ends > self.now()]
 
-    def _inside(self, key: str) -> list[Lock]:
-        return [lock for lock in self._all() if lock.key != key and (not key or is_under(lock.key, key))]
+    def _inside(self, path: str) -> list[Lock]:
+        return [lock for lock in self._all() if lock.path != path and (not path or is_under(lock.path, path))]
 
     def _all(self) -> list[Lock]:
         """Return all active locks, and discard the expired locks."""
         now = self.now()
-        live = {key: [lock for lock in locks if lock.ends > now] for key, locks in self._by_path.items()}
-        self._by_path = {key: locks for key, locks in live.items() if locks}
+        live = {path: [lock for lock in locks if lock.ends > now] for path, locks in self._by_path.items()}
+        self._by_path = {path: locks for path, locks in live.items() if locks}
         return [lock for locks in self._by_path.values() for lock in locks]
 
     def acquire(self, lock: Lock, seconds: int) -> None:
         """Register a new lock and assign its token. Raises a 423 error on a conflict, and 507 for too many locks."""
-        others = [*self.covering(lock.key), *(self._inside(lock.key) if lock.is_deep else ())]
+        others = [*self.covering(lock.path), *(self._inside(lock.path) if lock.is_deep else ())]
         if any(lock.is_exclusive or one.is_exclusive for one in others) or any(map(lock.covers, self._writing)):
             raise DavError(423, "This is locked, or being written.", condition="no-conflicting-lock")
         if sum(one.principal == lock.principal for one in self._all()) >= LOCKS_MAX:
             raise DavError(507, f"A key can hold {LOCKS_MAX:,} locks.")
-        if max(len(self.covering(key)) for key in {lock.key, *(one.key for one in others)}) >= SHARED_MAX:
+        if max(len(self.covering(path)) for path in {lock.path, *(one.path for one in others)}) >= SHARED_MAX:
             raise DavError(507, f"A file or folder can have {SHARED_MAX} shared locks.")
         lock.token = UUID(bytes=self._entropy.take(16), version=4).urn
         self.refresh(lock, seconds)
-        self._by_path.setdefault(lock.key, []).append(lock)
+        self._by_path.setdefault(lock.path, []).append(lock)
 
     def refresh(self, lock: Lock, seconds: int) -> None:
         """Make a lock expire the given number of seconds from now. 0 selects the maximum duration."""
@@ -87,31 +87,31 @@ class Locks:
     def release(self, lock: Lock) -> None:
         lock.ends = self.now()
 
-    def release_under(self, key: str) -> None:
+    def release_under(self, path: str) -> None:
         """Release the locks on a deleted path and on everything below it."""
-        for lock in self._by_path.get(key, ()):
+        for lock in self._by_path.get(path, ()):
             self.release(lock)
-        self.release_inside(key)
+        self.release_inside(path)
 
-    def release_inside(self, key: str) -> None:
+    def release_inside(self, path: str) -> None:
         """Release the locks on everything inside a deleted or replaced folder, but not on the folder itself."""
-        for lock in self._inside(key):
+        for lock in self._inside(path):
             self.release(lock)
 
-    def check(self, key: str, principal: str, tokens: Container[str], *, inside: bool = False) -> None:
+    def check(self, path: str, principal: str, tokens: Container[str], *, inside: bool = False) -> None:
         """Raise a 423 error unless the client has a token for the locks on a path, and with `inside` on its
         descendants.
         """
-        for one in {key, *(lock.key for lock in (self._inside(key) if inside else ()))}:
+        for one in {path, *(lock.path for lock in (self._inside(path) if inside else ()))}:
             locks = self.covering(one)  # several can only be shared ones, of which any will do
             if locks and not any(lock.token in tokens and lock.principal == principal for lock in locks):
                 raise DavError(423, "This is locked by another program.", condition="lock-token-submitted")
 
     @contextmanager
-    def writing(self, key: str) -> Iterator[None]:
+    def writing(self, path: str) -> Iterator[None]:
         """Refuse new locks on a path while it is being written, since their holders would read outdated content."""
-        self._writing.append(key)
+        self._writing.append(path)
         try:
             yield
         finally:
-            self._writing.remove(key)
+            self._writing.remove(path)

@@ -56,7 +56,7 @@ async def get(call: Call) -> Response:
         return Response(status_code=304, headers=known)
     headers = content_headers(facts.item.name.decode(errors="replace"), facts.media_type, download=False) | known
     if (version := facts.item.version) is None:
-        return Response(call.share.scratch.files.get(call.key, b""), headers=headers)
+        return Response(call.share.scratch.files.get(call.stored_path, b""), headers=headers)
     return await send_content(call.request, facts.size, current, headers, partial(call.drive.open, version))
 
 
@@ -70,12 +70,12 @@ async def find_properties(call: Call) -> Response:
     await call.check_conditions()
 
     def told(one: Facts, at: str) -> str:
-        held = locks.covering(one.item.key) if wanted.names is None or LOCKS in wanted.names else ()
+        held = locks.covering(one.item.path) if wanted.names is None or LOCKS in wanted.names else ()
         return describe(one, at, wanted, describe_locks(held, locks.now()))
 
     if depth == "0" or not facts.is_folder:
         return Response(document("multistatus", told(facts, href)), 207, media_type=XML)
-    first = await call.drive.children(call.key)  # before the status: a folder that cannot be read is an error
+    first = await call.drive.children(call.stored_path)  # before the status: a folder that cannot be read is an error
 
     async def pieces() -> AsyncIterator[bytes]:
         yield BEGIN + told(facts, href).encode()
@@ -85,17 +85,17 @@ async def find_properties(call: Call) -> Response:
             if children.rest is None:
                 break
             await asyncio.sleep(0)  # the node has other things to do
-            children = await call.drive.children(call.key, children.rest)
+            children = await call.drive.children(call.stored_path, children.rest)
         yield END
 
     return StreamingResponse(pieces(), 207, media_type=XML)
 
 
 async def patch_properties(call: Call) -> Response:
-    await call.drive.check_write(call.key, as_folder=call.facts is None or call.facts.is_folder)
+    await call.drive.check_write(call.stored_path, as_folder=call.facts is None or call.facts.is_folder)
     patch, facts = parse_patch(await read_body(call.request)), call.existing
     await call.check_conditions()
-    call.check_unlocked(call.key, changes_name=False)
+    call.check_unlocked(call.stored_path, changes_name=False)
     if not patch.refused and (patch.changes or patch.mtime_ns is not None) and not call.is_scratch:
         properties = {name: xml for name, xml in (properties_of(facts.item) | patch.changes).items() if xml is not None}
         await call.drive.describe(facts.item, patch.mtime_ns, properties)
@@ -105,7 +105,7 @@ async def patch_properties(call: Call) -> Response:
 
 async def put(call: Call) -> Response:
     request, promise, mtime_ns = call.request, Promise(call.request), mtime_of(call.request)
-    await call.drive.check_write(call.key)
+    await call.drive.check_write(call.stored_path)
     if "content-range" in request.headers:  # RFC 9110, 14.5: else the part would be taken for the whole
         raise DavError(400, "A file cannot be stored in parts.")
     if request.headers.get("content-encoding", "identity").lower() != "identity":
@@ -116,16 +116,16 @@ async def put(call: Call) -> Response:
         await call.share.gateway.check_room(promise.length or 0)
     await _check_storing(call)
     answer, pieces = Response(status_code=201 if call.facts is None else 204), content_of(request, cut_off())
-    if is_scratch(call.key):
+    if is_scratch(call.stored_path):
         data = bytearray()
         async for piece in pieces:
             data += piece if len(data) <= FILE_SIZE_MAX else b""
-        call.share.scratch.keep(call.key, bytes(data) if len(data) <= FILE_SIZE_MAX else b"")
+        call.share.scratch.keep(call.stored_path, bytes(data) if len(data) <= FILE_SIZE_MAX else b"")
         return answer
-    expected = call.expected(call.key, call.facts)
-    with call.share.locks.writing(call.key):
+    expected = call.expected(call.stored_path, call.facts)
+    with call.share.locks.writing(call.stored_path):
         version = await call.drive.write(
-            call.key,
+            call.stored_path,
             pieces,
             mtime_ns=mtime_ns,
             expected=expected,
@@ -141,32 +141,32 @@ async def put(call: Call) -> Response:
 async def make_folder(call: Call) -> Response:
     if call.facts is not None:  # also outside the key's folder: programs make each folder on their way
         raise DavError(405, "This exists already.")
-    await call.drive.check_write(call.key, as_folder=True)
+    await call.drive.check_write(call.stored_path, as_folder=True)
     if await read_body(call.request):
         raise DavError(415, "A request to make a folder can have no body.")
     await _check_storing(call)
-    await call.drive.make_folder(call.key, mtime_of(call.request), exact_name=call.exact_name(call.path))
+    await call.drive.make_folder(call.stored_path, mtime_of(call.request), exact_name=call.exact_name(call.path))
     return Response(status_code=201)
 
 
 async def _check_storing(call: Call) -> None:
     """Raise why a request cannot create or overwrite its resource."""
     if call.facts is None:
-        await call.check_folder_of(call.key)
+        await call.check_folder_of(call.stored_path)
     await call.check_conditions()
-    call.check_unlocked(call.key, changes_name=call.facts is None)
+    call.check_unlocked(call.stored_path, changes_name=call.facts is None)
 
 
 async def delete(call: Call) -> Response:
-    await call.drive.check_removal(call.key, as_folder=call.facts is None or call.facts.is_folder)
+    await call.drive.check_removal(call.stored_path, as_folder=call.facts is None or call.facts.is_folder)
     if (facts := call.existing).is_folder:
         choice_of(call.request, "depth", "infinity")
     await call.check_conditions()
-    call.check_unlocked(call.key, changes_name=True)
-    if (stored := await call.drive.find(call.key) if call.is_scratch else facts.item) is not None:
+    call.check_unlocked(call.stored_path, changes_name=True)
+    if (stored := await call.drive.find(call.stored_path) if call.is_scratch else facts.item) is not None:
         async with _unless_gone(call):
-            await call.drive.delete(stored, None if call.is_scratch else call.expected(call.key, facts))
-    _forget(call.share, call.key)
+            await call.drive.delete(stored, None if call.is_scratch else call.expected(call.stored_path, facts))
+    _forget(call.share, call.stored_path)
     return Response(status_code=204)
 
 
@@ -181,7 +181,7 @@ async def carry(call: Call) -> Response:
     depths = ("infinity",) if move and facts.is_folder else ("infinity", "0")
     is_shallow = choice_of(call.request, "depth", *depths) == "0" and facts.is_folder
     may_overwrite = choice_of(call.request, "overwrite", "t", "f") == "t"
-    if is_under(target, call.key):
+    if is_under(target, call.stored_path):
         raise DavError(403, "Nothing can be copied or moved onto itself, or into itself.")
     await call.check_folder_of(target)
     await call.check_name_forms(destination)
@@ -192,13 +192,13 @@ async def carry(call: Call) -> Response:
         await call.check_destination(target)
     call.check_unlocked(target, changes_name=found is None or found.is_folder or facts.is_folder)
     if move:
-        call.check_unlocked(call.key, changes_name=True)
+        call.check_unlocked(call.stored_path, changes_name=True)
     there = None if found is None or target in call.share.scratch.files else found.item
     exact_name = call.exact_name(destination)
     if call.is_scratch:
         if not is_scratch(target):
             raise DavError(403, "A .DS_Store is not stored, and so cannot get another name.")
-        call.share.scratch.keep(target, call.share.scratch.files.get(call.key, b""))
+        call.share.scratch.keep(target, call.share.scratch.files.get(call.stored_path, b""))
     elif is_shallow:
         await drive.copy_empty(facts.item, target, there, exact_name=exact_name)
     else:
@@ -208,27 +208,27 @@ async def carry(call: Call) -> Response:
         call.share.scratch.files.pop(target, None)
     call.share.locks.release_inside(target)
     if move:
-        _forget(call.share, call.key)
+        _forget(call.share, call.stored_path)
     return Response(status_code=201 if found is None else 204)
 
 
 async def lock(call: Call) -> Response:
     is_folder, locks = call.facts is not None and call.facts.is_folder, call.share.locks
-    await call.drive.check_write(call.key, as_folder=is_folder)
+    await call.drive.check_write(call.stored_path, as_folder=is_folder)
     if not (body := await read_body(call.request)):
         return await _refresh(call)
     is_exclusive, owner = parse_lock(body)
     is_deep = choice_of(call.request, "depth", "infinity", "0") == "infinity"
     await (_check_storing(call) if call.facts is None else call.check_conditions())
-    new = Lock(call.key, call.drive.guard.key.id, is_exclusive, is_deep, is_folder, owner)
+    new = Lock(call.stored_path, call.drive.guard.key.id, is_exclusive, is_deep, is_folder, owner)
     locks.acquire(new, seconds_of(call.request))
-    if call.facts is None and is_scratch(call.key):
-        call.share.scratch.keep(call.key, b"")
+    if call.facts is None and is_scratch(call.stored_path):
+        call.share.scratch.keep(call.stored_path, b"")
     elif call.facts is None:  # RFC 4918, 7.3: the name is reserved by an empty file
         try:
             with suppress(SurpriseError):
                 await call.drive.write(
-                    call.key, _nothing(), expected=as_seen(None), exact_name=call.exact_name(call.path)
+                    call.stored_path, _nothing(), expected=as_seen(None), exact_name=call.exact_name(call.path)
                 )
         except BaseException:
             locks.release(new)
@@ -238,7 +238,7 @@ async def lock(call: Call) -> Response:
 
 async def _refresh(call: Call) -> Response:
     await call.check_conditions()
-    if not (held := call.own_locks(call.key)):
+    if not (held := call.own_locks(call.stored_path)):
         raise DavError(412, "This request names no lock to refresh.", condition="lock-token-matches-request-uri")
     call.share.locks.refresh(held[-1], seconds_of(call.request))
     return _lock_answer(call, held[-1], 200)
@@ -253,7 +253,7 @@ async def unlock(call: Call) -> Response:
     """End a lock, also one whose file was removed in another way."""
     if not (token := call.request.headers.get("lock-token", "").strip("<> ")):
         raise DavError(400, "This request has no Lock-Token.")
-    if (held := next((one for one in call.share.locks.covering(call.key) if one.token == token), None)) is None:
+    if (held := next((one for one in call.share.locks.covering(call.stored_path) if one.token == token), None)) is None:
         raise DavError(409, "This has no lock with that token.", condition="lock-token-matches-request-uri")
     if held.principal != call.drive.guard.key.id:
         raise DavError(403, "This lock belongs to another access key.")
@@ -282,15 +282,15 @@ async def _unless_gone(call: Call) -> AsyncIterator[None]:
     try:
         yield
     except (NotFoundError, ChangedError):
-        if await call.drive.is_gone(call.key):
+        if await call.drive.is_gone(call.stored_path):
             raise DavError(404, "This was moved or deleted meanwhile.") from None
         raise
 
 
-def _forget(share: Share, key: str) -> None:
+def _forget(share: Share, path: str) -> None:
     """End what was kept in memory for a key that is gone."""
-    share.locks.release_under(key)
-    for one in [one for one in share.scratch.files if f"{one}/".startswith(f"{key}/")]:
+    share.locks.release_under(path)
+    for one in [one for one in share.scratch.files if f"{one}/".startswith(f"{path}/")]:
         del share.scratch.files[one]
 
 

@@ -90,7 +90,7 @@ def describe_locks(locks: Sequence[Lock], now: float) -> str:
 
 
 def _active(lock: Lock, now: float) -> str:
-    root = href_of(unspell(lock.key)) + ("/" if lock.is_folder else "")
+    root = href_of(unspell(lock.path)) + ("/" if lock.is_folder else "")
     return (
         "<D:activelock><D:locktype><D:write/></D:locktype>"
         f"<D:lockscope><D:{'exclusive' if lock.is_exclusive else 'shared'}/></D:lockscope>"

@@ -12,9 +12,9 @@ _SIZE_MAX: Final = 4 * 1024 * 1024
 _FILES_MAX: Final = 1000
 
 
-def is_scratch(key: str) -> bool:
+def is_scratch(path: str) -> bool:
     """Whether a file of this key is kept only in memory."""
-    return last_part(key) == ".DS_Store"
+    return last_part(path) == ".DS_Store"
 
 
 class Scratch:
@@ -23,9 +23,9 @@ class Scratch:
     def __init__(self) -> None:
         self.files: dict[str, bytes] = {}
 
-    def keep(self, key: str, data: bytes) -> None:
+    def keep(self, path: str, data: bytes) -> None:
         """Keep one, in place of the oldest."""
-        self.files.pop(key, None)
-        self.files[key] = data
+        self.files.pop(path, None)
+        self.files[path] = data
         while len(self.files) > _FILES_MAX or sum(map(len, self.files.values())) > _SIZE_MAX:
             del self.files[next(iter(self.files))]

@@ -297,10 +297,10 @@ class CapsaFileSystem(AbstractFileSystem):  # type: ignore[misc] # fsspec has no
         options = {"new_version": True, **self._options, **_without_hints(given)}
         return {**options, "new_version": False} if exclusive else options
 
-    def _protected_as(self, key: str, options: dict[str, Any]) -> dict[str, Any]:
+    def _protected_as(self, stored_path: str, options: dict[str, Any]) -> dict[str, Any]:
         """Return options that keep the privacy and the copies of a file whose bytes are stored anew."""
         with _errors_of_python():
-            details = self._home.details(key)
+            details = self._home.details(stored_path)
         return {"private": details.private, "copies": details.copies, **options}
 
     def _check_change(self, path: Any, options: dict[str, Any], *known: str) -> None:
@@ -419,14 +419,14 @@ class CapsaFileSystem(AbstractFileSystem):  # type: ignore[misc] # fsspec has no
             progress = callback.relative_update
             self._home.get(info["name"], target, version=version, at=self.at, overwrite=overwrite, progress=progress)
 
-    def _get_link(self, key: str, target: Path, top: str | None) -> None:
+    def _get_link(self, stored_path: str, target: Path, top: str | None) -> None:
         """Make a link that stays within the folder `top`, by default its own; it replaces nothing."""
         folder = target.parent.resolve()
         inside = top is not None and folder.is_relative_to(Path(top).resolve())
         folders = folder.relative_to(Path(top or "").resolve()).parts if inside else ()
         with _errors_of_python():
-            leads_to = self._home.details(key, at=self.at).link_target
-            check_link(RestorePath(folders, last_part(key), 0), leads_to, has_drives=HAS_WINDOWS_NAMES)
+            leads_to = self._home.details(stored_path, at=self.at).link_target
+            check_link(RestorePath(folders, last_part(stored_path), 0), leads_to, has_drives=HAS_WINDOWS_NAMES)
         target.parent.mkdir(parents=True, exist_ok=True)
         parent, leads_to = open_parent(target.parent), target_of(leads_to)
         try:
@@ -547,9 +547,9 @@ class CapsaFileSystem(AbstractFileSystem):  # type: ignore[misc] # fsspec has no
         self._check_change(path, {})
         self._change(partial(self._remove, self._strip_protocol(path), recursive=False))
 
-    def _remove(self, key: str, *, recursive: bool) -> None:
+    def _remove(self, stored_path: str, *, recursive: bool) -> None:
         with _errors_of_python():
-            self._home.remove(key, recursive=recursive)
+            self._home.remove(stored_path, recursive=recursive)
 
     def _check_removal(self, given: Any, *, recursive: bool) -> list[str]:
         """Return the names and patterns that are to go; raise before any goes if one cannot be meant."""

@@ -61,7 +61,7 @@ class Call:
     files: FileView
 
     @property
-    def key(self) -> str:
+    def stored_path(self) -> str:
         """Return the key in the path."""
         return str(self.request.path_params["key"])
 

@@ -64,69 +64,69 @@ class Restorations:
         self.places: dict[str, Path] = {}
         """Where paused folders go, if the owner chose that."""
 
-    async def begin(self, key: str, into: Path | None = None, *, wait: bool = False, device: str = "") -> RestoreJob:
+    async def begin(self, path: str, into: Path | None = None, *, wait: bool = False, device: str = "") -> RestoreJob:
         """Have a paused folder brought back, unless that is under way; `NotFoundError` if none has this key.
 
         With the id of a `device`, that computer's folder is only restored, and need not be paused.
         """
-        named = (one for one in (await self._client.backups()).folders if one.key == key)
+        named = (one for one in (await self._client.backups()).folders if one.key == path)
         backup = next((one for one in named if (one.device == device if device else one.state == "paused")), None)
         if backup is None:
-            raise NotFoundError(f"No paused backup is called {key!r}.", "List the backups first.")
-        if key in self.jobs and self.jobs[key].is_active:
-            return self.jobs[key]
+            raise NotFoundError(f"No paused backup is called {path!r}.", "List the backups first.")
+        if path in self.jobs and self.jobs[path].is_active:
+            return self.jobs[path]
         if into is not None:
-            self.places[key] = into / name_of(last_part(key))
-        has_failed = key in self.jobs and self.jobs[key].state == "failed"
-        if backup.restored and not (device or has_failed or key in self.places):
-            return self._add(key, lambda on_wait: self._take_over(backup))
-        return self._add(key, partial(self._bring_back, key, device, wait))
+            self.places[path] = into / name_of(last_part(path))
+        has_failed = path in self.jobs and self.jobs[path].state == "failed"
+        if backup.restored and not (device or has_failed or path in self.places):
+            return self._add(path, lambda on_wait: self._take_over(backup))
+        return self._add(path, partial(self._bring_back, path, device, wait))
 
-    def restore(self, key: str, at: str | None, into: Path | None, *, wait: bool = False) -> RestoreJob:
+    def restore(self, path: str, at: str | None, into: Path | None, *, wait: bool = False) -> RestoreJob:
         """Have a file or folder restored into a folder, or to where it came from; `BusyError` while it is."""
-        if key in self.jobs and self.jobs[key].is_active:
-            raise BusyError(f"{key} is being restored already.", "Wait until that is done.")
-        return self._add(key, partial(self._restore, key, at, into, wait))
+        if path in self.jobs and self.jobs[path].is_active:
+            raise BusyError(f"{path} is being restored already.", "Wait until that is done.")
+        return self._add(path, partial(self._restore, path, at, into, wait))
 
-    def _add(self, key: str, work: _Work) -> RestoreJob:
+    def _add(self, path: str, work: _Work) -> RestoreJob:
         if len(self.jobs) >= _JOBS_MAX:
             self.jobs = {name: job for name, job in self.jobs.items() if job.is_active}
         if len(self.jobs) >= _JOBS_MAX:
             raise BusyError(f"{_JOBS_MAX:,} files and folders wait to be restored.", "Wait until they are done.")
-        self.jobs[key] = RestoreJob(key)
-        self._waiting.put_nowait((key, work))
-        return self.jobs[key]
+        self.jobs[path] = RestoreJob(path)
+        self._waiting.put_nowait((path, work))
+        return self.jobs[path]
 
-    def stop_waiting(self, key: str) -> RestoreJob:
+    def stop_waiting(self, path: str) -> RestoreJob:
         """End a job that waits for holders, and keep its progress; `NotFoundError` if none with this key waits."""
-        if key not in self.jobs or not self.jobs[key].waiting_for:
-            raise NotFoundError(f"No restore of {key!r} waits for other computers.", "List the restores first.")
-        self._tasks.pop(key).cancel()
-        self._note(key, state="failed", waiting_for=(), problem="The restore was stopped. Start it again to continue.")
-        return self.jobs[key]
+        if path not in self.jobs or not self.jobs[path].waiting_for:
+            raise NotFoundError(f"No restore of {path!r} waits for other computers.", "List the restores first.")
+        self._tasks.pop(path).cancel()
+        self._note(path, state="failed", waiting_for=(), problem="The restore was stopped. Start it again to continue.")
+        return self.jobs[path]
 
     async def run(self) -> None:
         """Do the jobs until cancelled. One that waits for a holder lets the next begin, so that all use each visit."""
         async with asyncio.TaskGroup() as group:
             while True:
-                key, work = await self._waiting.get()
+                path, work = await self._waiting.get()
                 self._tasks = {name: task for name, task in self._tasks.items() if not task.done()}
-                self._tasks[key] = group.create_task(self._do(key, work, next_may_begin := asyncio.Event()))
+                self._tasks[path] = group.create_task(self._do(path, work, next_may_begin := asyncio.Event()))
                 await next_may_begin.wait()
 
-    async def _do(self, key: str, work: _Work, next_may_begin: asyncio.Event) -> None:
+    async def _do(self, path: str, work: _Work, next_may_begin: asyncio.Event) -> None:
         def on_wait(names: Sequence[str]) -> None:
-            self._note(key, waiting_for=tuple(names))
+            self._note(path, waiting_for=tuple(names))
             next_may_begin.set()
 
         try:
-            self._note(key, state="running")
+            self._note(path, state="running")
             await work(on_wait)
         except CapsaError as error:
-            self._note(key, state="failed", waiting_for=(), problem=(error.message + error.advice).web)
+            self._note(path, state="failed", waiting_for=(), problem=(error.message + error.advice).web)
         except Exception:  # noqa: BLE001 - the page and the other folders go on
             _log.exception("a folder was not brought back")
-            self._note(key, state="failed", problem="Something went wrong in the node. Its log says what.")
+            self._note(path, state="failed", problem="Something went wrong in the node. Its log says what.")
         next_may_begin.set()
 
     async def _take_over(self, backup: Backup) -> None:
@@ -135,28 +135,28 @@ class Restorations:
         resumed = await self._client.resume_backup(backup.key)
         self._note(backup.key, state="done", notes=web_notes(resumed.advice))
 
-    async def _bring_back(self, key: str, device: str, wait: bool, on_wait: OnWait) -> None:
-        place = self.places.get(key)
+    async def _bring_back(self, path: str, device: str, wait: bool, on_wait: OnWait) -> None:
+        place = self.places.get(path)
         restored = await self._client.restore_backup(
-            key, place, device=device, progress=lambda now: self._note(key, progress=now), wait=wait, on_wait=on_wait
+            path, place, device=device, progress=lambda now: self._note(path, progress=now), wait=wait, on_wait=on_wait
         )
         notes = web_notes(restored.advice)
-        self._note(key, progress=restored, notes=notes)
+        self._note(path, progress=restored, notes=notes)
         if not device:
-            notes += web_notes((await self._client.resume_backup(key, place)).advice)
+            notes += web_notes((await self._client.resume_backup(path, place)).advice)
         if restored.complete:
-            self._note(key, state="done", notes=notes)
+            self._note(path, state="done", notes=notes)
         else:
-            self._note(key, state="failed", notes=notes, problem=_INEXACT)
+            self._note(path, state="failed", notes=notes, problem=_INEXACT)
 
-    async def _restore(self, key: str, at: str | None, into: Path | None, wait: bool, on_wait: OnWait) -> None:
+    async def _restore(self, path: str, at: str | None, into: Path | None, wait: bool, on_wait: OnWait) -> None:
         def count(size: int) -> None:
-            before = self.jobs[key].progress or Restoration(key, "", None)
-            self._note(key, progress=replace(before, size=before.size + size))
+            before = self.jobs[path].progress or Restoration(path, "", None)
+            self._note(path, progress=replace(before, size=before.size + size))
 
         home = into is None
         done = await self._client.restore_folder(
-            key, into, in_place=home, at=at, overwrite=home, progress=count, wait=wait, on_wait=on_wait
+            path, into, in_place=home, at=at, overwrite=home, progress=count, wait=wait, on_wait=on_wait
         )
         made = done.snapshot.created if done.snapshot else None
         notes: list[Hint] = [f"The files that it replaced are under Files, in {done.saved}."] if done.saved else []
@@ -172,13 +172,13 @@ class Restorations:
         notes += [f"Not restored: {what}, of {count_of(count, 'file')}." for what, count in done.lacking.items()]
         problem = f"{count_of(done.failed, 'file')} could not be restored. {done.failure}" if done.failed else _INEXACT
         self._note(
-            key,
+            path,
             state="done" if done.complete else "failed",
-            progress=Restoration(key, done.path, made, done.restored, done.size, done.files, done.size, done.failed),
+            progress=Restoration(path, done.path, made, done.restored, done.size, done.files, done.size, done.failed),
             notes=web_notes(notes),
             readable=done.readable,
             problem="" if done.complete else problem,
         )
 
-    def _note(self, key: str, **changes: object) -> None:
-        self.jobs[key] = replace(self.jobs[key], **changes)
+    def _note(self, stored_path: str, **changes: object) -> None:
+        self.jobs[stored_path] = replace(self.jobs[stored_path], **changes)

@@ -33,7 +33,7 @@ _log = logging.getLogger(__name__)
 class Wanted(Struct, frozen=True):
     """A file that is to be stored: its key, its bytes, when it was modified, and on which conditions."""
 
-    key: str
+    path: str
     size: int
     modified: datetime | None = None
     conditions: Conditions = Conditions()
@@ -102,7 +102,7 @@ class Upload:
                 return
             left = self.wanted.size - self.offset - len(last)
             if len(piece) > left:
-                self.end(UsageError(f"{self.wanted.key} is larger than was announced.", "Begin again with its size."))
+                self.end(UsageError(f"{self.wanted.path} is larger than was announced.", "Begin again with its size."))
                 return
             if len(piece) < left:
                 await self._take(piece)
@@ -122,7 +122,7 @@ class Upload:
         wanted = self.wanted
         try:
             stored = await client.write(
-                wanted.key, self._arriving(), modified=wanted.modified, expected=self._expected, **self.options
+                wanted.path, self._arriving(), modified=wanted.modified, expected=self._expected, **self.options
             )
         except CapsaError as error:
             self._settle(error)

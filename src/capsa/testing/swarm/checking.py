@@ -218,9 +218,9 @@ class InvariantChecker:
         """Check that every version of every owner is there and reads back."""
         ledger = self._owners.ledgers[self._cluster.owner_of(name)]
         try:
-            views = await (await client.files.catalog.contents()).look_up_all(ledger.keys)
-            for key, view in views.items():
-                ledger.check(key, [await client.get(version.cap) for version in view.versions], name)
+            views = await (await client.files.catalog.contents()).look_up_all(ledger.paths)
+            for path, view in views.items():
+                ledger.check(path, [await client.get(version.cap) for version in view.versions], name)
         except CapsaError as error:
             violated(Invariant.READS_BACK, f"{name} cannot read what it has: {error!r}")
 
@@ -237,9 +237,9 @@ class InvariantChecker:
                 client.link, Owner(member.keys, circle.network, member.device.node, self._cluster.plan.copies)
             )
             ledger = self._owners.ledgers[first]
-            views = await (await client.files.catalog.contents()).look_up_all(ledger.keys)
-            for key, view in views.items():
-                ledger.check(key, [await client.get(version.cap) for version in view.versions], "a new device")
+            views = await (await client.files.catalog.contents()).look_up_all(ledger.paths)
+            for path, view in views.items():
+                ledger.check(path, [await client.get(version.cap) for version in view.versions], "a new device")
 
         await circle.run(_NEWCOMER, come)
         self._reached.note(Sometimes.RECOVERED)

@@ -58,33 +58,33 @@ class Ledger:
         self._removals: dict[str, list[Removal]] = defaultdict(list)
 
     @property
-    def keys(self) -> list[str]:
+    def paths(self) -> list[str]:
         """All paths that were ever stored, sorted."""
         return sorted(self._puts)
 
-    def begin_put(self, device: str, key: str, content: bytes, now: float, retained_until: float = 0.0) -> Put:
+    def begin_put(self, device: str, path: str, content: bytes, now: float, retained_until: float = 0.0) -> Put:
         """Record that a command starts to store a file."""
         put = Put(device, content, now, retained_until)
-        self._puts[key].append(put)
+        self._puts[path].append(put)
         return put
 
-    def acknowledge(self, key: str, put: Put, now: float, *, unchanged: bool) -> None:
+    def acknowledge(self, path: str, put: Put, now: float, *, unchanged: bool) -> None:
         """Note that a put succeeded; `unchanged` if these very bytes were stored before."""
         put.ended = now
-        removals = self._removals[key]
+        removals = self._removals[path]
         # What another device removed may be what this one found unchanged: it need not have heard of that yet.
         if all(removal.ended and not (unchanged and removal.device != put.device) for removal in removals):
             put.status = PutStatus.STORED
 
-    def begin_removal(self, device: str, key: str, contents: Container[bytes] | None = None) -> Removal:
+    def begin_removal(self, device: str, path: str, contents: Container[bytes] | None = None) -> Removal:
         """Record that a command starts to remove a path's versions: all, or only those with the given contents."""
-        puts = [put for put in self._puts[key] if contents is None or put.content in contents]
+        puts = [put for put in self._puts[path] if contents is None or put.content in contents]
         known = [put for put in puts if put.status is PutStatus.STORED and put.device == device]
         for put in puts:
             if put.status is PutStatus.STORED:
                 put.status = PutStatus.OPEN
         removal = Removal(device, known)
-        self._removals[key].append(removal)
+        self._removals[path].append(removal)
         return removal
 
     def acknowledge_removal(self, removal: Removal, now: float) -> None:
@@ -95,36 +95,36 @@ class Ledger:
                 violated(Invariant.NOTHING_DROPPED, f"{_show(put.content)} was removed, and retained for longer")
             put.status = PutStatus.REMOVED
 
-    def puts(self, key: str) -> Sequence[Put]:
+    def puts(self, path: str) -> Sequence[Put]:
         """Return the puts of a path, in the order in which they began."""
-        return self._puts.get(key, ())
+        return self._puts.get(path, ())
 
-    def check(self, key: str, found: Iterable[bytes], where: str) -> None:
+    def check(self, path: str, found: Iterable[bytes], where: str) -> None:
         """Raise a `ViolationError` if the versions that a synchronised device finds at a path contradict the model."""
-        puts, versions = self._puts[key], list(found)
+        puts, versions = self._puts[path], list(found)
         possible = {put.content for put in puts if put.status is not PutStatus.REMOVED}
         for content in versions:
             if content not in {put.content for put in puts}:
-                violated(Invariant.RIGHT_BYTES, f"{key} at {where} is {_show(content)}, which nobody put there")
+                violated(Invariant.RIGHT_BYTES, f"{path} at {where} is {_show(content)}, which nobody put there")
             if content not in possible:
-                violated(Invariant.READS_BACK, f"{key} at {where} was removed, and came back")
+                violated(Invariant.READS_BACK, f"{path} at {where} was removed, and came back")
         for put in puts:
             if put.status is PutStatus.STORED and put.content not in versions:
-                violated(Invariant.READS_BACK, f"{key} at {where} has lost {_show(put.content)} of {put.begun:.3f} s")
+                violated(Invariant.READS_BACK, f"{path} at {where} has lost {_show(put.content)} of {put.begun:.3f} s")
 
-    def check_read(self, key: str, content: bytes | None, begun: float, device: str) -> None:
+    def check_read(self, path: str, content: bytes | None, begun: float, device: str) -> None:
         """Raise a `ViolationError` if a read returned wrong or stale data. `content` is None if it found no file."""
-        puts = self._puts[key]
+        puts = self._puts[path]
         if content is not None and content not in {put.content for put in puts}:
-            violated(Invariant.RIGHT_BYTES, f"{key} at {device} is {_show(content)}, which nobody put there")
+            violated(Invariant.RIGHT_BYTES, f"{path} at {device} is {_show(content)}, which nobody put there")
         sure = [put for put in puts if put.status is PutStatus.STORED and put.device == device and put.ended < begun]
         if not sure:
             return
         if content is None:
-            violated(Invariant.READS_BACK, f"{key} at {device} is not found, though it was stored there")
+            violated(Invariant.READS_BACK, f"{path} at {device} is not found, though it was stored there")
         newest = max(sure, key=lambda put: put.begun)
         if all(put.ended < newest.begun for put in puts if put.content == content):
-            violated(Invariant.READS_BACK, f"{key} at {device} is older than what was stored at {newest.begun:.3f} s")
+            violated(Invariant.READS_BACK, f"{path} at {device} is older than what was stored at {newest.begun:.3f} s")
 
 
 def _show(content: bytes) -> str:

@@ -56,7 +56,7 @@ class Life:
 
     async def _do(self, deed: Deed, when: float) -> None:
         await _until(when)
-        self._world.trace.note("deed", deed.home, deed.does, deed.key)
+        self._world.trace.note("deed", deed.home, deed.does, deed.path)
         await self._owners.do(deed)
 
     async def _befall(self, trouble: Trouble) -> None:

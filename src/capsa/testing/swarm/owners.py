@@ -40,18 +40,18 @@ class Owners:
         home = deed.home
         match deed.does:
             case Does.PUT:
-                await self._put(deed, {deed.key: content(deed.content, deed.size)})
+                await self._put(deed, {deed.path: content(deed.content, deed.size)})
             case Does.FOLDER:
-                files = {f"{deed.key}/kanarie {n}": content(deed.content + n, deed.size) for n in range(_FOLDER_FILES)}
+                files = {f"{deed.path}/kanarie {n}": content(deed.content + n, deed.size) for n in range(_FOLDER_FILES)}
                 await self._put(deed, files)
             case Does.GET:
-                await self._command(deed, lambda client: self._get(client, home, deed.key))
+                await self._command(deed, lambda client: self._get(client, home, deed.path))
             case Does.RANGE:
                 await self._command(deed, lambda client: self._get_range(client, deed))
             case Does.GET_BY_CAP:
                 await self._command(deed, lambda client: self._get_by_cap(client, deed.content))
             case Does.REMOVE:
-                await self._command(deed, lambda client: self._remove(client, home, deed.key))
+                await self._command(deed, lambda client: self._remove(client, home, deed.path))
 
     async def _command(self, deed: Deed, work: Callable[[SimulatedClient], Awaitable[T]]) -> None:
         """Run one command, which may be killed on the way."""
@@ -81,11 +81,13 @@ class Owners:
 
         async def put(client: SimulatedClient) -> None:
             until = options.retain_until - START
-            puts = {key: ledger.begin_put(deed.home, key, data, loop.time(), until) for key, data in contents.items()}
+            puts = {
+                path: ledger.begin_put(deed.home, path, data, loop.time(), until) for path, data in contents.items()
+            }
             async for stored in client.put_each(contents, options):
                 if stored.error is None:
-                    ledger.acknowledge(stored.key, puts[stored.key], loop.time(), unchanged=stored.unchanged)
-                self._note(stored, contents[stored.key])
+                    ledger.acknowledge(stored.path, puts[stored.path], loop.time(), unchanged=stored.unchanged)
+                self._note(stored, contents[stored.path])
 
         await self._command(deed, put)
 
@@ -104,20 +106,20 @@ class Owners:
 
     # --- gets
 
-    async def _get(self, client: SimulatedClient, home: str, key: str) -> None:
+    async def _get(self, client: SimulatedClient, home: str, path: str) -> None:
         begun = asyncio.get_running_loop().time()
         contents = await client.files.catalog.contents()
         # A real command would exit with status 6 here.
         contents.check_whole("The read is not judged")
-        view = await contents.look_up(key)
+        view = await contents.look_up(path)
         found = None if view.current is None else await client.get(view.current.cap)
-        self._ledger(home).check_read(key, found, begun, home)
+        self._ledger(home).check_read(path, found, begun, home)
         if view.current is not None and self._cluster.is_rare(view.current.cap.root):
             self._reached.note(Sometimes.LAST_COPY)
 
     async def _get_range(self, client: SimulatedClient, deed: Deed) -> None:
         """Fetch some bytes from the middle of a stored file."""
-        view = await (await client.files.catalog.contents()).look_up(deed.key)
+        view = await (await client.files.catalog.contents()).look_up(deed.path)
         if view.current is None:
             return
         root = await client.reader.open(view.current.cap)
@@ -125,7 +127,7 @@ class Owners:
         out = io.BytesIO()
         await client.reader.read(root, out, start=start, stop=start + 1_500)
         if (whole := self.caps.get(view.current.cap)) is not None and out.getvalue() != whole[start : start + 1_500]:
-            violated(Invariant.RIGHT_BYTES, f"a range of {deed.key} at {deed.home}")
+            violated(Invariant.RIGHT_BYTES, f"a range of {deed.path} at {deed.home}")
 
     async def _get_by_cap(self, client: SimulatedClient, number: int) -> None:
         if not self.caps:
@@ -136,16 +138,16 @@ class Owners:
 
     # --- removals
 
-    async def _remove(self, client: SimulatedClient, home: str, key: str) -> None:
+    async def _remove(self, client: SimulatedClient, home: str, path: str) -> None:
         ledger = self._ledger(home)
-        removal = ledger.begin_removal(home, key)
-        async for removed in client.files.remover.remove([key]):
+        removal = ledger.begin_removal(home, path)
+        async for removed in client.files.remover.remove([path]):
             if removed.error is None:
                 ledger.acknowledge_removal(removal, asyncio.get_running_loop().time())
             elif isinstance(removed.error, RefusedError):
                 self._reached.note(Sometimes.RETAINED)
             elif isinstance(removed.error, NotFoundError) and removal.before:
-                violated(Invariant.READS_BACK, f"{key} at {home} cannot be removed, for it is not there")
+                violated(Invariant.READS_BACK, f"{path} at {home} cannot be removed, for it is not there")
 
     def _ledger(self, home: str) -> Ledger:
         return self.ledgers[self._cluster.owner_of(home)]

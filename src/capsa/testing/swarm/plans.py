@@ -69,7 +69,7 @@ class Deed(Struct, frozen=True):
     """The start time, in simulated seconds since the run began."""
     home: str
     does: Does
-    key: str
+    path: str
     content: int
     """The seed of the file's content. The same seed gives the same bytes."""
     size: int
@@ -161,7 +161,7 @@ def _deeds(chance: random.Random, homes: Sequence[str], copies: int) -> tuple[De
                 at=chance.uniform(0, SECONDS),
                 home=chance.choice(homes),
                 does=does,
-                key="folder" if does is Does.FOLDER else chance.choice(_PATHS),
+                path="folder" if does is Does.FOLDER else chance.choice(_PATHS),
                 content=chance.randrange(6),
                 size=chance.choice(_CONTENT_SIZES),
                 copies=chance.randint(0, copies) if short and chance.random() < 0.5 else None,

@@ -39,7 +39,7 @@ def _deed(deed: Deed) -> str:
     facts += [f"retained for {deed.retain} s"] * bool(deed.retain)
     if deed.killed_after is not None:
         facts.append(f"killed after {deed.killed_after:.3f} s")
-    return f"{deed.does} {deed.key} ({', '.join(facts)})"
+    return f"{deed.does} {deed.path} ({', '.join(facts)})"
 
 
 def format_account(account: Account) -> str:

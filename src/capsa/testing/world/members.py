@@ -106,7 +106,9 @@ class SimulatedClient:
 
     def put_each(self, contents: Mapping[str, bytes], options: PutOptions = _PLAIN) -> AsyncIterator[Stored]:
         """Put bytes under keys, yielding what became of each as soon as it is acknowledged."""
-        return self.files.put([Job(key, partial(Content, data), len(data)) for key, data in contents.items()], options)
+        return self.files.put(
+            [Job(path, partial(Content, data), len(data)) for path, data in contents.items()], options
+        )
 
     async def put(self, contents: Mapping[str, bytes], options: PutOptions = _PLAIN) -> list[Stored]:
         """Put bytes under keys; what became of each."""
@@ -118,9 +120,9 @@ class SimulatedClient:
         await self.reader.read(await self.reader.open(cap), out)
         return out.getvalue()
 
-    async def get_path(self, key: str) -> bytes | None:
+    async def get_path(self, path: str) -> bytes | None:
         """Return the content of a key's current version; None if it has none."""
-        view = await (await self.files.catalog.contents()).look_up(key)
+        view = await (await self.files.catalog.contents()).look_up(path)
         return None if view.current is None else await self.get(view.current.cap)
 
 
@@ -385,15 +387,15 @@ class Circle:
     async def put(self, name: str, contents: Mapping[str, bytes], options: PutOptions = _PLAIN) -> dict[str, Stored]:
         """Put bytes under keys from a member's home; what became of each key."""
         stored = await self.run(name, lambda client: client.put(contents, options))
-        return {one.key: one for one in stored}
+        return {one.path: one for one in stored}
 
     async def get(self, name: str, cap: Cap) -> bytes:
         """Read a file by its cap at a member's home."""
         return await self.run(name, lambda client: client.get(cap))
 
-    async def get_path(self, name: str, key: str) -> bytes | None:
+    async def get_path(self, name: str, path: str) -> bytes | None:
         """Read a file by its key at its owner's home; None if the catalog has no such key."""
-        return await self.run(name, lambda client: client.get_path(key))
+        return await self.run(name, lambda client: client.get_path(path))
 
     async def cut_power(self, name: str) -> None:
         """Cut the power of a home's machine: its node and its commands end at once."""

@@ -708,8 +708,8 @@ async def test_without_a_readable_record_the_snapshots_name_the_folders(house):
     async with laptop.client() as client:
         assert [one async for one in client.put_folder(laptop.documents, "work/documents", snapshot=True)]
     async with laptop.connected() as connection:
-        files, key = connection.files(), f".capsa-settings/{format_id(connection.home.node)}"
-        await SnapshotFiles(files.recorder, files.journal).write_files({key: (1, b"\x92\x02no record")}, {})
+        files, path = connection.files(), f".capsa-settings/{format_id(connection.home.node)}"
+        await SnapshotFiles(files.recorder, files.journal).write_files({path: (1, b"\x92\x02no record")}, {})
     new = await house.next("new", "laptop")
     [paused] = new.recovered.backups.folders
     assert (paused.key, paused.schedule, paused.target) == ("work/documents", "unknown", str(new.user / "documents"))

@@ -72,10 +72,10 @@ def ann(computer, tmp_path_factory):
 def restored(ann):
     """Restore a folder to its place, and return its path."""
 
-    def restore(key):
-        ann.restore(key, "--in-place")
-        assert read(ann.folder / key) == FILES
-        return ann.folder / key
+    def restore(path):
+        ann.restore(path, "--in-place")
+        assert read(ann.folder / path) == FILES
+        return ann.folder / path
 
     return restore
 
@@ -126,12 +126,12 @@ def test_two_runs_at_once_take_turns(ann, restored, computer):
     assert ann.restore("twice", "-o", ann.folder / "out")["snapshot"]["id"] == idle.snapshot.id[:ID_SHOWN]
 
 
-@pytest.mark.parametrize(("key", "seconds"), [("ahead", 0), ("behind", -WEEK)])
-def test_a_clock_that_is_a_week_off_does_not_decide_which_backup_is_the_last(ann, restored, back_up, key, seconds):
-    write(folder := restored(key), {"a": "later"})
+@pytest.mark.parametrize(("path", "seconds"), [("ahead", 0), ("behind", -WEEK)])
+def test_a_clock_that_is_a_week_off_does_not_decide_which_backup_is_the_last(ann, restored, back_up, path, seconds):
+    write(folder := restored(path), {"a": "later"})
     with clock_off(seconds):
         last = back_up(folder).last["snapshot"]["id"]
-    assert ann.restore(key, "-o", ann.folder / "out")["snapshot"]["id"] == last
+    assert ann.restore(path, "-o", ann.folder / "out")["snapshot"]["id"] == last
     assert ann("backup", folder).documents[-2]["backup"]["changed"] == 0
 
 

@@ -34,14 +34,14 @@ def compared(ann, monkeypatch):
     monkeypatch.setattr("capsa.client.scan.sources.RACY_NS", 0)
     write(ann.docs, {"build/CACHEDIR.TAG": CACHE_TAG, "build/object": "o"})
     ann.backup()
-    keys, detect = set(), ChangeDetector.detect
+    paths, detect = set(), ChangeDetector.detect
 
     def noting(self, jobs, options, **flags):
-        keys.update(job.key for job in jobs)
+        paths.update(job.path for job in jobs)
         return detect(self, jobs, options, **flags)
 
     monkeypatch.setattr(ChangeDetector, "detect", noting)
-    return keys
+    return paths
 
 
 def describe(folder):
@@ -150,7 +150,7 @@ def cases(**named):
 
 
 @pytest.mark.parametrize(
-    ("change", "keys"),
+    ("change", "paths"),
     cases(
         same_size_and_time=(rewrite_in_secret, {"docs/sub/c"}),
         another_version_in_the_catalog=(put_another_version, {"docs/a"}),
@@ -162,11 +162,11 @@ def cases(**named):
         snapshot_forgotten=(lambda ann: ann("forget", ann.snapshots()[-1]["id"]), set()),
     ),
 )
-def test_only_what_changed_is_compared(ann, compared, change, keys):
+def test_only_what_changed_is_compared(ann, compared, change, paths):
     change(ann)
     compared.clear()
     ann.backup()
-    assert compared == keys
+    assert compared == paths
     assert restored(ann) == {name: one for name, one in describe(ann.docs).items() if name != "build/object"}
 
 
@@ -261,10 +261,10 @@ def test_a_comparison_of_every_file_finds_nothing_that_an_incremental_backup_mis
         incremental = ann.backup("--acknowledge")
         assert "docs/b" not in compared
         assert restored(ann) == describe(ann.docs)
-    keys, oracle = ann.keys(), ann.backup("--reread")
+    paths, oracle = ann.keys(), ann.backup("--reread")
     assert [oracle[name] for name in ("new", "changed", "gone", "stored")] == [0, 0, 0, 0]
     assert (oracle["files"], oracle["snapshot"]["bytes"]) == (incremental["files"], incremental["snapshot"]["bytes"])
-    assert ann.keys() == keys
+    assert ann.keys() == paths
 
 
 @pytest.fixture

@@ -219,8 +219,8 @@ def test_a_file_that_has_outgrown_the_limit_of_its_schedule_fails_among_other_so
 def test_a_folder_with_only_empty_subfolders_left_counts_as_emptied(ann):
     ann.backup()
     assert "leave nothing" in ann("backup", "docs", "--exclude-larger-than", "0", code=7).stderr
-    for key in ALL:
-        Path(key).unlink()
+    for path in ALL:
+        Path(path).unlink()
     assert "is empty" in ann("backup", "docs", "--keep-last", "1", code=7).stderr
     assert ann.backup("--acknowledge")["gone"] == 3 and ann.backup()
 

@@ -216,7 +216,7 @@ def test_what_others_may_read_is_never_moved(ann, commands):
 def test_a_backup_marks_its_caps_as_movable_until_they_are_shared(ann):
     ann.backup()
     ann("share", "docs/a")
-    assert {key: line["movable"] for key, line in listed(ann).items()} == {
+    assert {path: line["movable"] for path, line in listed(ann).items()} == {
         "docs/a": False,
         "docs/b": True,
         "docs/sub/c": True,

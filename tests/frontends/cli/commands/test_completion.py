@@ -157,10 +157,10 @@ def paths_for(home: Path, typed: str) -> list[str]:
 
 
 @pytest.mark.full
-def test_keys_are_offered_folder_by_folder_while_a_node_runs(network: Network, tmp_path: Path) -> None:
+def test_paths_are_offered_folder_by_folder_while_a_node_runs(network: Network, tmp_path: Path) -> None:
     top = tmp_path.name
-    for key in ("b/c/d", "b/x", "bee", "b!", f"{EVIL}"):
-        run_well(network.ann, "put", "-", "--as", f"{top}/{key}", stdin=b"x")
+    for path in ("b/c/d", "b/x", "bee", "b!", f"{EVIL}"):
+        run_well(network.ann, "put", "-", "--as", f"{top}/{path}", stdin=b"x")
     assert paths_for(network.ann, f"{top}/") == [f"{top}/b!", f"{top}/b/", f"{top}/bee", f"{top}/{EVIL}"]
     assert paths_for(network.ann, top) == [f"{top}/"]
     assert paths_for(network.ann, f"{top}/b/") == [f"{top}/b/c/", f"{top}/b/x"]
@@ -169,12 +169,12 @@ def test_keys_are_offered_folder_by_folder_while_a_node_runs(network: Network, t
 
 
 @pytest.mark.full
-def test_a_key_that_would_be_taken_for_an_option_is_not_offered(tmp_path: Path) -> None:
+def test_a_path_that_would_be_taken_for_an_option_is_not_offered(tmp_path: Path) -> None:
     home = tmp_path / "home"
     run_well(home, "init", "--copies", "0")
     with start(home):
-        for key in ("--force", "fine"):
-            run_well(home, "put", "-", f"--as={key}", stdin=b"x")
+        for path in ("--force", "fine"):
+            run_well(home, "put", "-", f"--as={path}", stdin=b"x")
         assert paths_for(home, "") == ["fine"]
     assert paths_for(home, "") == []
 

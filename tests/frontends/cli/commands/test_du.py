@@ -15,9 +15,9 @@ from tests.frontends.cli.inprocess import Capsa
 @pytest.mark.gate
 def test_folders_are_added_up_the_largest_first(alone: Capsa, tmp_path: Path) -> None:
     sizes = {"small/a": 10, "large/deep/a": 1000, "large/b": 3000, "large/gone": 500, "large-too": 7}
-    for key, size in sizes.items():
-        (tmp_path / key).parent.mkdir(parents=True, exist_ok=True)
-        (tmp_path / key).write_bytes(b"x" * size)
+    for path, size in sizes.items():
+        (tmp_path / path).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / path).write_bytes(b"x" * size)
     folders = [str(tmp_path / name) for name in ("small", "large", "large-too")]
     assert alone("put", "-r", *folders)[0] in (0, 4)
     assert alone("put", str(tmp_path / "large/b"), "--as", "large/deep/a", "--new-version")[0] in (0, 4)
@@ -33,7 +33,7 @@ def test_folders_are_added_up_the_largest_first(alone: Capsa, tmp_path: Path) ->
     assert alone("du", "large")[1][0]["here"] == 4000  # equal files once
     assert whole["folders"] == [large, small]
     [part] = alone("du", "large", "--depth", "2")[1]
-    assert {key: part[key] for key in large} == large
+    assert {path: part[path] for path in large} == large
     assert [(folder["key"], folder["size"]) for folder in part["folders"]] == [("large/deep/", 3000)]
     assert alone("du", "large/b")[1][0]["size"] == 3000
     assert alone("du", "nothing")[0] == 3

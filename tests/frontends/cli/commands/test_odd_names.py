@@ -57,14 +57,14 @@ def test_a_folder_comes_back_with_the_very_names(alone: Capsa, tree: Path, capsy
 @pytest.mark.gate
 def test_what_is_shown_can_be_typed_and_so_can_what_a_shell_fills_in(alone: Capsa, tree: Path) -> None:
     alone("put", "-r", "d")
-    key = "d/caf\U0010fee9.txt"
-    for typed in (r"d/caf\xe9.txt", os.fsdecode(b"d/caf\xe9.txt"), key):
-        assert alone("info", typed)[1][-1]["key"] == key
+    path = "d/caf\U0010fee9.txt"
+    for typed in (r"d/caf\xe9.txt", os.fsdecode(b"d/caf\xe9.txt"), path):
+        assert alone("info", typed)[1][-1]["key"] == path
         assert alone("get", typed)[0] == 0
         Path(os.fsdecode(b"caf\xe9.txt")).unlink()
-    assert alone("rm", r"d/caf\xe9.txt")[1][0]["key"] == key
-    assert r"d/caf\xe9.txt" in alone.stderr or alone("ls", key)[1] == []
-    assert alone("bin", "restore", r"d/caf\xe9.txt")[1][0]["key"] == key
+    assert alone("rm", r"d/caf\xe9.txt")[1][0]["key"] == path
+    assert r"d/caf\xe9.txt" in alone.stderr or alone("ls", path)[1] == []
+    assert alone("bin", "restore", r"d/caf\xe9.txt")[1][0]["key"] == path
 
 
 @pytest.mark.gate

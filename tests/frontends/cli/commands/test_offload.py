@@ -17,8 +17,8 @@ SIZE = 3_000_000
 @pytest.mark.steady
 def test_a_film_leaves_this_disk_is_read_from_others_and_comes_back(network: Network, tmp_path: Path) -> None:
     film, folder = noise(SIZE, str(tmp_path)), tmp_path.name
-    for key, content in (("film", film), ("note", b"short")):
-        run_well(network.ann, "put", "-", "--as", f"{folder}/{key}", "--copies", "1", stdin=content)
+    for path, content in (("film", film), ("note", b"short")):
+        run_well(network.ann, "put", "-", "--as", f"{folder}/{path}", "--copies", "1", stdin=content)
     before = run_well(network.ann, "status").last["bytes"]
     foretold = run_well(network.ann, "offload", "-r", "--dry-run", folder)
     assert [line["offloaded"] for line in foretold.documents] == [False, False]
@@ -52,11 +52,11 @@ def test_a_film_leaves_this_disk_is_read_from_others_and_comes_back(network: Net
 
 @pytest.mark.steady
 def test_a_file_that_must_stay_is_refused_with_the_reason(network: Network, tmp_path: Path) -> None:
-    key = f"{tmp_path.name}/film"
-    run_well(network.ann, "put", "-", "--as", key, stdin=noise(SIZE, key))
-    refused = run(network.ann, "offload", key)
+    path = f"{tmp_path.name}/film"
+    run_well(network.ann, "put", "-", "--as", path, stdin=noise(SIZE, path))
+    refused = run(network.ann, "offload", path)
     assert refused.code == 6
     assert "It needs to be on 3 other nodes, but is on 2, so nothing was deleted here." in refused.stderr
     assert run(network.ann, "offload", tmp_path.name).code == 3
     assert run(network.ann, "offload", "-r", "").code == 2
-    assert run_well(network.ann, "info", key).last["copies"]["durable"] == 3
+    assert run_well(network.ann, "info", path).last["copies"]["durable"] == 3

@@ -69,8 +69,8 @@ def test_two_devices_publish_together(tmp_path: Path) -> None:
         outcome = run(ben, "ls", path)
         return [] if outcome.code else [line["key"].removeprefix(path) for line in outcome.documents]
 
-    def store(home: Path, key: str) -> None:
-        run_well(home, "put", "-", "--as", key, stdin=key.encode())
+    def store(home: Path, stored_path: str) -> None:
+        run_well(home, "put", "-", "--as", stored_path, stdin=stored_path.encode())
 
     try:
         run_well(ann, "init", "--name", "Ann", "--copies", "1")

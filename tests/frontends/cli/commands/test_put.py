@@ -39,7 +39,7 @@ def by_path(lines: list[dict[str, Any]]) -> dict[str, dict[str, Any]]:
 
 
 @pytest.mark.parametrize(
-    ("argument", "keys"),
+    ("argument", "paths"),
     [
         ("photos", ["photos/1.jpg", "photos/sea/2.jpg"]),
         ("photos/", ["photos/1.jpg", "photos/sea/2.jpg"]),
@@ -50,9 +50,13 @@ def by_path(lines: list[dict[str, Any]]) -> dict[str, dict[str, Any]]:
         ("photos/1.jpg", ["1.jpg"]),
     ],
 )
-def test_keys_are_relative_to_the_arguments_parent(capsa: Capsa, photos: Path, argument: str, keys: list[str]) -> None:
-    assert capsa.keys("-r", argument) == keys
-    assert capsa.keys("-r", str(photos.parent / argument)) == (keys if argument != "." else [f"here/{k}" for k in keys])
+def test_paths_are_relative_to_the_arguments_parent(
+    capsa: Capsa, photos: Path, argument: str, paths: list[str]
+) -> None:
+    assert capsa.keys("-r", argument) == paths
+    assert capsa.keys("-r", str(photos.parent / argument)) == (
+        paths if argument != "." else [f"here/{k}" for k in paths]
+    )
 
 
 def test_a_link_that_is_named_is_followed_and_gives_the_name(capsa: Capsa, photos: Path) -> None:
@@ -61,7 +65,7 @@ def test_a_link_that_is_named_is_followed_and_gives_the_name(capsa: Capsa, photo
     assert capsa.keys("-r", "album", "one") == ["album/1.jpg", "album/sea/2.jpg", "one"]
 
 
-def test_as_is_a_prefix_for_a_folder_and_a_key_for_a_file(capsa: Capsa, photos: Path) -> None:
+def test_as_is_a_prefix_for_a_folder_and_a_path_for_a_file(capsa: Capsa, photos: Path) -> None:
     assert capsa.keys("-r", "photos", "--as", "my/trip") == ["my/trip/1.jpg", "my/trip/sea/2.jpg"]
     assert capsa.keys("-r", "photos/1.jpg", "--as", "my/trip") == ["my/trip"]
 
@@ -128,8 +132,12 @@ def test_each_file_has_a_line_and_a_repeat_reads_none_of_them(
     again = by_path(lines)
     assert code == 0
     assert opened == []
-    for key, line in told.items():
-        assert (again[key]["unchanged"], again[key]["new_bytes"], again[key]["cap"]) == (True, 0, line["cap"])
+    for stored_path, line in told.items():
+        assert (again[stored_path]["unchanged"], again[stored_path]["new_bytes"], again[stored_path]["cap"]) == (
+            True,
+            0,
+            line["cap"],
+        )
     assert again["photos/1.jpg"]["seconds"] == 0.0
     assert capsa("put", "-r", "photos", "--reread")[0] == 0
     assert len(opened) == 2
@@ -215,11 +223,11 @@ def test_a_private_put_shares_no_block(capsa: Capsa, photos: Path) -> None:
 def test_exclusions_are_honoured(capsa: Capsa, photos: Path) -> None:
     fill(photos, "x.tmp", "sea/y.tmp", "raw/z.cr2")
     (photos / ".capsaignore").write_text("*.tmp\n")
-    keys = ["photos/.capsaignore", "photos/1.jpg", "photos/sea/2.jpg"]
-    assert capsa.keys("-r", "photos", "--exclude", "raw/") == keys
+    paths = ["photos/.capsaignore", "photos/1.jpg", "photos/sea/2.jpg"]
+    assert capsa.keys("-r", "photos", "--exclude", "raw/") == paths
     assert capsa.keys("-r", "photos", "--exclude", "raw/", "--exclude", "!x.tmp") == [
-        *keys[:2],
-        keys[2],
+        *paths[:2],
+        paths[2],
         "photos/x.tmp",
     ]
 
@@ -236,7 +244,7 @@ def test_a_file_that_became_a_folder_and_back_is_stored_and_the_old_one_lies_in_
 
     code, lines = capsa("put", "-r", "photos")
     assert code == 1
-    assert {key for key, line in by_path(lines).items() if "error" in line} >= {"photos/b", "photos/notes/today"}
+    assert {path for path, line in by_path(lines).items() if "error" in line} >= {"photos/b", "photos/notes/today"}
     went = {f"photos/{name}" for name in ("notes", "b/x", "b/y")}
     stored = {f"photos/{name}" for name in ("1.jpg", "sea/2.jpg", "b", "notes/today", "notes/tomorrow")}
     for words in (["--dry-run"], []):
@@ -338,7 +346,7 @@ def test_half_the_output_of_a_command_is_never_stored(
     assert capsa("history", "dump") == before
 
 
-def test_a_command_needs_a_key_and_stands_alone(capsa: Capsa, photos: Path) -> None:
+def test_a_command_needs_a_path_and_stands_alone(capsa: Capsa, photos: Path) -> None:
     for words in (["--stdin-from", "ls"], ["photos/1.jpg", "--as", "x", "--stdin-from", "ls"], ["--stdin-from"]):
         assert capsa("put", *words)[0] == 2
     assert capsa("ls") == (0, [])
@@ -359,8 +367,8 @@ def test_what_the_kernel_makes_up_is_skipped_and_named(
 
 
 def test_one_file_system_is_for_folders(capsa: Capsa, photos: Path) -> None:
-    keys = capsa.keys("-r", str(photos))
-    assert capsa.keys("-r", "--one-file-system", str(photos)) == keys
+    paths = capsa.keys("-r", str(photos))
+    assert capsa.keys("-r", "--one-file-system", str(photos)) == paths
     assert capsa("put", "--one-file-system", str(photos / "sea.jpg"))[0] == 2
 
 
@@ -427,7 +435,7 @@ def test_one_bad_file_does_not_stop_the_rest(capsa: Capsa, photos: Path, unlucky
     code, lines = capsa("put", "-r", "photos", "missing", "photos/1.jpg")
     told = by_path(lines)
     assert code == 1
-    assert {key: line["error"]["kind"] for key, line in told.items() if "error" in line} == {
+    assert {path: line["error"]["kind"] for path, line in told.items() if "error" in line} == {
         "missing": "not_found",
         "photos/busy": "changed",
         "photos/closed": "refused",

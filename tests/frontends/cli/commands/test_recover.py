@@ -39,9 +39,9 @@ def nodes(tmp_path: Path) -> Iterator[dict[str, NodeProcess]]:
         stop_all(list(nodes.values()))
 
 
-def put(home: Path, tmp_path: Path, key: str, content: bytes) -> Outcome:
+def put(home: Path, tmp_path: Path, path: str, content: bytes) -> Outcome:
     (tmp_path / "source").write_bytes(content)
-    return run_well(home, "put", str(tmp_path / "source"), "--as", key)
+    return run_well(home, "put", str(tmp_path / "source"), "--as", path)
 
 
 def keys(home: Path) -> list[str]:
@@ -60,8 +60,8 @@ def contents(home: Path, tmp_path: Path) -> dict[str, bytes]:
 @pytest.mark.full
 def test_a_second_device_and_then_a_third_have_everything(tmp_path: Path, nodes: dict[str, NodeProcess]) -> None:
     ann, desk, anew, kit = (tmp_path / name for name in ("ann", "desk", "anew", "kit"))
-    for key, content in FILES.items():
-        put(ann, tmp_path, key, content)
+    for path, content in FILES.items():
+        put(ann, tmp_path, path, content)
     assert run_well(ann, "kit", "-o", str(kit)).last == {"path": str(kit), "format": "text"}
     assert stat.S_IMODE(kit.stat().st_mode) == 0o600
 

@@ -52,8 +52,8 @@ def lose_ann(root, holders="ben", bucket=None, files=FILES, copies=None):
             await network.acquainted("ann", *holders.split())
             async with network.client("ann", shape=Shape()) as ann, network.client(holders.split()[0]) as holder:
                 await holder.put(write(root / "source", BENS), "own", copies=0)
-                for key, content in files.items():
-                    await ann.put(write(root / "source", content), key, copies=(copies or {}).get(key))
+                for path, content in files.items():
+                    await ann.put(write(root / "source", content), path, copies=(copies or {}).get(path))
             return network.founding()[0]
 
     card = format_card(make_card(asyncio.run(story()), secret_of("network"), ()))
@@ -131,8 +131,8 @@ def test_a_bucket_alone_restores_a_members_files_and_is_only_read(tmp_path, serv
 def test_commands_without_a_running_node_keep_their_bucket_recoverable(tmp_path, service, lost):
     run_well(home := tmp_path / "home", "init")
     use_bucket(home, service.url)
-    for key, content in FILES.items():
-        run(home, "put", str(write(tmp_path / key, content)))
+    for path, content in FILES.items():
+        run(home, "put", str(write(tmp_path / path, content)))
     run_well(home, "kit", "-o", str(tmp_path / "kit.txt"))
     place = ("s3://pool/node", "--endpoint", service.url)
     assert "keeps its blocks in a bucket" in refusal(recover(tmp_path, home), tmp_path)
@@ -164,8 +164,8 @@ def test_ones_own_dead_computer_also_gives_what_was_removed(tmp_path):
     run_well(home := tmp_path / "home", "init", "--copies", "0")
     run_well(home, "kit", "-o", str(tmp_path / "kit.txt"))
     with mock.patch("capsa.api.runtime.SystemClock.now", side_effect=lambda: time.time() - 3 * 3600):
-        for key, content in FILES.items():
-            run_well(home, "put", str(write(tmp_path / key, content)))
+        for path, content in FILES.items():
+            run_well(home, "put", str(write(tmp_path / path, content)))
     run_well(home, "rm", "film.bin")
     assert recover(tmp_path, home).last["files"] == 1
     shutil.rmtree(home)
@@ -182,7 +182,7 @@ def test_the_data_directory_of_a_release_restores_all_that_it_knew(release, tmp_
     run_well(tmp_path / "new", "get", "-r", ".", "-o", str(tmp_path / "back"))
     wanted, back = manifest(release), tree(tmp_path / "back")
     assert back.pop("note.txt")["sha256"] == wanted["removed"]["note.txt"], "Ben was off when it was removed"
-    assert back == {key: facts for key, facts in wanted["tree"].items() if key not in wanted["short"]}
+    assert back == {path: facts for path, facts in wanted["tree"].items() if path not in wanted["short"]}
 
 
 def test_what_cannot_be_used_is_named_and_leaves_no_home(lost):

@@ -66,8 +66,8 @@ def test_the_restored_path_itself_has_another_kind(ann, options):
     ann.backup()
     shutil.rmtree(ann.docs)
     write(ann.docs, {"a/inner": "", "sub": ""})
-    for key in ("docs/a", "docs/sub"):
-        assert predict_and_restore(ann, key, *options).code == ("--delete" not in options)
+    for path in ("docs/a", "docs/sub"):
+        assert predict_and_restore(ann, path, *options).code == ("--delete" not in options)
 
 
 @pytest.mark.parametrize("kind", ["file", "link"])

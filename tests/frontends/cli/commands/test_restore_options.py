@@ -302,8 +302,8 @@ def test_another_type_in_the_way_leaves_no_unfinished_restore_and_goes_with_dele
         (ann.docs / old).rename(ann.docs / new)
     ann("restore", "docs", "--in-place", "--overwrite", "--yes", code=1)
     assert "The restore" not in reasons(ann)
-    for key in ("docs/a", "docs/sub"):
-        ann.restore(key, "--in-place", "--delete", "--yes")
+    for path in ("docs/a", "docs/sub"):
+        ann.restore(path, "--in-place", "--delete", "--yes")
     assert read(ann.docs) == AS_IT_WAS
     shutil.rmtree(ann.docs)
     ann.docs.write_text("a file now")

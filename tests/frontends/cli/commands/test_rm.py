@@ -35,16 +35,16 @@ def paths_of(network: Network, prefix: str) -> list[str]:
 
 
 def test_what_is_removed_is_gone_and_can_be_put_again(network: Network, folder: str, tmp_path: Path) -> None:
-    key = f"{folder}/sea"
-    [line] = run_well(network.ann, "rm", key).documents
-    assert line == {"key": key, "released": 1, "versions": 1, "size": 300}
-    for words in (("info", key), ("history", key), ("get", key, "-o", str(tmp_path / "out")), ("rm", key)):
+    path = f"{folder}/sea"
+    [line] = run_well(network.ann, "rm", path).documents
+    assert line == {"key": path, "released": 1, "versions": 1, "size": 300}
+    for words in (("info", path), ("history", path), ("get", path, "-o", str(tmp_path / "out")), ("rm", path)):
         assert run(network.ann, *words).code == 3, words
-    assert key not in paths_of(network, folder)
-    again = run_well(network.ann, "put", str(tmp_path / "album" / "sea"), "--as", key).last
+    assert path not in paths_of(network, folder)
+    again = run_well(network.ann, "put", str(tmp_path / "album" / "sea"), "--as", path).last
     assert (again["unchanged"], again["copies"]) == (False, {"durable": 3, "wanted": 3, "offline": 0})
-    assert run_well(network.ann, "history", key).last["version"] == 2
-    run_well(network.ann, "get", key, "-o", str(tmp_path / "out"))
+    assert run_well(network.ann, "history", path).last["version"] == 2
+    run_well(network.ann, "get", path, "-o", str(tmp_path / "out"))
     assert (tmp_path / "out").read_bytes() == (tmp_path / "album" / "sea").read_bytes()
 
 
@@ -69,13 +69,13 @@ def test_a_folder_goes_with_all_that_is_in_it_and_nothing_beside_it(network: Net
 
 
 def test_one_version_goes_and_the_others_stay(network: Network, folder: str, tmp_path: Path) -> None:
-    key = f"{folder}/sea"
+    path = f"{folder}/sea"
     (tmp_path / "album" / "sea").write_bytes(b"new")
-    run_well(network.ann, "put", str(tmp_path / "album" / "sea"), "--as", key, "--new-version")
-    assert run_well(network.ann, "rm", key, "--version", "2").last["released"] == 1
-    assert [line["version"] for line in run_well(network.ann, "history", key).documents] == [1]
-    assert run(network.ann, "rm", key, "--version", "2").code == 3
-    assert run(network.ann, "rm", key, "--version").code == 2
+    run_well(network.ann, "put", str(tmp_path / "album" / "sea"), "--as", path, "--new-version")
+    assert run_well(network.ann, "rm", path, "--version", "2").last["released"] == 1
+    assert [line["version"] for line in run_well(network.ann, "history", path).documents] == [1]
+    assert run(network.ann, "rm", path, "--version", "2").code == 3
+    assert run(network.ann, "rm", path, "--version").code == 2
 
 
 @pytest.mark.parametrize(
@@ -87,27 +87,27 @@ def test_what_cannot_be_meant_is_refused(network: Network, words: tuple[str, ...
 
 
 def test_what_is_retained_stays_and_its_neighbours_go(network: Network, folder: str, tmp_path: Path) -> None:
-    key = f"{folder}/sea"
-    kept = run_well(network.ann, "put", str(tmp_path / "album" / "sea"), "--as", key, "--retain", "10y").last
+    path = f"{folder}/sea"
+    kept = run_well(network.ann, "put", str(tmp_path / "album" / "sea"), "--as", path, "--retain", "10y").last
     assert (kept["unchanged"], kept["new_bytes"]) == (False, 0)
     until = kept["retain_until"]
-    for told in (run_well(network.ann, "info", key).last, run_well(network.ann, "history", key).last):
+    for told in (run_well(network.ann, "info", path).last, run_well(network.ann, "history", path).last):
         assert told["retain_until"] == until
-    refused = run(network.ann, "rm", key)
+    refused = run(network.ann, "rm", path)
     assert (refused.code, refused.last["error"]["kind"]) == (7, "refused")
     assert show_moment(datetime.fromisoformat(until).timestamp()) in refused.last["error"]["message"]
     partly = run(network.ann, "rm", "-r", folder)
     assert partly.code == 1
-    assert paths_of(network, f"{folder}/") == [key]
+    assert paths_of(network, f"{folder}/") == [path]
     assert run(network.ann, "rm", "-r", folder).code == 7
 
 
 @pytest.mark.full
 def test_retention_only_grows(network: Network, folder: str, tmp_path: Path) -> None:
-    key, sea = f"{folder}/sea", str(tmp_path / "album" / "sea")
+    path, sea = f"{folder}/sea", str(tmp_path / "album" / "sea")
 
     def put(*words: str) -> dict[str, Any]:
-        return run_well(network.ann, "put", sea, "--as", key, *words).last
+        return run_well(network.ann, "put", sea, "--as", path, *words).last
 
     first = put("--retain", "30d")
     assert not first["unchanged"]
@@ -120,22 +120,22 @@ def test_retention_only_grows(network: Network, folder: str, tmp_path: Path) -> 
     assert longer["retain_until"] > first["retain_until"]
     more = put("--retain", "2099-12-31")
     assert more["retain_until"] == "2099-12-31T00:00:00Z"
-    plain = [word for word in command(network.ann, "put", sea, "--as", key, "--retain", "1d") if word != "--json"]
+    plain = [word for word in command(network.ann, "put", sea, "--as", path, "--retain", "1d") if word != "--json"]
     done = subprocess.run(plain, capture_output=True, check=True)
     assert b"retained for longer" in done.stderr
     assert f"retained until {show_moment(4102358400)}".encode() in done.stdout
     for wrong in ("0", "x", "1999-01-01", "-1d", "2036-13-01", ""):
-        assert run(network.ann, "put", sea, "--as", key, f"--retain={wrong}").code == 2, wrong
+        assert run(network.ann, "put", sea, "--as", path, f"--retain={wrong}").code == 2, wrong
 
 
 @pytest.mark.parametrize("words", [("--private",), ("--no-wait",)])
 def test_retention_is_kept_however_it_is_put(network: Network, tmp_path: Path, words: tuple[str, ...]) -> None:
-    key, content = f"{tmp_path.name}/stream", os.urandom(3_000_000)
-    outcome = run(network.ann, "put", "-", "--as", key, "--retain", "1d", *words, stdin=content)
+    path, content = f"{tmp_path.name}/stream", os.urandom(3_000_000)
+    outcome = run(network.ann, "put", "-", "--as", path, "--retain", "1d", *words, stdin=content)
     assert outcome.code in (0, 4)
-    assert run(network.ann, "rm", key).code == 7
-    run_well(network.ann, "wait", key, "--timeout", "1m")
-    run_well(network.ann, "put", "-", "--as", key, "--new-version", stdin=b"another")
-    assert run(network.ann, "rm", key).code == 7
-    assert run_well(network.ann, "rm", key, "--version", "2").last["released"] == 1
-    assert run_well(network.ann, "history", key).last["retain_until"]
+    assert run(network.ann, "rm", path).code == 7
+    run_well(network.ann, "wait", path, "--timeout", "1m")
+    run_well(network.ann, "put", "-", "--as", path, "--new-version", stdin=b"another")
+    assert run(network.ann, "rm", path).code == 7
+    assert run_well(network.ann, "rm", path, "--version", "2").last["released"] == 1
+    assert run_well(network.ann, "history", path).last["retain_until"]

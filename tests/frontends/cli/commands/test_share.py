@@ -18,14 +18,14 @@ CONTENT = os.urandom(2**20 + 77)
 
 
 @pytest.fixture
-def key(network: Network, tmp_path: Path) -> str:
-    key = f"{tmp_path.name}/report.txt"
-    run_well(network.ann, "put", "-", "--as", key, stdin=CONTENT)
-    return key
+def stored_path(network: Network, tmp_path: Path) -> str:
+    stored_path = f"{tmp_path.name}/report.txt"
+    run_well(network.ann, "put", "-", "--as", stored_path, stdin=CONTENT)
+    return stored_path
 
 
-def test_a_cap_goes_from_one_owner_to_another_by_file(network: Network, key: str, tmp_path: Path) -> None:
-    words = [word for word in command(network.ann, "share", key) if word != "--json"]
+def test_a_cap_goes_from_one_owner_to_another_by_file(network: Network, stored_path: str, tmp_path: Path) -> None:
+    words = [word for word in command(network.ann, "share", stored_path) if word != "--json"]
     with (tmp_path / "cap").open("wb") as file:
         told = subprocess.run(words, stdout=file, stderr=subprocess.PIPE, check=True).stderr.decode()
     assert "cannot be revoked" in told
@@ -33,13 +33,13 @@ def test_a_cap_goes_from_one_owner_to_another_by_file(network: Network, key: str
     cap = (tmp_path / "cap").read_text()
     assert cap.startswith("capsa-cap:")
     assert cap.count("\n") == 1
-    assert run_well(network.ann, "share", key).documents == [{"key": key, "cap": cap.strip()}]
+    assert run_well(network.ann, "share", stored_path).documents == [{"key": stored_path, "cap": cap.strip()}]
     run_well(network.home("eve"), "get", "--cap-file", str(tmp_path / "cap"), "-o", str(tmp_path / "back"))
     assert (tmp_path / "back").read_bytes() == CONTENT
 
 
-def test_quiet_shares_the_cap_and_says_nothing(network: Network, key: str) -> None:
-    words = [word for word in command(network.ann, "share", "--quiet", key) if word != "--json"]
+def test_quiet_shares_the_cap_and_says_nothing(network: Network, stored_path: str) -> None:
+    words = [word for word in command(network.ann, "share", "--quiet", stored_path) if word != "--json"]
     done = subprocess.run(words, capture_output=True, check=True)
     assert done.stdout.startswith(b"capsa-cap:")
     assert done.stderr == b""
@@ -48,8 +48,8 @@ def test_quiet_shares_the_cap_and_says_nothing(network: Network, key: str) -> No
 def test_a_folder_is_shared_as_it_is_then(network: Network, tmp_path: Path) -> None:
     """Its cap shows this folder alone, also after the files were removed or changed."""
     ann, eve, folder = network.ann, network.home("eve"), f"{tmp_path.name}/photos"
-    for key, content in (("sea", b"the sea"), ("old/land", b"land")):
-        run_well(ann, "put", "-", "--as", f"{folder}/{key}", stdin=content)
+    for stored_path, content in (("sea", b"the sea"), ("old/land", b"land")):
+        run_well(ann, "put", "-", "--as", f"{folder}/{stored_path}", stdin=content)
     run_well(ann, "snapshot", tmp_path.name, "--name", tmp_path.name)
     cap = tmp_path / "cap"
     cap.write_text(run_well(ann, "share", folder).last["cap"])
@@ -75,17 +75,17 @@ def test_what_is_not_stored_is_not_found(network: Network, name: str) -> None:
 
 
 @pytest.mark.parametrize("name", ["share", "history", "info", "wait"])
-def test_a_cap_in_place_of_a_key_is_told_and_not_repeated(network: Network, key: str, name: str) -> None:
-    cap = run_well(network.ann, "share", key).last["cap"]
+def test_a_cap_in_place_of_a_path_is_told_and_not_repeated(network: Network, stored_path: str, name: str) -> None:
+    cap = run_well(network.ann, "share", stored_path).last["cap"]
     outcome = run(network.ann, name, cap)
     assert outcome.code == 2
     assert "capsa get" in outcome.last["error"]["hint"]
     assert cap not in str(outcome)
 
 
-def test_history_tells_of_a_version_all_there_is_to_know(network: Network, key: str) -> None:
-    stored = run_well(network.ann, "ls", key).last
-    [line] = run_well(network.ann, "history", key).documents
+def test_history_tells_of_a_version_all_there_is_to_know(network: Network, stored_path: str) -> None:
+    stored = run_well(network.ann, "ls", stored_path).last
+    [line] = run_well(network.ann, "history", stored_path).documents
     assert (line["version"], line["current"], line["copies"]) == (1, True, {"durable": 3, "wanted": 3, "offline": 0})
     assert line["device"] == network.nodes["ann"].node
     assert len(line["id"]) == 26
@@ -94,8 +94,8 @@ def test_history_tells_of_a_version_all_there_is_to_know(network: Network, key: 
         assert line[name] == stored[name]
 
 
-def test_history_of_a_folder_hints_at_its_files(network: Network, key: str) -> None:
-    folder = key.partition("/")[0]
+def test_history_of_a_folder_hints_at_its_files(network: Network, stored_path: str) -> None:
+    folder = stored_path.partition("/")[0]
     outcome = run(network.ann, "history", folder)
     assert outcome.code == 3
     assert f"capsa ls {folder}/" in outcome.last["error"]["hint"]

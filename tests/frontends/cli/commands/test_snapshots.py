@@ -99,8 +99,8 @@ def test_only_older_versions_that_no_other_snapshot_shows_go_with_one(network: N
     run_well(network.ann, "snapshot", "old", "--name", "old two")
 
     def versions() -> dict[str, list[int]]:
-        keys = [line["key"] for line in run_well(network.ann, "ls", "old/").documents]
-        return {key[4:]: [line["size"] for line in run_well(network.ann, "history", key).documents] for key in keys}
+        paths = [line["key"] for line in run_well(network.ann, "ls", "old/").documents]
+        return {path[4:]: [line["size"] for line in run_well(network.ann, "history", path).documents] for path in paths}
 
     before = versions()
     assert before["never shown"] == [3, 2, 1]

@@ -15,13 +15,13 @@ from tests.node.network import noise
 @pytest.mark.steady
 def test_all_copies_of_a_file_a_folder_or_a_prefix_are_there(network: Network, tmp_path: Path) -> None:
     folder = tmp_path.name
-    for key in ("a/film", "a/song", "ab"):
-        run_well(network.ann, "put", "-", "--as", f"{folder}/{key}", stdin=noise(2_000_000, key))
+    for path in ("a/film", "a/song", "ab"):
+        run_well(network.ann, "put", "-", "--as", f"{folder}/{path}", stdin=noise(2_000_000, path))
     whole = {"missing": 0, "corrupt": 0, "repaired": 0, "lost": 0}
     whole |= {"damaged_snapshots": [], "renewed": 0, "released": 0, "unexplained": 0}
-    for key, files in (("a/film", 1), ("a", 2), ("a/", 2), ("a/s", 1), ("", 3)):
+    for path, files in (("a/film", 1), ("a", 2), ("a/", 2), ("a/s", 1), ("", 3)):
         for words in (["verify"], ["verify", "--deep"], ["repair"]):
-            outcome = run_well(network.ann, *words, f"{folder}/{key}")
+            outcome = run_well(network.ann, *words, f"{folder}/{path}")
             assert outcome.documents == [{"files": files, "blocks": 3 * files, **whole}]
     assert run(network.ann, "verify", f"{folder}/b").code == 3
     cap = run_well(network.ann, "share", f"{folder}/ab").last["cap"]

@@ -50,8 +50,8 @@ def test_wait_ends_when_the_holder_is_back_and_says_before_who_is_short(
     pair: tuple[Path, Path], tmp_path: Path
 ) -> None:
     ann, ben = pair
-    for key in ("film", "song"):
-        assert run(ann, "put", "-", "--as", key, stdin=os.urandom(SIZE)).code == 4
+    for path in ("film", "song"):
+        assert run(ann, "put", "-", "--as", path, stdin=os.urandom(SIZE)).code == 4
     for named in (["film", "song"], []):
         outcome = run(ann, "wait", *named, "--timeout", "1s")
         assert outcome.code == 4
@@ -92,12 +92,12 @@ def test_a_command_without_a_node_completes_what_it_waits_for(tmp_path: Path) ->
 
 @pytest.mark.steady
 def test_what_is_complete_needs_no_waiting_and_what_is_not_there_is_not_found(network: Network, tmp_path: Path) -> None:
-    key = f"{tmp_path.name}/x"
-    run_well(network.ann, "put", "-", "--as", key, stdin=b"x")
-    assert run_well(network.ann, "wait", key).documents[0] == {
-        "key": key,
+    path = f"{tmp_path.name}/x"
+    run_well(network.ann, "put", "-", "--as", path, stdin=b"x")
+    assert run_well(network.ann, "wait", path).documents[0] == {
+        "key": path,
         "copies": {"durable": 3, "wanted": 3, "offline": 0},
     }
-    assert run(network.ann, "wait", key, "no/such/key").code == 3
+    assert run(network.ann, "wait", path, "no/such/key").code == 3
     assert run(network.ann, "wait", "--timeout", "soon").code == 2
     assert run(network.ann, "wait", "x//y").code == 2

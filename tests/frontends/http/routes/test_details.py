@@ -18,15 +18,15 @@ FILES = "/api/v1/files"
 
 
 @pytest.mark.parametrize(
-    "key", ["a+b", "q?x#y", " both ", "%41", "a%2Fb", "\\x", "x:y;z", '"', "ünï/ø", "k" * 255], ids=ascii
+    "path", ["a+b", "q?x#y", " both ", "%41", "a%2Fb", "\\x", "x:y;z", '"', "ünï/ø", "k" * 255], ids=ascii
 )
-def test_keys_are_written_in_addresses(site: Site, key: str) -> None:
-    assert site.file("PUT", key, key.encode()).status == 201
-    assert site.file("GET", key).body == key.encode()
-    assert key in {file["key"] for file in site.call("GET", "/files").json["files"]}
+def test_paths_are_written_in_addresses(site: Site, path: str) -> None:
+    assert site.file("PUT", path, path.encode()).status == 201
+    assert site.file("GET", path).body == path.encode()
+    assert path in {file["key"] for file in site.call("GET", "/files").json["files"]}
 
 
-def test_other_ways_to_write_a_key_lead_to_the_same_file(site: Site) -> None:
+def test_other_ways_to_write_a_path_lead_to_the_same_file(site: Site) -> None:
     site.file("PUT", "kö/n", b"x")
     assert site.call("GET", "/files/k%c3%b6%2Fn").body == b"x"
     assert site.call("GET", "/files/ko%CC%88/n").body == b"x"  # as a Mac writes it
@@ -35,7 +35,7 @@ def test_other_ways_to_write_a_key_lead_to_the_same_file(site: Site) -> None:
 @pytest.mark.parametrize(
     "written", ["", ".", "a//b", "a/", "/a", "a/../b", "a/%2e%2e/b", "a%0Ab", "a%00b", "%ff", 1025 * "k"]
 )
-def test_what_is_no_key_is_refused_in_a_sentence(site: Site, written: str) -> None:
+def test_what_is_no_path_is_refused_in_a_sentence(site: Site, written: str) -> None:
     answer = site.call("PUT", f"/files/{written}", b"x")
     assert (answer.status, answer.json["kind"]) == (400, "usage")
     assert answer.json["title"].endswith(".")
@@ -93,8 +93,8 @@ def test_a_file_that_is_refused_need_not_be_sent(site: Site, path: str, header: 
 
 
 def test_the_trash_is_listed_in_parts(site: Site) -> None:
-    for key, content in (("bin/a", b"1"), ("bin/a", b"2"), ("bin/b", b"3"), ("bin/c", b"4")):
-        site.file("PUT", key, content)
+    for path, content in (("bin/a", b"1"), ("bin/a", b"2"), ("bin/b", b"3"), ("bin/c", b"4")):
+        site.file("PUT", path, content)
     site.file("DELETE", "bin", query="?recursive=true")
     parts: list[list[str]] = []
     told: dict[str, Any] = {"next": ""}

@@ -64,8 +64,8 @@ def test_a_link_lets_a_browser_in_once(site: Site) -> None:
 
 
 def test_files_and_folders_are_found_by_words_of_their_names(site: Site) -> None:
-    for key in ("Été/Søren à la plage.jpg", "Été/menu.txt", "winter/plage.txt"):
-        assert site.file("PUT", key, b"x").status == 201
+    for path in ("Été/Søren à la plage.jpg", "Été/menu.txt", "winter/plage.txt"):
+        assert site.file("PUT", path, b"x").status == 201
 
     def find(text: str, more: str = "") -> tuple[list[str], list[str]]:
         found = site.call("GET", f"/search?text={quote(text)}{more}").json

@@ -16,13 +16,13 @@ def test_a_folder_is_copied_and_moved(site):
     [moved] = site.call("POST", "/move", {"source": "drafts", "to": "sent/"}).json["files"]
     assert (copy["key"], moved["source"], moved["key"]) == ("first", "drafts/letter", "sent/drafts/letter")
     assert len(site.call("GET", "/versions/sent/drafts/letter").json["versions"]) == moved["versions"] == 2
-    assert [site.file("GET", key).body for key in ("first", moved["key"])] == [b"one", b"two"]
+    assert [site.file("GET", path).body for path in ("first", moved["key"])] == [b"one", b"two"]
     assert site.file("GET", "drafts/letter").status == 404
 
 
 def test_what_would_lose_a_file_is_refused(site):
-    for key, data in (("left", b"1"), ("twin", b"1"), ("right", b"2")):
-        site.file("PUT", key, data)
+    for path, data in (("left", b"1"), ("twin", b"1"), ("right", b"2")):
+        site.file("PUT", path, data)
     for status, body in (
         (400, {"source": "left", "to": "./left"}),
         (400, {"source": "", "to": "all"}),
@@ -32,12 +32,12 @@ def test_what_would_lose_a_file_is_refused(site):
         (412, {"source": "left", "to": "twin", "only_new": True}),
     ):
         assert site.call("POST", "/move", body).status == status, body
-    assert [site.file("GET", key).body for key in ("left", "right")] == [b"1", b"2"]
+    assert [site.file("GET", path).body for path in ("left", "right")] == [b"1", b"2"]
 
 
 def test_a_private_file_stays_so_when_it_is_replaced_or_brought_back(site):
-    def put(key, data, query=""):
-        path = f"/files/{key}?modified=2026-01-01T00:00:00Z{query}"
+    def put(stored_path, data, query=""):
+        path = f"/files/{stored_path}?modified=2026-01-01T00:00:00Z{query}"
         return site.call("PUT", path, data).json["cap"]
 
     first = put("secret/note", b"one", "&private=true")

@@ -43,9 +43,9 @@ def test_browsers_keep_only_the_picture_of_a_fixed_version(site):
         headers = site.call("GET", f"/thumbnails/scan.tif{query}").headers
         assert (headers["content-type"], "immutable" in headers["cache-control"]) == ("image/webp", kept)
     assert opened(site.call("GET", "/thumbnails/scan.tif?large=true").body).size == (1600, 800)
-    for key in ("text.txt", "damaged.png"):
-        site.file("PUT", key, b"words")
-        assert site.call("GET", f"/thumbnails/{key}").status == 404
+    for path in ("text.txt", "damaged.png"):
+        site.file("PUT", path, b"words")
+        assert site.call("GET", f"/thumbnails/{path}").status == 404
 
 
 @pytest.mark.full

@@ -74,19 +74,19 @@ def test_a_key_serves_no_other_route(site):
 def test_without_delete_a_program_only_hides(site):
     mine, folder = program(site)
     for data in (b"1", b"2"):
-        version = mine.file("PUT", key := f"{folder}/k", data).json["version"]
-    assert mine.file("DELETE", key, query=f"?version={version}").status == 403
-    assert mine.call("POST", "/move", {"source": key, "to": f"{folder}/new"}).status == 403
-    assert mine.file("PUT", key, b"3", "?retain=1d").status == 403
+        version = mine.file("PUT", path := f"{folder}/k", data).json["version"]
+    assert mine.file("DELETE", path, query=f"?version={version}").status == 403
+    assert mine.call("POST", "/move", {"source": path, "to": f"{folder}/new"}).status == 403
+    assert mine.file("PUT", path, b"3", "?retain=1d").status == 403
     assert mine.file("DELETE", folder, query="?recursive=true").status == 200
-    assert (mine.file("GET", key).status, mine.call("GET", "/files").json["files"]) == (404, [])
-    assert site.file("GET", key, query=f"?version={version}").body == b"2"
-    assert mine.file("PUT", key, b"2").status == 201
-    assert len(site.call("GET", f"/versions/{key}").json["versions"]) == 3
+    assert (mine.file("GET", path).status, mine.call("GET", "/files").json["files"]) == (404, [])
+    assert site.file("GET", path, query=f"?version={version}").body == b"2"
+    assert mine.file("PUT", path, b"2").status == 201
+    assert len(site.call("GET", f"/versions/{path}").json["versions"]) == 3
 
 
 def test_a_listing_from_before_its_prefix_stays_in_it(site):
-    for key in ("list/a/1", "list/b/1", "list/c/1"):
-        site.file("PUT", key, b"1")
+    for path in ("list/a/1", "list/b/1", "list/c/1"):
+        site.file("PUT", path, b"1")
     listed = site.call("GET", "/files?prefix=list/c/&delimiter=/&after=list/a/").json
     assert [one["key"] for one in listed["files"]] == ["list/c/1"]

@@ -17,6 +17,6 @@ def test_nothing_waits(site: Site) -> None:
 
 
 @pytest.mark.parametrize("path", ["/restorations", "/backups/resume", "/backups/dismiss"])
-def test_a_folder_is_named_by_its_key_and_never_by_a_path(site: Site, path: str) -> None:
+def test_a_folder_is_named_by_its_stored_path_and_never_by_a_local_path(site: Site, path: str) -> None:
     assert site.call("POST", path, {"key": "photos"}).status == 404
     assert site.call("POST", path, {"key": "photos", "folder": "photos"}).status == 400

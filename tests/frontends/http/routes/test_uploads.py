@@ -18,8 +18,8 @@ FILM = bytes(range(256)) * 1024 * 12
 TIME = "2019-05-04T12:30:15Z"
 
 
-def begin(site: Site, key: str, size: int = len(FILM), **more: object) -> str:
-    answer = site.call("POST", "/uploads", {"key": key, "size": size, "modified": TIME, **more})
+def begin(site: Site, path: str, size: int = len(FILM), **more: object) -> str:
+    answer = site.call("POST", "/uploads", {"key": path, "size": size, "modified": TIME, **more})
     assert answer.status == 201
     return str(answer.json["id"])
 
@@ -124,13 +124,13 @@ def test_an_empty_file_needs_one_request_without_bytes(site: Site) -> None:
 
 def test_small_files_are_stored_together(site: Site) -> None:
     files = {"many/a": b"one", "many/b": b"", "many/ü": b"\n\n"}
-    listed = [{"key": key, "size": len(data), "modified": TIME} for key, data in files.items()]
+    listed = [{"key": path, "size": len(data), "modified": TIME} for path, data in files.items()]
     listed.append({"key": "many/a/below", "size": 1})  # of what is a file already
     body = json.dumps(listed).encode() + b"\n" + b"".join(files.values()) + b"x"
     answer = site.call("POST", "/files", body)
     assert [one["key"] for one in answer.json["stored"]] == list(files)
     assert [(one["key"], one["problem"]["status"]) for one in answer.json["failed"]] == [("many/a/below", 409)]
-    assert {key: site.file("GET", key).body for key in files} == files
+    assert {path: site.file("GET", path).body for path in files} == files
     assert site.call("GET", "/info/many/a").json["mtime"] == TIME
 
 
@@ -165,8 +165,8 @@ def test_an_upload_that_is_cut_leaves_nothing_behind(site: Site) -> None:
     assert site.file("GET", "cut").status == 404
 
 
-def begin_timeless(site, key):
-    state = site.call("POST", "/uploads", {"key": key, "size": 6}).json
+def begin_timeless(site, path):
+    state = site.call("POST", "/uploads", {"key": path, "size": 6}).json
     return state["id"], state["offset"]
 
 
@@ -186,17 +186,17 @@ def test_an_upload_without_a_time_is_found_again_by_its_first_bytes(site):
 
 
 @pytest.mark.parametrize("proof", [{}, {"Upload_SHA256": sha256(b"NEW")}], ids=["no digest", "other bytes"])
-def test_two_files_of_one_key_and_size_are_never_spliced(site, proof):
-    key = f"spliced-{len(proof)}"
-    first, _ = begin_timeless(site, key)
+def test_two_files_of_one_path_and_size_are_never_spliced(site, proof):
+    path = f"spliced-{len(proof)}"
+    first, _ = begin_timeless(site, path)
     send(site, first, 0, b"old")
-    second, offset = begin_timeless(site, key)
+    second, offset = begin_timeless(site, path)
     refused = send(site, second, offset, b"ONE", **proof)
     assert (refused.status, refused.headers["upload-offset"]) == (409, "0")
-    assert begin_timeless(site, key)[1] == 0  # a program that only starts again gets through
+    assert begin_timeless(site, path)[1] == 0  # a program that only starts again gets through
     for upload, offset, rest, whole in ((second, 0, b"NEWONE", b"NEWONE"), (first, 3, b"one", b"oldone")):
         assert send(site, upload, offset, rest).status == 200
-        assert site.file("GET", key).body == whole
+        assert site.file("GET", path).body == whole
 
 
 @pytest.mark.parametrize("size", [0, 3])

@@ -34,54 +34,59 @@ def read_schedules(root: Path) -> tuple[BackupSettings, ...]:
 
 async def stop_backup(connection: CommandContext, folder: str | os.PathLike[str]) -> str:
     """Stop the schedule of a folder, given by its path or key; return its key. Its snapshots stay."""
-    _, key, saved = find_job(connection.home.root, os.fspath(folder), None)
+    _, stored_path, saved = find_job(connection.home.root, os.fspath(folder), None)
     if saved is None:
         raise NotFoundError(
             f"{folder} has no schedule on this computer.", at_terminal("`capsa backup --list` shows them.")
         )
-    await change_job(connection, key, {"stopped": True})
-    return key
+    await change_job(connection, stored_path, {"stopped": True})
+    return stored_path
 
 
 async def continue_backup(connection: CommandContext, folder: str | os.PathLike[str]) -> Resumption:
     """Have the node back up a folder again that was stopped here, or that is paused as for `resume_backup`."""
-    path, key, saved = find_job(connection.home.root, os.fspath(folder), None)
+    path, stored_path, saved = find_job(connection.home.root, os.fspath(folder), None)
     if saved is None:
-        return await resume_backup(connection, key, path if is_folder(os.fspath(folder)) else None)
+        return await resume_backup(connection, stored_path, path if is_folder(os.fspath(folder)) else None)
     await check_unattended(connection)
-    await change_job(connection, key, {"stopped": None})
-    return Resumption(key, saved.folder, describe_schedule(FolderRecord.of(saved)), ())
+    await change_job(connection, stored_path, {"stopped": None})
+    return Resumption(stored_path, saved.folder, describe_schedule(FolderRecord.of(saved)), ())
 
 
-async def schedule_local_copy(connection: CommandContext, key: str, choice: Literal["auto", "yes", "no"]) -> None:
+async def schedule_local_copy(
+    connection: CommandContext, stored_path: str, choice: Literal["auto", "yes", "no"]
+) -> None:
     """Set `local_copy` in the schedule of a key, and leave its other settings as they are."""
-    await change_job(connection, key, {"local_copy": choice})
+    await change_job(connection, stored_path, {"local_copy": choice})
 
 
-async def choose_local_copy(connection: CommandContext, key: str, choice: Literal["auto", "yes", "no"]) -> None:
+async def choose_local_copy(connection: CommandContext, stored_path: str, choice: Literal["auto", "yes", "no"]) -> None:
     """Have all later backups of a key follow the owner's choice of a local copy, whether scheduled or not."""
-    note_choice(connection.home.root, key, choice)
+    note_choice(connection.home.root, stored_path, choice)
     # A schedule with `auto` follows the note.
-    if any(job.key == key and job.local_copy not in (choice, "auto") for job in read_schedules(connection.home.root)):
-        await schedule_local_copy(connection, key, choice)
+    if any(
+        job.key == stored_path and job.local_copy not in (choice, "auto")
+        for job in read_schedules(connection.home.root)
+    ):
+        await schedule_local_copy(connection, stored_path, choice)
 
 
-def find_job(root: Path, text: str, key: str | None) -> tuple[Path, str, BackupSettings | None]:
+def find_job(root: Path, text: str, stored_path: str | None) -> tuple[Path, str, BackupSettings | None]:
     """Return the folder that a path, or the key of a kept one, means; its key; and the schedule of that key."""
     if not text:  # to the file system it would be the folder that we are in
         raise UsageError("A path is empty.", "Write . for the current folder.")
     jobs, path = read_schedules(root), entered(text)
     named = next((job for job in jobs if job.key == text.rstrip("/")), None)
     path = Path(named.folder) if named and not os.path.lexists(path) else path
-    key = None if key is None else typed_new_path(key, folder=True)
+    stored_path = None if stored_path is None else typed_new_path(stored_path, folder=True)
     for job in jobs:
-        if key in (None, job.key) and without_links(Path(job.folder)) == without_links(path):
+        if stored_path in (None, job.key) and without_links(Path(job.folder)) == without_links(path):
             return Path(job.folder), job.key, job
     noted = find_place(root, path)
-    key = key or (noted[1] if noted and noted[0] == path else own_part(path))
-    if not key:
+    stored_path = stored_path or (noted[1] if noted and noted[0] == path else own_part(path))
+    if not stored_path:
         raise UsageError(f"{path} has no name to be stored under.", at_terminal("Give it one with --as."))
-    return path, key, next((job for job in jobs if job.key == key), None)
+    return path, stored_path, next((job for job in jobs if job.key == stored_path), None)
 
 
 async def save_schedule(connection: CommandContext, settings: BackupSettings, *, is_new: bool) -> None:
@@ -99,9 +104,9 @@ async def save_schedule(connection: CommandContext, settings: BackupSettings, *,
     await _try_to_store_settings(connection)
 
 
-async def change_job(connection: CommandContext, key: str, changes: dict[str, object]) -> None:
+async def change_job(connection: CommandContext, stored_path: str, changes: dict[str, object]) -> None:
     async with named_lock(connection.home.root, RESUME_LOCK):
-        change_folder(connection.home.root, key, changes)
+        change_folder(connection.home.root, stored_path, changes)
     await _try_to_store_settings(connection)
 
 

@@ -116,7 +116,7 @@ async def refresh_backups(connection: CommandContext, contents: CurrentContents)
     root, node = connection.home.root, connection.home.node
     heads = sorted(head.digest for head in contents.newest.values() if head.device != node)
     nodes = sorted(line.node for line in await ask_peers(connection.link))
-    kept = sorted(key for key, history in read_records(root).folders.items() if history.kept)
+    kept = sorted(stored_path for stored_path, history in read_records(root).folders.items() if history.kept)
     circumstances = blake3(ascii((heads, nodes, kept, connection.clock.now() // 3600)).encode()).hexdigest()
     if circumstances != known_backups(root).circumstances:
         await find_backups(connection, circumstances)
@@ -199,38 +199,40 @@ class _Computers(Struct, frozen=True):
         continued = backed_up_by(one for one in self.snapshots if one.maker in successors)
         backed_up = backed_up_by(one for one in self.snapshots if one.maker == device)
         if record.written:
-            keys = {key for key in series if restored_mark_of(device, key) in record.settled} | backed_up
-            keys -= continued | {one.key for one in record.folders}
+            stored_paths = {
+                stored_path for stored_path in series if restored_mark_of(device, stored_path) in record.settled
+            } | backed_up
+            stored_paths -= continued | {one.key for one in record.folders}
         else:
-            keys = {one.prefix for one in self.snapshots if one.maker == device}
+            stored_paths = {one.prefix for one in self.snapshots if one.maker == device}
             if device not in self.lost:  # a release that records its runs would have recorded a schedule, too
-                keys -= continued & backed_up
-        return [FolderRecord(f"~/{last_part(key)}", key) for key in sorted(keys)]
+                stored_paths -= continued & backed_up
+        return [FolderRecord(f"~/{last_part(stored_path)}", stored_path) for stored_path in sorted(stored_paths)]
 
     def _describe(
         self, record: SettingsRecord, recorded: FolderRecord, state: str, made: Sequence[StoredSnapshot]
     ) -> FoundBackup:
         """Describe one folder of the computer of a `record`, given the snapshots that were `made` of the folder."""
-        device, key, root, living = record.device, recorded.key, self.home.root, self.roster.nodes
+        device, stored_path, root, living = record.device, recorded.key, self.home.root, self.roster.nodes
         computer, successor, known = self.name_of(device), self.roster.successor_of(device), recorded in record.folders
         # The releases that record runs also store schedules; capsa 0.2.0 did neither.
         run = made[0].run if made and not known and device not in self.lost else None
         path = _place_of(run) or recorded.folder
         folder, last = replace(recorded, folder=typed_path(path)), made[0].record if made else None
 
-        own_path = next((one.folder for one in self.records[self.home.node].folders if one.key == key), "")
-        restored = find_restored(root, record, key, made[0].id) if made and not own_path else None
+        own_path = next((one.folder for one in self.records[self.home.node].folders if one.key == stored_path), "")
+        restored = find_restored(root, record, stored_path, made[0].id) if made and not own_path else None
         target = restored or local(own_path or path)
         doubt = doubt_about(target, root) if state == "paused" and not restored else ""
-        other_place = _suggest_place(key, root) if doubt or not (known or _place_of(run)) else ""
+        other_place = _suggest_place(stored_path, root) if doubt or not (known or _place_of(run)) else ""
 
         pinned = [(one.id[:ID_SHOWN], show_moment(one.created)) for one in made if one.name == PINNED]
         warning = Advice()
         if pinned and state == "paused" and not folder.is_output:
             place = other_place or str(target)
-            warning = describe_pinned(key, pinned, "" if restored or has_content(Path(place)) else place)
+            warning = describe_pinned(stored_path, pinned, "" if restored or has_content(Path(place)) else place)
         shown = Backup(
-            key=key,
+            key=stored_path,
             computer=computer,
             device=format_id(device),
             folder=folder.folder,
@@ -240,7 +242,7 @@ class _Computers(Struct, frozen=True):
             files=last.files if last else 0,
             size=last.size if last else 0,
             target=str(target),
-            refusal=doubt and f"{doubt}. {advise_naming_place(key)}",
+            refusal=doubt and f"{doubt}. {advise_naming_place(stored_path)}",
             problem=describe_problem(folder, record.written, computer, self.now)
             if known and state == "elsewhere"
             else "",
@@ -281,12 +283,12 @@ def _place_of(run: RunRecord | None) -> str:
     return ""
 
 
-def _suggest_place(key: str, root: Path) -> str:
+def _suggest_place(stored_path: str, root: Path) -> str:
     """Return a harmless place for a folder whose old place is refused or unknown, or else a placeholder."""
-    place = local(f"~/{last_part(key)}")
+    place = local(f"~/{last_part(stored_path)}")
     return "PATH" if doubt_about(place, root) else str(place)
 
 
-def advise_naming_place(key: str) -> Advice:
+def advise_naming_place(stored_path: str) -> Advice:
     """Say how to restore a folder whose recorded path is used only if the user names it, too."""
-    return at_terminal("Name the place:") + advise_restore(key, "PATH")
+    return at_terminal("Name the place:") + advise_restore(stored_path, "PATH")

@@ -43,19 +43,21 @@ async def plan_all_folders(connection: CommandContext) -> FolderPlan:
 
     by_place, refused = dict[Path, FoundBackup](), dict[str, RefusedError]()
     for one in wanted:
-        key, target = one.shown.key, one.shown.target
+        stored_path, target = one.shown.key, one.shown.target
         if refusal := refuse_place(one.shown, home.root):
-            refused[key] = refusal
+            refused[stored_path] = refusal
         elif (first := by_place.setdefault(without_links(Path(target)), one)) is not one:
-            refused[key] = RefusedError(f"{target} is also the place of {first.shown.key}.", advise_naming_place(key))
-    keys = {one.shown.key for one in wanted}
-    return FolderPlan(list(by_place.values()), refused, [one for one in found if one.shown.key not in keys])
+            refused[stored_path] = RefusedError(
+                f"{target} is also the place of {first.shown.key}.", advise_naming_place(stored_path)
+            )
+    stored_paths = {one.shown.key for one in wanted}
+    return FolderPlan(list(by_place.values()), refused, [one for one in found if one.shown.key not in stored_paths])
 
 
 async def find_file_outside_backups(connection: CommandContext, plan: FolderPlan) -> str:
     """Return the key of a stored file that is in no backed-up folder, such as an upload; nothing if there is none."""
     folders = {*await find_backed_up(connection), *plan.refused, *(one.shown.key for one in plan.chosen + plan.others)}
     async for view in (await connection.contents()).scan():
-        if folders.isdisjoint((view.key, *folders_of(view.key))):
-            return view.key
+        if folders.isdisjoint((view.path, *folders_of(view.path))):
+            return view.path
     return ""

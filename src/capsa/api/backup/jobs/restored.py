@@ -31,16 +31,16 @@ class _Note(Struct, frozen=True, array_like=True):
     """When the folder's computer had last written its record. A later record shows that the computer is in use."""
 
 
-def note_restored(root: Path, record: SettingsRecord, key: str, snapshot: str, place: Path) -> None:
+def note_restored(root: Path, record: SettingsRecord, stored_path: str, snapshot: str, place: Path) -> None:
     """Note that a computer's folder, whose newest snapshot has this id, was restored completely to a place."""
     note = _Note(os.fsencode(place), snapshot, record.written)
-    StateFiles(root).write(_name_of(record.device, key), msgspec.msgpack.encode(note))
+    StateFiles(root).write(_name_of(record.device, stored_path), msgspec.msgpack.encode(note))
 
 
-def find_restored(root: Path, record: SettingsRecord, key: str, snapshot: str) -> Path | None:
+def find_restored(root: Path, record: SettingsRecord, stored_path: str, snapshot: str) -> Path | None:
     """Return where a computer's folder was restored; None if it is gone, or if it has been backed up since."""
     with suppress(msgspec.DecodeError):
-        note = msgspec.msgpack.decode(StateFiles(root).read(_name_of(record.device, key)), type=_Note)
+        note = msgspec.msgpack.decode(StateFiles(root).read(_name_of(record.device, stored_path)), type=_Note)
         is_current = (note.snapshot, note.written) == (snapshot, record.written)
         if is_current and has_content(place := Path(os.fsdecode(note.path))):
             return place
@@ -54,5 +54,5 @@ def has_content(place: Path) -> bool:
     return False
 
 
-def _name_of(device: bytes, key: str) -> str:
-    return _PREFIX + mark_of(device, key).hex()
+def _name_of(device: bytes, stored_path: str) -> str:
+    return _PREFIX + mark_of(device, stored_path).hex()

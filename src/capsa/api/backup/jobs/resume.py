@@ -115,7 +115,7 @@ class _WholeBackup(Struct, frozen=True):
 
 async def restore_backup(
     connection: CommandContext,
-    key: str,
+    stored_path: str,
     folder: str | os.PathLike[str] | None = None,
     progress: Callable[[Restoration], None] = lambda restoration: None,
     *,
@@ -130,10 +130,10 @@ async def restore_backup(
     are handled as in `HolderVisits`. With the id of a `device`, that computer's folder is restored, even if this
     computer has not replaced it.
     """
-    visits = HolderVisits(connection, key, wait=wait, on_wait=on_wait, on_prefetch=on_prefetch)
+    visits = HolderVisits(connection, stored_path, wait=wait, on_wait=on_wait, on_prefetch=on_prefetch)
     await (visits.spool_beside(Path(folder)) if folder else visits.spool_in(connection.home.root))
-    backup, record, contents, done = await visits.plan(partial(_plan_restore, connection, key, folder, device))
-    key, place = done.key, Path(done.folder)
+    backup, record, contents, done = await visits.plan(partial(_plan_restore, connection, stored_path, folder, device))
+    stored_path, place = done.key, Path(done.folder)
 
     def count(size: int, files: int = 0) -> None:
         nonlocal done
@@ -150,7 +150,7 @@ async def restore_backup(
         nonlocal done, renamed
         results = get_folder(
             shown,
-            (key,),
+            (stored_path,),
             real.parent,
             name=real.name,
             overwrite=False,
@@ -177,18 +177,21 @@ async def restore_backup(
     await visits.spool_beside(real)
     with suppress(CapsaError):  # if the data directory is full: no backup reads this folder before it is complete
         note_begun(connection.home.root, record)
-    await visits.write(contents, key, write_round)
+    await visits.write(contents, stored_path, write_round)
     note_finished(connection.home.root, record)  # the backup stays paused while files are missing
     used = next((one for one in backup.snapshots if one.id == record.snapshot), None)
     if continued := used or next(iter(backup.snapshots), None):
         with suppress(CapsaError):  # resuming the backup notes it again
             await note_continued_from(connection, continued, is_restored=not done.failed)
     if done.complete and backup.shown.state != "paused":
-        note_restored(connection.home.root, backup.record, key, backup.snapshots[0].id, place)
-    notes: list[Hint] = [f"Not restored: {what}, of {_listed(keys, len(keys))}." for what, keys in lacking.items()]
+        note_restored(connection.home.root, backup.record, stored_path, backup.snapshots[0].id, place)
+    notes: list[Hint] = [
+        f"Not restored: {what}, of {_listed(stored_paths, len(stored_paths))}."
+        for what, stored_paths in lacking.items()
+    ]
     notes += [describe_renamed(renamed)] if renamed else []
-    if unreadable and (readable := await find_readable(connection, key, backup.snapshots, unreadable)):
-        notes.append(describe_readable(key, Snapshot.of(readable)))
+    if unreadable and (readable := await find_readable(connection, stored_path, backup.snapshots, unreadable)):
+        notes.append(describe_readable(stored_path, Snapshot.of(readable)))
     return _with_notes(done, notes)
 
 
@@ -199,26 +202,28 @@ def _with_notes(result: _Result, notes: Sequence[Hint]) -> _Result:
 
 
 async def _plan_restore(
-    connection: CommandContext, key: str, folder: str | os.PathLike[str] | None, device: str
+    connection: CommandContext, stored_path: str, folder: str | os.PathLike[str] | None, device: str
 ) -> tuple[tuple[FoundBackup, UnfinishedRestore, CatalogView, Restoration], Choice]:
     """Return the files of a paused folder that are to be restored, and their totals."""
     states = ("paused", "stopped", "elsewhere") if device else ("paused",)
-    backup = (await _find(connection, key, *states, device=device))[0]
-    key, place = backup.shown.key, _place(backup, folder, connection.home.root)
+    backup = (await _find(connection, stored_path, *states, device=device))[0]
+    stored_path, place = backup.shown.key, _place(backup, folder, connection.home.root)
     whole = await _choose(connection, backup)
     snapshot, contents = whole.snapshot, whole.contents
-    record = UnfinishedRestore(key, os.fsencode(without_links(place)), snapshot.id if snapshot else "", in_place=True)
-    done = Restoration(key, str(place), moment_if(snapshot.created if snapshot else 0))
+    record = UnfinishedRestore(
+        stored_path, os.fsencode(without_links(place)), snapshot.id if snapshot else "", in_place=True
+    )
+    done = Restoration(stored_path, str(place), moment_if(snapshot.created if snapshot else 0))
     files = size = 0
-    async for version in selected(contents, Selection(key)):
+    async for version in selected(contents, Selection(stored_path)):
         files, size = files + (not version.is_folder_metadata), size + version.size
-    notes: list[Hint] = [describe_pinned(key, backup.pinned)] if backup.pinned else []
+    notes: list[Hint] = [describe_pinned(stored_path, backup.pinned)] if backup.pinned else []
     notes += _choice_notes(backup, whole)
     if snapshot and (unasked := await find_unasked(connection, snapshot)):
         notes.append(describe_unasked(unasked))
     for other in await find_diverged(connection, snapshot or backup.snapshots[0]) if backup.snapshots else ():
         if other.maker != connection.home.node:  # the files of its own backups are on this computer already
-            notes.append(describe_diverged(key, Snapshot.of(other)))
+            notes.append(describe_diverged(stored_path, Snapshot.of(other)))
     passed = [
         one for one in await find_unreadable(connection) if backup.snapshots and is_after(one, backup.snapshots[0])
     ]
@@ -232,7 +237,7 @@ async def _plan_restore(
 
 
 async def resume_backup(
-    connection: CommandContext, key: str, folder: str | os.PathLike[str] | None = None, *, anyway: bool = False
+    connection: CommandContext, stored_path: str, folder: str | os.PathLike[str] | None = None, *, anyway: bool = False
 ) -> Resumption:
     """Back up a paused folder from this computer as before, by default from its old place.
 
@@ -241,9 +246,9 @@ async def resume_backup(
     last whole backup, `IncompleteError` while its schedule or a later backup may be on computers that are off.
     """
     mark = connection.link.gaps.mark
-    found = await _find(connection, key, "paused")
+    found = await _find(connection, stored_path, "paused")
     backup, root = found[0], connection.home.root
-    key, place = backup.shown.key, _place(backup, folder, root)
+    stored_path, place = backup.shown.key, _place(backup, folder, root)
     whole = await _choose(connection, backup)
     snapshot, later = whole.snapshot, whole.later
     if backup.folder.is_output:
@@ -253,7 +258,7 @@ async def resume_backup(
         if not awaited and (device := NodeId(backup.record.device)) in (await connection.contents()).awaited:
             awaited = [Gap(device, backup.shown.computer, revoked=True)]  # readers skip its newest list without a word
         if awaited:
-            raise incomplete(awaited, f"{key} is not resumed")
+            raise incomplete(awaited, f"{stored_path} is not resumed")
         await _check_restored(connection, whole.contents, backup, place, () if snapshot else later.lost)
     # The lines of an exclude file are stored with each snapshot, and a thief may have named a file with secrets.
     dropped = [one for one in backup.folder.exclude_file if not _may_read(local(one), place, root)]
@@ -269,15 +274,15 @@ async def resume_backup(
     for missing in (one for one in map(local, files) if not status_of(one)):
         notes.append(Advice.of(f"The exclude file {missing} is missing, so backups fail.") + MISSING_HINT)
     if later.readable and (snapshot or anyway or _has_watch_runs(backup)):
-        await make_snapshot(connection, key, OUTSIDE_BACKUP)
+        await make_snapshot(connection, stored_path, OUTSIDE_BACKUP)
         notes.append(
             f"The snapshot '{OUTSIDE_BACKUP}' keeps {count_of(later.readable, 'file')} stored after the last complete"
             " backup, or left out of it."
             " The next backup makes what is in the folder current instead."
             + advise(
-                "To get those files: `capsa get -r {key} --at={name} -o FOLDER`",
+                "To get those files: `capsa get -r {path} --at={name} -o FOLDER`",
                 web="Those files are under Earlier days.",
-                key=key,
+                path=stored_path,
                 name=OUTSIDE_BACKUP,
             )
         )
@@ -287,12 +292,12 @@ async def resume_backup(
         used = None if backup.is_unscheduled else add_folder(root, job, rules, {"movable": is_of_backup}).forget
         await _settle(connection, found, is_taken_over=backup.is_unscheduled)
     for begun in read_unfinished(root):  # the folder is complete, or the owner does without the rest
-        if begun.affects(key, str(place)):
+        if begun.affects(stored_path, str(place)):
             note_finished(root, begun)
     if continued := snapshot or next(iter(backup.snapshots), None):
         await note_continued_from(connection, continued, is_restored=False)
         if not (anyway or backup.is_unscheduled):
-            _note_inherited_backup(root, key, continued.created, connection.clock.now())
+            _note_inherited_backup(root, stored_path, continued.created, connection.clock.now())
     if rules and not backup.is_unscheduled:
         table = ", ".join(f"{name} = {value}" for name, value in forget_table(rules).items())
         fate = (
@@ -304,20 +309,24 @@ async def resume_backup(
             f"{backup.shown.computer} ran commands before or after this backup, which are not run here."
             + at_terminal("Give --before and --after to `capsa backup` again.")
         )
-    notes += [one.message for one in find_overlaps(connection, [key])]
+    notes += [one.message for one in find_overlaps(connection, [stored_path])]
     await copy_settings(connection, current_targets)
     if backup.is_unscheduled:
-        return _with_notes(Resumption(key, str(place), "", ()), notes)
+        return _with_notes(Resumption(stored_path, str(place), "", ()), notes)
     is_locked = not await can_open_unattended(connection)
-    return _with_notes(Resumption(key, str(place), describe_schedule(backup.folder), (), locked=is_locked), notes)
+    return _with_notes(
+        Resumption(stored_path, str(place), describe_schedule(backup.folder), (), locked=is_locked), notes
+    )
 
 
-def _note_inherited_backup(root: Path, key: str, made: float, now: float) -> None:
+def _note_inherited_backup(root: Path, stored_path: str, made: float, now: float) -> None:
     """Note when the restored backup of a scheduled folder was `made`, or the status would say that there is none."""
     for job, history in kept_histories(root, now):
-        if job.key == key and not history.kept:
+        if job.key == stored_path and not history.kept:
             records = read_records(root)
-            write_records(root, replace(records, folders={**records.folders, key: replace(history, inherited=made)}))
+            write_records(
+                root, replace(records, folders={**records.folders, stored_path: replace(history, inherited=made)})
+            )
 
 
 async def find_current_targets(connection: CommandContext) -> list[str]:
@@ -339,39 +348,42 @@ async def copy_settings(connection: CommandContext, targets: Sequence[str]) -> N
             await count_needed(connection)
 
 
-async def find_named_backup(connection: CommandContext, key: str, *, any_computer: bool = False) -> FoundBackup:
+async def find_named_backup(connection: CommandContext, stored_path: str, *, any_computer: bool = False) -> FoundBackup:
     """Return the paused backup under a key, and raise as `resume_backup` does if there is none.
 
     With `any_computer`, the newest backup of a computer that this one has not replaced will do instead.
     """
-    named = await _list_named(connection, key)
+    named = await _list_named(connection, stored_path)
     if any_computer and named and not any(one.shown.state in ("here", "paused") for one in named):
         return max(named, key=lambda one: one.time)
-    return (await _find(connection, key, "paused"))[0]
+    return (await _find(connection, stored_path, "paused"))[0]
 
 
-async def dismiss_backup(connection: CommandContext, key: str) -> None:
+async def dismiss_backup(connection: CommandContext, stored_path: str) -> None:
     """Stop offering a folder that a revoked computer backed up; its files and snapshots stay."""
-    found, current_targets = await _find(connection, key, "paused", "stopped"), await find_current_targets(connection)
+    found, current_targets = (
+        await _find(connection, stored_path, "paused", "stopped"),
+        await find_current_targets(connection),
+    )
     await _settle(connection, found)
     await copy_settings(connection, current_targets)
 
 
-async def _list_named(connection: CommandContext, key: str) -> list[FoundBackup]:
-    keys = spellings(key.removesuffix(SEPARATOR))
-    return [one for one in (await find_backups(connection))[1] if one.shown.key in keys]
+async def _list_named(connection: CommandContext, stored_path: str) -> list[FoundBackup]:
+    stored_paths = spellings(stored_path.removesuffix(SEPARATOR))
+    return [one for one in (await find_backups(connection))[1] if one.shown.key in stored_paths]
 
 
-async def _find(connection: CommandContext, key: str, *states: str, device: str = "") -> list[FoundBackup]:
+async def _find(connection: CommandContext, stored_path: str, *states: str, device: str = "") -> list[FoundBackup]:
     """Return the backups under a key that are in these states, of one `device` or of all; the newest record first."""
-    named = [one for one in await _list_named(connection, key) if device in ("", one.shown.device)]
+    named = [one for one in await _list_named(connection, stored_path) if device in ("", one.shown.device)]
     if found := [one for one in named if one.shown.state in states]:
         return [replace(one, snapshots=await rank_backups(connection, one.snapshots)) for one in found]
     if not named:
-        raise NotFoundError(f"No backup called {key} is paused.", at_terminal("`capsa resume` lists them."))
+        raise NotFoundError(f"No backup called {stored_path} is paused.", at_terminal("`capsa resume` lists them."))
     if any(one.shown.state == "here" for one in named):
         raise RefusedError(
-            f"This computer backs up {key} already.", at_terminal("`capsa status` shows when it did so last.")
+            f"This computer backs up {stored_path} already.", at_terminal("`capsa status` shows when it did so last.")
         )
     computer = named[0].shown.computer
     hint = advise(
@@ -384,12 +396,12 @@ async def _find(connection: CommandContext, key: str, *states: str, device: str 
         hint += "That needs a member to be online, and none answers now."
         if targets := [line.name for line in await ask_targets(connection)]:
             hint += at_terminal(
-                "You can already restore from {targets} with `capsa restore {key} -o DIR`.",
+                "You can already restore from {targets} with `capsa restore {path} -o DIR`.",
                 targets=join(targets),
-                key=key,
+                path=stored_path,
             )
     hint += at_terminal("To restore all folders without replacing a computer, run: `capsa resume --restore`")
-    raise RefusedError(f"{key} is a backup of {computer}, which this computer has not replaced.", hint)
+    raise RefusedError(f"{stored_path} is a backup of {computer}, which this computer has not replaced.", hint)
 
 
 async def _settle(connection: CommandContext, found: Sequence[FoundBackup], *, is_taken_over: bool = False) -> None:
@@ -432,22 +444,22 @@ async def _choose(connection: CommandContext, backup: FoundBackup) -> _WholeBack
 
     Runs of a watched folder, and of capsa 0.2.0, finish without a snapshot: what they stored counts if none is lost.
     """
-    link, key, catalog = connection.link, backup.shown.key, await connection.contents()
-    begun = {one.snapshot for one in read_unfinished(connection.home.root) if one.in_place and one.key == key}
+    link, stored_path, catalog = connection.link, backup.shown.key, await connection.contents()
+    begun = {one.snapshot for one in read_unfinished(connection.home.root) if one.in_place and one.key == stored_path}
     snapshot = next((one for one in backup.snapshots if one.id in begun), None)
     snapshot = snapshot or await last_whole(connection, backup.snapshots)
     if snapshot is None:
-        return _WholeBackup(None, catalog, await find_later(connection, key, None, catalog))
+        return _WholeBackup(None, catalog, await find_later(connection, stored_path, None, catalog))
     newest, before = backup.snapshots[0], open_snapshot(link, snapshot)
     is_outdated = snapshot is not newest
     if _has_watch_runs(backup):
         # The newest snapshot may have been passed over because its listing cannot be read.
         with unless_unreadable() if is_outdated else nullcontext():
             finished = await with_later_files(connection, open_snapshot(link, newest), [newest])
-            if finished.made and not (await find_later(connection, key, before, finished)).lost:
-                return _WholeBackup(None, finished, await find_later(connection, key, finished, catalog))
+            if finished.made and not (await find_later(connection, stored_path, before, finished)).lost:
+                return _WholeBackup(None, finished, await find_later(connection, stored_path, finished, catalog))
             is_outdated |= bool(finished.made)
-    later = await find_later(connection, key, before, catalog)
+    later = await find_later(connection, stored_path, before, catalog)
     lacks_checkpoints = (backup.folder.watch or not backup.record.written) and not _has_watch_runs(backup)
     if lacks_checkpoints and not later.lost and (later.readable or later.removed):
         return _WholeBackup(None, catalog, later)
@@ -455,17 +467,18 @@ async def _choose(connection: CommandContext, backup: FoundBackup) -> _WholeBack
 
 
 def _choice_notes(backup: FoundBackup, whole: _WholeBackup) -> Iterator[Hint]:
-    key, computer, snapshot, later = backup.shown.key, backup.shown.computer, whole.snapshot, whole.later
+    stored_path, computer, snapshot, later = backup.shown.key, backup.shown.computer, whole.snapshot, whole.later
     if not backup.snapshots:
-        yield f"{computer} never finished a backup of {key}: files may be missing."
+        yield f"{computer} never finished a backup of {stored_path}: files may be missing."
         return
     newest = show_moment(backup.snapshots[0].created)
     if run := (snapshot or backup.snapshots[0]).run:
         yield from describe_flaws(run.unread, run.changing)
     if snapshot is None:
         yield (
-            f"{key} is restored as it was last stored, which is later than its snapshot of {newest}. If {computer} ran "
-            "capsa 0.3.0 or older, deleted files may reappear, and only some files may be from its last backup."
+            f"{stored_path} is restored as it was last stored, which is later than its snapshot of {newest}. "
+            f"If {computer} ran capsa 0.3.0 or older, deleted files may reappear, and only some files may be from "
+            "its last backup."
         )
         if not _has_watch_runs(backup):
             return
@@ -482,20 +495,20 @@ def _choice_notes(backup: FoundBackup, whole: _WholeBackup) -> Iterator[Hint]:
         ) + at_terminal("`capsa get` downloads them, and `capsa rm PATH` removes them.")
 
 
-def _listed(keys: Sequence[str], count: int) -> str:
-    return ", ".join(keys[:NAMED_MAX]) + (", …" if count > NAMED_MAX else "")
+def _listed(stored_paths: Sequence[str], count: int) -> str:
+    return ", ".join(stored_paths[:NAMED_MAX]) + (", …" if count > NAMED_MAX else "")
 
 
 async def _drop_lost(connection: CommandContext, later: Later) -> list[Hint]:
     """Remove versions that never reached another computer, since no snapshot would be whole with them; tell of them."""
     if not later.lost:
         return []
-    keys = list(later.lost)
-    names = _listed(keys, len(keys))
-    files = f"{count_of(len(keys), 'file')} that the last run stored"
+    stored_paths = list(later.lost)
+    names = _listed(stored_paths, len(stored_paths))
+    files = f"{count_of(len(stored_paths), 'file')} that the last run stored"
     if not later.certain:
         return [f"No computer that answers has {files} ({names})." + advise("When all answer, run `capsa verify`.")]
-    async for _ in connection.files().remover.remove(keys, later.lost):
+    async for _ in connection.files().remover.remove(stored_paths, later.lost):
         pass
     return [f"Lost with the computer: {files} ({names}). Earlier versions stay."]
 
@@ -504,24 +517,24 @@ async def _check_restored(
     connection: CommandContext, contents: CatalogView, backup: FoundBackup, place: Path, lost: Collection[str]
 ) -> None:
     """Raise `RefusedError` if the folder lacks files of the `contents` that are not `lost`."""
-    key, real, count, first = backup.shown.key, without_links(place), 0, ""
+    stored_path, real, count, first = backup.shown.key, without_links(place), 0, ""
 
-    order = RestoreOptions(Selection(key), real.parent, False, lambda _: None, name=real.name)
+    order = RestoreOptions(Selection(stored_path), real.parent, False, lambda _: None, name=real.name)
 
     def lacking(versions: Sequence[VersionEntry]) -> list[str]:
         return [one.key for one in versions if one.key not in lost and _lacks(order, one)]
 
     async for some in abatched(order.versions(contents), LIST_MAX):
-        keys = await connection.workers.run(Lane.SEAL, lacking, some)
-        count, first = count + len(keys), first or next(iter(keys), "")
+        stored_paths = await connection.workers.run(Lane.SEAL, lacking, some)
+        count, first = count + len(stored_paths), first or next(iter(stored_paths), "")
     if not count and any(one.path == real for one in read_unfinished(connection.home.root)):
-        count, first = 1, key  # the folders do not have their permissions yet
+        count, first = 1, stored_path  # the folders do not have their permissions yet
     if count:
         hint = advise(
-            "Restore the missing files with `capsa resume {key} --restore --folder={folder}`, or do without them: "
-            "`capsa resume {key} --anyway --folder={folder}`",
+            "Restore the missing files with `capsa resume {path} --restore --folder={folder}`, or do without them: "
+            "`capsa resume {path} --anyway --folder={folder}`",
             web="Restore the folder again, or continue without the missing files.",
-            key=key,
+            path=stored_path,
             folder=place if backup.shown.refusal or str(place) != backup.shown.target else None,
         )
         if backup.warning:

@@ -46,22 +46,22 @@ async def check_first_run(connection: CommandContext, settings: BackupSettings) 
     ):  # its table was written by hand
         raise RefusedError(
             f"The backup of {settings.key} is paused.",
-            advise("Run `capsa resume {key}`.", web="Choose Restore my folders.", key=settings.key),
+            advise("Run `capsa resume {path}`.", web="Choose Restore my folders.", path=settings.key),
         )
     if not settings.named:
         await _check_own(connection, settings.key)
 
 
-async def _check_own(connection: CommandContext, key: str) -> None:
+async def _check_own(connection: CommandContext, stored_path: str) -> None:
     """Raise if another device of the owner has files there: the two would add versions in turn, without end."""
     contents, looked_at, home = await connection.contents(), 0, connection.home
     own = (await connection.roster()).predecessors(home.node) | {home.node}
-    async for view in contents.scan(key + SEPARATOR):
+    async for view in contents.scan(stored_path + SEPARATOR):
         if writer_of(view.versions[0], view.removals) not in own:
             raise UsageError(
-                f"{key}/ has files of another device of yours.",
+                f"{stored_path}/ has files of another device of yours.",
                 "Give this folder its own name ('key' in capsa.toml), or continue the other device's backup with key "
-                f'= "{key}".',
+                f'= "{stored_path}".',
             )
         looked_at += 1
         if looked_at == _PATHS_LOOKED_AT:

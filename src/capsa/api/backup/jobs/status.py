@@ -152,30 +152,30 @@ def kept_folders(root: Path, now: float) -> list[KeptFolder]:
     ]
 
 
-def request_run(root: Path, key: str) -> None:
+def request_run(root: Path, stored_path: str) -> None:
     """Ask the node to back up a folder now, whatever its schedule says."""
     try:
         make_folder(root / _REQUESTS_FOLDER)
-        write_file(_request_of(root, key), b"")
+        write_file(_request_of(root, stored_path), b"")
     except OSError as error:
         raise from_os_error(error, "The backup cannot be started") from None
 
 
-def is_requested(root: Path, key: str) -> bool:
+def is_requested(root: Path, stored_path: str) -> bool:
     """Whether `request_run` was called, and no run has begun since."""
-    return os.path.lexists(_request_of(root, key))
+    return os.path.lexists(_request_of(root, stored_path))
 
 
-def take_request(root: Path, key: str) -> bool:
+def take_request(root: Path, stored_path: str) -> bool:
     """Remove the request for a folder; return whether there was one."""
     with suppress(OSError):
-        _request_of(root, key).unlink()
+        _request_of(root, stored_path).unlink()
         return True
     return False
 
 
-def _request_of(root: Path, key: str) -> Path:
-    return root / _REQUESTS_FOLDER / blake3(key.encode()).hexdigest()[:16]
+def _request_of(root: Path, stored_path: str) -> Path:
+    return root / _REQUESTS_FOLDER / blake3(stored_path.encode()).hexdigest()[:16]
 
 
 class WatchNote(Protocol):

@@ -187,16 +187,20 @@ class FolderChanges:
 
     async def note_stored(self) -> None:
         """Note the state of the catalog now that the changes are stored, and before they are listed."""
-        findings, key = self.findings, self._settings.key
+        findings, stored_path = self.findings, self._settings.key
         if (scan := findings.scan) is None:
             return
         contents = await self._connection.contents()
         with unless_unreadable():
-            added = await find_added(contents, key, findings.catalog, 2 * CHANGES_MAX) if scan.is_incremental else set()
+            added = (
+                await find_added(contents, stored_path, findings.catalog, 2 * CHANGES_MAX)
+                if scan.is_incremental
+                else set()
+            )
             if added is not None and contents.is_plain:
                 for overtaken in filter(scan.is_unchanged, added):
                     scan.mark_for_recheck(overtaken)
-                self._stored_state = await read_state(contents, key)
+                self._stored_state = await read_state(contents, stored_path)
 
     async def remember(self, snapshot: str, *, has_remote: bool) -> None:
         """Write the cache for the next backup; `snapshot` is the id of the one that shows the folder, if any."""

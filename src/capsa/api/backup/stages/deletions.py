@@ -37,7 +37,7 @@ class Deletions:
     def __init__(self, connection: CommandContext, request: BackupRequest, sources: PutSources) -> None:
         self._connection = connection
         self._sources = sources
-        self._key, limit = request.settings.key, request.settings.mirror
+        self._stored_path, limit = request.settings.key, request.settings.mirror
         self._limit = limit if request.policy.is_limited_by_schedule and limit != ALL_MAY_GO else None
         self._unshown = ""
         """The path of a deleted file that is missing from every snapshot, if there is one."""
@@ -70,14 +70,14 @@ class Deletions:
         if isinstance(self.error, CopiesPendingError):
             await self.follow(may_snapshot=False)
 
-    async def make_way(self, key: str) -> None:
+    async def make_way(self, stored_path: str) -> None:
         """Ensure that a snapshot shows a file that has become a folder, or a folder that has become a file."""
-        async for views in abatched((await self._connection.contents()).scan_folder(key), LIST_MAX):
+        async for views in abatched((await self._connection.contents()).scan_folder(stored_path), LIST_MAX):
             await self._check_shown([view for view in views if view.current])
         await self._snapshot_if_needed()
         needed = await NeededData.open(self._connection.link, await self._connection.contents())
         gate = ReleaseGate(needed)
-        async for views in abatched(needed.contents.scan_folder(key), LIST_MAX):
+        async for views in abatched(needed.contents.scan_folder(stored_path), LIST_MAX):
             if waiting := await find_waiting(gate, views):
                 raise CopiesPendingError(len(waiting))
 
@@ -86,9 +86,9 @@ class Deletions:
         link, contents = self._connection.link, await self._connection.contents()
         lasting = [one for one in await read_snapshots(link, contents) if not one.interim]
         needed = await NeededData.open(link, contents, lasting)
-        shown = needed.pages.versions([PathRange.only(view.key) for view in views])
+        shown = needed.pages.versions([PathRange.only(view.path) for view in views])
         dots = {version.dot async for version, _ in shown if version.claim != UNCLAIMED}
-        given_up = given_up_until(self._connection.home.root, self._key)
+        given_up = given_up_until(self._connection.home.root, self._stored_path)
         current = (view.versions[0] for view in views)
         unshown = (full_path(one) for one in current if one.dot not in dots and one.lamport > given_up)
         self._unshown = self._unshown or next(unshown, "")
@@ -96,7 +96,7 @@ class Deletions:
     async def _snapshot_if_needed(self) -> None:
         if self._unshown:
             path, self._unshown = self._unshown, ""
-            name = (await make_snapshot(self._connection, self._key)).id[:ID_SHOWN]
+            name = (await make_snapshot(self._connection, self._stored_path)).id[:ID_SHOWN]
             notice = advise(
                 "No snapshot had the last version of some deleted files, such as {path}, so the extra snapshot {name} "
                 "now keeps them. If you do not need them, run: `capsa forget {name}`",

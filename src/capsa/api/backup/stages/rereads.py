@@ -43,29 +43,30 @@ class Rereads:
         self._readings: dict[str, _Reading] = {}
         self.due = set[int]()
         """The device numbers of the file systems whose files must all be read now."""
-        for key, device in _find_file_systems(settings, scan):
-            last = next(iter(self._notes.read_all(_note_name(key), _Reading)), _Reading())
+        for stored_path, device in _find_file_systems(settings, scan):
+            last = next(iter(self._notes.read_all(_note_name(stored_path), _Reading)), _Reading())
             if not 0 <= now - last.time < _INTERVAL_SECONDS:
                 self.due.add(device)
                 last = _Reading(now, last.is_announced)
-            self._readings[key] = last
+            self._readings[stored_path] = last
 
     @property
     def warnings(self) -> tuple[str, ...]:
         """Return a sentence for each file system about which no backup has warned yet."""
         return tuple(
-            f"The file system of {key} has no change time, so a backup can miss a change that keeps a file's size and "
-            "modification time, as in an encrypted container. capsa reads all these files again once a week, and "
+            f"The file system of {stored_path} has no change time, so a backup can miss a change that keeps a file's "
+            "size and modification time, as in an encrypted container. capsa reads all these files again once a "
+            "week, and "
             "whenever you add --reread."
-            for key, reading in self._readings.items()
+            for stored_path, reading in self._readings.items()
             if not reading.is_announced
         )
 
     def remember(self, *, has_announced: bool) -> None:
         """Record that the due file systems were read. With `has_announced`, later backups omit the `warnings`."""
-        for key, reading in self._readings.items():
+        for stored_path, reading in self._readings.items():
             note = _Reading(reading.time, reading.is_announced or has_announced)
-            self._notes.write(_note_name(key), msgspec.msgpack.encode(note))
+            self._notes.write(_note_name(stored_path), msgspec.msgpack.encode(note))
 
 
 def _find_file_systems(settings: BackupSettings, scan: Scan | None) -> Iterator[tuple[str, int]]:
@@ -75,12 +76,12 @@ def _find_file_systems(settings: BackupSettings, scan: Scan | None) -> Iterator[
     mounts = Mounts(settings.folder)
     found = [(settings.key, Path(settings.folder), mounts.top.system)]
     for inner, system in mounts.disks.items():
-        if scan is not None and scan.has_entries(key := f"{settings.key}/{inner}"):
-            found.append((key, Path(settings.folder, name_of(inner)), system))
-    for key, path, system in found:
+        if scan is not None and scan.has_entries(stored_path := f"{settings.key}/{inner}"):
+            found.append((stored_path, Path(settings.folder, name_of(inner)), system))
+    for stored_path, path, system in found:
         if (status := status_of(path)) and lacks_change_time(system.partition(" ")[0], status):
-            yield key, status.st_dev
+            yield stored_path, status.st_dev
 
 
-def _note_name(key: str) -> str:
-    return f"reread-{blake3(key.encode()).hexdigest(16)}"
+def _note_name(stored_path: str) -> str:
+    return f"reread-{blake3(stored_path.encode()).hexdigest(16)}"

@@ -57,7 +57,7 @@ class ScanCache:
 
     def __init__(self, connection: CommandContext, settings: BackupSettings) -> None:
         self._connection = connection
-        self._key = settings.key
+        self._stored_path = settings.key
         self._notes = StateFiles(connection.home.root)
         secret = derive(connection.keys.catalog, Label.FILE_STAMP, salt=f"scan of {settings.key}".encode())
         self._name, self._cipher = f"scan-{blake3(secret).hexdigest(16)}", AESSIV(secret)
@@ -70,7 +70,7 @@ class ScanCache:
         connection = self._connection
         sealed = await connection.workers.run(Lane.SEAL, self._notes.read, self._name)
         # A node that has lost its journal has also lost the origins of the files, which a mirror needs.
-        if sealed and await connection.files().journal.recall_folder(self._key, sealed[:_TAG_SIZE]):
+        if sealed and await connection.files().journal.recall_folder(self._stored_path, sealed[:_TAG_SIZE]):
             with suppress(InvalidTag, msgspec.DecodeError):
                 cached = await connection.workers.run(Lane.SEAL, self._open, sealed)
                 return cached if 0 <= connection.clock.now() - cached.compared < VALID_SECONDS else None
@@ -79,7 +79,7 @@ class ScanCache:
     async def write(self, cached: CachedScan) -> None:
         """Replace the cached scan, if the disk has space for it."""
         tag = await self._connection.workers.run(Lane.SEAL, self._seal, cached)
-        await self._connection.files().journal.remember_folder(self._key, tag)
+        await self._connection.files().journal.remember_folder(self._stored_path, tag)
 
     def _open(self, sealed: bytes) -> CachedScan:
         return msgspec.msgpack.decode(self._cipher.decrypt(sealed, self._settings), type=CachedScan)

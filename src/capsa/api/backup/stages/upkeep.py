@@ -26,11 +26,11 @@ from capsa.core.text.quantities import count_of
 from capsa.errors import CapsaError
 
 
-async def find_late_backup(connection: CommandContext, key: str) -> Snapshot | None:
+async def find_late_backup(connection: CommandContext, stored_path: str) -> Snapshot | None:
     """Return what `BackupSummary.late` describes."""
     with suppress(CapsaError):
         late = await find_late_backups(connection, await find_recorded_snapshots(connection))
-        return next((Snapshot.of(one) for one in late if one.prefix == key), None)
+        return next((Snapshot.of(one) for one in late if one.prefix == stored_path), None)
     return None
 
 

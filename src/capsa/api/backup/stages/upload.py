@@ -77,13 +77,13 @@ async def store_changes(
     return summary
 
 
-async def _make_room(connection: CommandContext, key: str, size: int) -> None:
+async def _make_room(connection: CommandContext, stored_path: str, size: int) -> None:
     """Drop a folder's unwanted local copy before `size` bytes are stored, if the disk might refuse those.
 
     Otherwise a full disk would end the backup at its first new file, before it gets to the stored ones.
     """
     if (room := await ask_room(connection.link)) and room.room <= size:
-        await drop_local_copy(connection, key)
+        await drop_local_copy(connection, stored_path)
 
 
 async def _options_for(connection: CommandContext, request: BackupRequest, changes: FolderChanges) -> PutOptions:

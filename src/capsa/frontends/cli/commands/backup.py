@@ -229,9 +229,9 @@ async def _back_up_all(
     exclude is skipped, and does not count as a failure.
     """
     codes, exclude_files = [], ExcludeFiles()
-    for path, key in sources:
+    for path, stored_path in sources:
         try:
-            codes.append(await _back_up(dialogue, path, key, how, exclude_files, screen))
+            codes.append(await _back_up(dialogue, path, stored_path, how, exclude_files, screen))
         except CapsaError as error:
             if isinstance(error, NoSpaceError):
                 await show_shortages(dialogue.connection, screen, is_disk_full=True)
@@ -288,7 +288,7 @@ def _command_of(words: list[str]) -> str:
 async def _back_up(
     dialogue: ScheduleDialogue,
     path: str,
-    key: str | None,
+    stored_path: str | None,
     how: BackupArguments,
     exclude_files: ExcludeFiles,
     screen: Screen,
@@ -337,7 +337,7 @@ async def _back_up(
             done = await backup(
                 connection,
                 path,
-                key,
+                stored_path,
                 how,
                 report=report,
                 progress=progress,
@@ -436,8 +436,8 @@ def _notes(connection: CommandContext, done: BackupSummary, typed: Collection[st
         f"--exclude {one!r} matched nothing in {done.key}: check how it is written." for one in done.unmatched if typed
     ]
     notes += [
-        f"No disk is mounted at {key}, so its files are kept. If it is permanently gone, add --acknowledge."
-        for key in done.away
+        f"No disk is mounted at {stored_path}, so its files are kept. If it is permanently gone, add --acknowledge."
+        for stored_path in done.away
     ]
     if kept := done.placeholders - len(done.not_backed_up):
         notes.append(f"{count_of(kept, 'file is', 'files are')} only in the cloud now; the stored content is kept.")
@@ -445,8 +445,8 @@ def _notes(connection: CommandContext, done: BackupSummary, typed: Collection[st
     if done.unacknowledged:
         kept_back = advise(
             "A file in the cloud may be a missing file under a new name, so deleted files stay in the backup until you "
-            "do that or run: `capsa acknowledge {key}`",
-            key=done.key,
+            "do that or run: `capsa acknowledge {path}`",
+            path=done.key,
         )
         notes.append(kept_back.text)
     if ids := done.would_forget:
@@ -454,12 +454,12 @@ def _notes(connection: CommandContext, done: BackupSummary, typed: Collection[st
         notes.append(f"The keep rules would forget up to {count_of(len(ids), 'older snapshot')}: {named}.")
     if done.pinned:
         changed, pinned = count_of(done.changed + done.gone, "file"), name_snapshot(done.pinned)
-        remedy = advise("If that was intended, run: `capsa acknowledge {key}`", key=done.key)
+        remedy = advise("If that was intended, run: `capsa acknowledge {path}`", path=done.key)
         notes.append(f"{changed} were removed or changed, so the snapshot{pinned} is pinned. {remedy}")
     if done.late:
         remedy = advise(
-            "Get its files with `capsa restore {key} --at={id} -o DIR`, then run `capsa acknowledge {key}`.",
-            key=done.key,
+            "Get its files with `capsa restore {path} --at={id} -o DIR`, then run `capsa acknowledge {path}`.",
+            path=done.key,
             id=done.late.id[:ID_SHOWN],
         )
         notes.append(
@@ -496,8 +496,8 @@ async def _switch(dialogue: ScheduleDialogue, options: Namespace, screen: Screen
     connection = dialogue.connection
     for path in options.paths:
         if options.stop:
-            screen.document({"key": (key := await stop_backup(connection, path)), "stopped": True})
-            screen.say(safe_line(f"{key} is no longer backed up by the node. Its snapshots stay."))
+            screen.document({"key": (stored_path := await stop_backup(connection, path)), "stopped": True})
+            screen.say(safe_line(f"{stored_path} is no longer backed up by the node. Its snapshots stay."))
         else:
             await dialogue.prepare()
             show_resumption(connection, await continue_backup(connection, path), screen)

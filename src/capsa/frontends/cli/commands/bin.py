@@ -260,7 +260,7 @@ async def _restore(options: Namespace, screen: Screen) -> Exit:
                         progress.end()
                         report.add(result)
                         restored += [] if isinstance(result, FailedFile) else [result.key]
-            named = [key for some in asked for key in some] if to is None else [to]
+            named = [path for some in asked for path in some] if to is None else [to]
             async for written in write_to_disk(connection, named if options.recursive else (), restored):
                 progress.clear()
                 if isinstance(written, FailedFile):
@@ -279,8 +279,8 @@ async def _restore(options: Namespace, screen: Screen) -> Exit:
 async def _restore_at(options: Namespace, screen: Screen) -> Exit:
     if len(options.keys) > 1 or options.key is not None or options.version is not None:
         raise UsageError("--at takes one prefix at most, and neither --as nor --version.", "Leave out the rest.")
-    for key in options.keys:
-        Selection.check_named(key)
+    for path in options.keys:
+        Selection.check_named(path)
     versions = snapshots = lacking = added = removed = 0
 
     def note_added(count: int) -> None:
@@ -288,10 +288,10 @@ async def _restore_at(options: Namespace, screen: Screen) -> Exit:
         if added := count:
             screen.document({"added": count})
 
-    async def ask(keys: Sequence[str]) -> None:
+    async def ask(paths: Sequence[str]) -> None:
         progress.clear()
-        names = [f"  {one_line(key)}" for key in keys[:_NAMED_MAX]] + ["  ..."] * (len(keys) > _NAMED_MAX)
-        files = count_of(len(keys), "added file")
+        names = [f"  {one_line(path)}" for path in paths[:_NAMED_MAX]] + ["  ..."] * (len(paths) > _NAMED_MAX)
+        files = count_of(len(paths), "added file")
         refusal = RefusedError(
             f"The folder is restored, but still has {files}.", "Answer y at a terminal, or give --yes."
         )
@@ -323,12 +323,12 @@ async def _restore_at(options: Namespace, screen: Screen) -> Exit:
                     versions += not isinstance(one, FailedFile)
                     report.add(one)
             report.sum_up()
-        folder = Selection.of(next(iter(options.keys), ".")).key
+        folder = Selection.of(next(iter(options.keys), ".")).path
         backups = [one for one in (await BackupFolders.find(connection)).paths if not folder or overlap(one, folder)]
     screen.note(f"Restored {count_of(versions, 'version')} and {count_of(snapshots, 'snapshot')}.")
-    for key in sorted(max(one, folder, key=len) for one in backups):
-        command = advise("`capsa restore {key} --in-place --at={time}`", key=key, time=options.at).text
-        screen.note(f"The files of {one_line(key)} on the disk were not changed. To restore them: {one_line(command)}")
+    for path in sorted(max(one, folder, key=len) for one in backups):
+        command = advise("`capsa restore {path} --in-place --at={time}`", path=path, time=options.at).text
+        screen.note(f"The files of {one_line(path)} on the disk were not changed. To restore them: {one_line(command)}")
     if added:
         kept = "None was removed: --remove-added moves those of a named folder to the bin."
         fate = f"Moved {removed:,} to the bin." if options.remove_added else kept
@@ -346,14 +346,14 @@ def _paths_to_restore(options: Namespace) -> list[Spellings]:
             "Name the files to restore, or give --at; --holder and --remove-added go with --at.",
             "See 'capsa bin list'.",
         )
-    for key in typed:
-        Selection.check_named(key)
-    if any(looks_like_cap(key) for key in typed):  # a secret: it is not repeated
+    for path in typed:
+        Selection.check_named(path)
+    if any(looks_like_cap(path) for path in typed):  # a secret: it is not repeated
         raise UsageError("This is a cap, but the path of a stored file is needed.", "'capsa bin list' shows the paths.")
     if len(set(typed)) > 1 and (options.key is not None or options.version is not None or options.recursive):
         raise UsageError("--as, --version and -r are for one file or prefix.", "Restore them one at a time.")
     if not options.recursive:
-        return list(dict.fromkeys(spellings(key) for key in typed))
+        return list(dict.fromkeys(spellings(path) for path in typed))
     if options.version is not None:
         raise UsageError("--version is for one file, and -r for a prefix.", "Leave out one of them.")
     return [Selection.spellings(typed[0])]

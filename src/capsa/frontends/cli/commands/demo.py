@@ -201,9 +201,9 @@ class _Steps:
         )
         return stored
 
-    def _locate(self, key: str) -> list[str]:
+    def _locate(self, stored_path: str) -> list[str]:
         """Print how many of the file's blocks each node holds, and return the holders other than the owner's node."""
-        info = run_well(self._home(_NAMES[0]), "info", key).last
+        info = run_well(self._home(_NAMES[0]), "info", stored_path).last
         held = {node.name: info["holders"].get(node.node, 0) for node in run_in_thread(self._cluster.nodes())}
         listed = ", ".join(f"{name.title()} {count}" for name, count in held.items())
         self._done(

@@ -80,10 +80,10 @@ async def main(options: Namespace, screen: Screen) -> Exit | None:
 
 
 async def _free_files(connection: CommandContext, plan: Reclamation, options: Namespace, screen: Screen) -> Exit | None:
-    facts = {"key": plan.key, "versions": len(plan.versions), "size": plan.size, "snapshots": len(plan.snapshots)}
+    facts = {"key": plan.path, "versions": len(plan.versions), "size": plan.size, "snapshots": len(plan.snapshots)}
     if not plan.versions:
         screen.document(facts | {"removed": 0})
-        screen.say(safe_line(f"{plan.key} has no {_NOUNS[plan.use]} that can be freed. {SEE_USAGE}"))
+        screen.say(safe_line(f"{plan.path} has no {_NOUNS[plan.use]} that can be freed. {SEE_USAGE}"))
         return None
     if options.dry_run:
         screen.document(facts | {"removed": 0, "keys": list(dict.fromkeys(one.key for one in plan.versions))})
@@ -128,7 +128,7 @@ async def _return_space(connection: CommandContext, options: Namespace, screen: 
 
 
 def _describe(plan: Reclamation, named_max: int) -> str:
-    lines = [safe_line(f"This deletes these stored versions from {plan.key}, and frees up to {show_size(plan.size)}:")]
+    lines = [safe_line(f"This deletes these stored versions from {plan.path}, and frees up to {show_size(plan.size)}:")]
     lines += [f"{show_size(one.size):>10}  {safe_line(one.key)}" for one in plan.versions[:named_max]]
     if (more := len(plan.versions) - named_max) > 0:
         lines.append(f"  and {more:,} more, which --dry-run lists")
@@ -144,33 +144,35 @@ def _describe(plan: Reclamation, named_max: int) -> str:
 
 async def _free_local_copy(connection: CommandContext, typed: str, options: Namespace, screen: Screen) -> Exit | None:
     folder = await find_folder(connection, typed)
-    key = folder.key
+    path = folder.path
     if not folder.is_backup:
-        raise RefusedError(f"{key} is no backup of this computer.", advise("Run: `capsa offload -r {key}`", key=key))
+        raise RefusedError(
+            f"{path} is no backup of this computer.", advise("Run: `capsa offload -r {path}`", path=path)
+        )
     if not await find_other_places(connection):
         raise RefusedError(
-            f"The local copy is the only backup of {key}, so it stays.",
+            f"The local copy is the only backup of {path}, so it stays.",
             advise("First add a disk with `capsa target add FOLDER`, or a friend with `capsa invite`."),
         )
     effect = safe_line(
-        f"This deletes the local copy of {key} once its other copies are verified, and later backups keep none. "
+        f"This deletes the local copy of {path} once its other copies are verified, and later backups keep none. "
         "Restoring then needs a target or another computer. Your original files are not touched."
     )
     if options.dry_run:
-        screen.document({"key": key, "staying": None})
+        screen.document({"key": path, "staying": None})
         screen.result(effect)
         return None
     await _confirm(connection, effect, "Delete the local copy?", options, screen)
-    staying = await drop_local_copy(connection, key)
-    await choose_local_copy(connection, key, "no")  # only now, since a full disk could not record it
-    screen.document({"key": key, "staying": staying})
+    staying = await drop_local_copy(connection, path)
+    await choose_local_copy(connection, path, "no")  # only now, since a full disk could not record it
+    screen.document({"key": path, "staying": staying})
     if staying:
         screen.warn(
-            f"Up to {show_size(staying)} of {key} stay on this computer until the other copies are verified. "
+            f"Up to {show_size(staying)} of {path} stay on this computer until the other copies are verified. "
             "Connect all targets or switch on the other computers, and back up."
         )
         return Exit.FAILED
-    screen.say(safe_line(f"{key} has no local copy any more. To get it back, back up with --local-copy yes."))
+    screen.say(safe_line(f"{path} has no local copy any more. To get it back, back up with --local-copy yes."))
     return None
 
 

@@ -169,14 +169,14 @@ async def _get_file(options: Namespace, asked: Spellings | Cap, byte_range: Byte
     ):
         shown = await _look_back(options, connection, asked, screen)
         file = await find_file(shown, asked, options.version)
-        if file.key is not None and options.version is None:
-            await report_conflicts(screen, shown, (file.key,))
-        if file.key is None and file.root.media_type == MEDIA_TYPE_SNAPSHOT:
+        if file.path is not None and options.version is None:
+            await report_conflicts(screen, shown, (file.path,))
+        if file.path is None and file.root.media_type == MEDIA_TYPE_SNAPSHOT:
             raise UsageError("This is the cap of a folder.", "Add -r.")
         span = None if byte_range is None else byte_range.within(file.root.size)
         start, stop = span or (0, file.root.size)
         with Progress(screen, "get", stop - start) as progress:
-            progress.begin(file.key or file.root.name)
+            progress.begin(file.path or file.root.name)
             async with progress.watching(connection):
                 if (outlet := _outlet(options.output)) is None:
                     target = await file.save(options.output, span, overwrite=options.force, progress=progress)
@@ -190,7 +190,7 @@ async def _get_file(options: Namespace, asked: Spellings | Cap, byte_range: Byte
     seconds = round(time.monotonic() - began, 3)
     screen.document(
         {
-            "key": file.key,
+            "key": file.path,
             "path": path_as_text(target.absolute()),
             "size": stop - start,
             "media_type": file.root.media_type,

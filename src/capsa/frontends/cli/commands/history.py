@@ -36,9 +36,9 @@ def add_options(parser: ArgumentParser) -> None:
 
 async def main(options: Namespace, screen: Screen) -> None:
     """List the versions of a stored file, newest first."""
-    key = spellings(options.key)
+    path = spellings(options.key)
     async with at_home(options, keys=True, members=True) as context:
-        versions = await list_versions(context, key)
+        versions = await list_versions(context, path)
         makers = [format_id(copies.version.dot.device) for _, copies in versions]
         names = {} if screen.json or {*makers} == {format_id(context.home.node)} else await names_of_devices(context)
     for (version, copies), maker in zip(versions, makers, strict=True):

@@ -56,9 +56,9 @@ def add_options(parser: ArgumentParser) -> None:
 
 async def main(options: Namespace, screen: Screen) -> None:
     """Print a stored file's metadata, and how many of its blocks each node holds."""
-    key = spellings(options.key)
+    path = spellings(options.key)
     async with at_home(options, keys=True, members=True) as context:
-        proof = await prove_file(await view_at(options.at, context, key, screen), key)
+        proof = await prove_file(await view_at(options.at, context, path, screen), path)
         copies, version = proof.copies, proof.copies.version
         target = await show_target(context, version)
         names = {} if screen.json or version.dot.device == context.home.node else await names_of_devices(context)

@@ -65,14 +65,14 @@ async def main(options: Namespace, screen: Screen) -> None:
         screen.note("You publish no folder.")
 
 
-async def _make_thumbnails(context: CommandContext, key: str, screen: Screen) -> None:
+async def _make_thumbnails(context: CommandContext, path: str, screen: Screen) -> None:
     def begin(photos: int) -> None:
         screen.note(
             f"Creating thumbnails for {count_of(photos, 'photo')}. If you press Ctrl-C, the folder stays published."
         )
 
     try:
-        await update_thumbnails(context, key + SEPARATOR, begin=begin)
+        await update_thumbnails(context, path + SEPARATOR, begin=begin)
     except CapsaError as error:
         screen.note(f"Some photos have no thumbnail yet: {error.message}")
 

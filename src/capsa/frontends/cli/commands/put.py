@@ -188,12 +188,12 @@ def _mirror_limit(options: Namespace) -> MirrorLimit | None:
 
 def _sources(options: Namespace) -> PutSources:
     """Return the local files and streams to store, with their stored paths; raise `UsageError` for invalid options."""
-    paths, key = options.paths, options.key
+    paths, stored_path = options.paths, options.key
     if "" in paths:  # to the file system it would be the folder that we are in
         raise UsageError("A path is empty.", "Write . for the current folder.")
-    if key is not None and len(paths) > 1:
+    if stored_path is not None and len(paths) > 1:
         raise UsageError("--as is for one file or folder, but several were given.", "Put them one at a time.")
-    if key is None and (STDIN in paths or options.stdin_from):
+    if stored_path is None and (STDIN in paths or options.stdin_from):
         raise UsageError("Data from stdin or from a command needs a name.", "Give the name with --as.")
     if not options.recursive:
         for name in ("exclude", "one_file_system", "mirror", "snapshot"):
@@ -207,7 +207,7 @@ def _sources(options: Namespace) -> PutSources:
     )
     return make_sources(
         [in_disk_case(path) for path in paths if path != STDIN],
-        None if key is None else typed_new_path(key, folder=options.recursive),
+        None if stored_path is None else typed_new_path(stored_path, folder=options.recursive),
         homes=[home_root(options), usual_home()],
         exclude=options.exclude or (),
         one_file_system=options.one_file_system,
@@ -241,16 +241,16 @@ async def _note_folders(connection: CommandContext, options: Namespace, sources:
 
     Also warns if storing a folder may change files that were stored from a different folder under the same name.
     """
-    for path, key in zip(sources.paths, sources.keys, strict=True):
-        if not key or not is_folder(path):
+    for path, stored_path in zip(sources.paths, sources.stored_paths, strict=True):
+        if not stored_path or not is_folder(path):
             continue
         if options.new_version or options.mirror or options.snapshot:
             from capsa.api.backup.ownership import find_clash  # here, since few puts need it
 
-            if clash := await find_clash(connection, path, key):
+            if clash := await find_clash(connection, path, stored_path):
                 screen.note(one_line(f"{clash.message} This put mixes the two; --as NAME keeps them apart."))
         if options.key is None and not options.dry_run and find_place(connection.home.root, entered(path)) is None:
-            note_place(connection.home.root, path, key)
+            note_place(connection.home.root, path, stored_path)
 
 
 async def _put_once(

@@ -156,9 +156,9 @@ async def _restore_all(dialogue: ScheduleDialogue, options: Namespace, screen: S
             errors[backup.shown.key] = error
     _show_unreplaced(plan.chosen, screen)
     await _show_the_rest(connection, plan, screen)
-    for key, failure in (errors | plan.refused).items():  # last, so that they are not overlooked
-        screen.complain(failure, f"{key} is not restored:" if key in plan.refused else about(key, failure))
-        screen.document({"key": key, "error": describe(failure)})
+    for path, failure in (errors | plan.refused).items():  # last, so that they are not overlooked
+        screen.complain(failure, f"{path} is not restored:" if path in plan.refused else about(path, failure))
+        screen.document({"key": path, "error": describe(failure)})
         statuses.append(exit_of(failure))
     # Status 9 promises that all files are back.
     return min(statuses, key=lambda one: (one is Exit.DONE, one is Exit.LOCKED), default=Exit.DONE)
@@ -234,9 +234,9 @@ async def _show_the_rest(connection: CommandContext, plan: FolderPlan, screen: S
     for other in (one.shown for one in plan.others):
         reason = f"{other.key} is not restored, because {other.computer} does not seem to be lost."
         screen.note(safe_line(f"{reason} To restore it: {advise_restore(other.key)}"))
-    if key := await find_file_outside_backups(connection, plan):
-        advice = advise("`capsa ls` lists them, and `capsa get {key}` fetches that one.", key=key)
-        screen.note(safe_line(f"Files outside the backed-up folders are not restored, such as {key}. {advice}"))
+    if path := await find_file_outside_backups(connection, plan):
+        advice = advise("`capsa ls` lists them, and `capsa get {path}` fetches that one.", path=path)
+        screen.note(safe_line(f"Files outside the backed-up folders are not restored, such as {path}. {advice}"))
 
 
 def backup_lines(backups: Backups) -> list[str]:

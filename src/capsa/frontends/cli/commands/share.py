@@ -44,7 +44,7 @@ async def main(options: Namespace, screen: Screen) -> None:
     async with at_home(options, keys=True) as context:
         view = await view_at("now" if options.at is None else options.at, context, asked, screen)
         shared = await share(view, asked, folders=True, at=options.at)
-    screen.document({"key": shared.key, "cap": shared.cap})
+    screen.document({"key": shared.path, "cap": shared.cap})
     screen.result(shared.cap)
     what = f"the folder as it {'was then' if options.at else 'is now'}" if shared.folder else "this version of the file"
     screen.note(f"Any member who has this cap can read {what}. A cap cannot be revoked.")

@@ -174,7 +174,7 @@ def _show_lacking(found: VerifiedVersion, screen: Screen) -> None:
     counts = {"blocks": found.blocks, "missing": found.missing, "corrupt": found.damaged, "lost": found.lost}
     durable = {"durable": copies.durable, "wanted": copies.wanted, "offline": copies.offline}
     screen.document(
-        {"key": found.key or None, "copies": durable, **counts, **({"snapshot": snapshot} if snapshot else {})}
+        {"key": found.path or None, "copies": durable, **counts, **({"snapshot": snapshot} if snapshot else {})}
     )
     shown = show_copies(Copies(**durable), local=copies.at_home)
     shown += "" if found.lost or found.unchecked else show_unreadable(copies.durable)
@@ -182,4 +182,4 @@ def _show_lacking(found: VerifiedVersion, screen: Screen) -> None:
     lost = f", {found.lost:,} of {count_of(found.blocks, 'block')} lost" if found.lost else ""
     lost += f", {count_of(found.unchecked, 'block')} could not be checked" if found.unchecked else ""
     where = f" in snapshot {snapshot}" if snapshot else ""
-    screen.say(f"{one_line(found.key) or 'the catalog and the lists of snapshots'}{where}: {shown}{damaged}{lost}")
+    screen.say(f"{one_line(found.path) or 'the catalog and the lists of snapshots'}{where}: {shown}{damaged}{lost}")

@@ -45,14 +45,14 @@ def add_options(parser: ArgumentParser) -> None:
 async def main(options: Namespace, screen: Screen) -> Exit:
     """Wait until the named files, or all files, have all their copies. Returns `FEWER_COPIES` on a timeout."""
     timeout = None if options.timeout is None else parse_duration(options.timeout)
-    keys = list(dict.fromkeys(spellings(key) for key in options.keys))
+    paths = list(dict.fromkeys(spellings(path) for path in options.keys))
 
     def show(copies: VersionCopies) -> None:
         screen.document({"key": copies.version.key, "copies": copies_of(copies)})
         screen.say(copies_line(copies))
 
     def announce(wanted: int, online: int) -> None:
-        if not keys:
+        if not paths:
             screen.note("Some data lacks copies; waiting for them.")
         if wanted > online:
             there = count_of(online - 1, "other computer is", "other computers are")
@@ -66,7 +66,7 @@ async def main(options: Namespace, screen: Screen) -> Exit:
     def show_targets(names: Sequence[str], have_all: bool) -> None:
         if have_all:
             where = join(names) or "your targets together"
-            screen.say(safe_line(f"{'These files are' if keys else 'Everything is'} on {where}."))
+            screen.say(safe_line(f"{'These files are' if paths else 'Everything is'} on {where}."))
         else:
             targets[:] = names
             screen.note(safe_line(f"Waiting for a target to be connected and updated: {', '.join(names)}."))
@@ -77,7 +77,7 @@ async def main(options: Namespace, screen: Screen) -> Exit:
     async with at_home(options, keys=True, members=True) as context:
         short = await wait_for_copies(
             context,
-            keys,
+            paths,
             timeout,
             on_file=show,
             on_wait=announce,
@@ -85,7 +85,7 @@ async def main(options: Namespace, screen: Screen) -> Exit:
             on_targets=show_targets,
             on_failure=show_failure,
         )
-        if short and not keys and not targets:
+        if short and not paths and not targets:
             versions = 0
             async for copies in list_short(context):
                 show(copies)

@@ -109,8 +109,8 @@ async def preview_new_backup(call: Call, body: LocalPath) -> RetentionPreview:
 async def begin_backup(call: Call, body: NewBackup) -> BegunBackup:
     """Back up a folder from now on."""
     connection = await call.connection()
-    key = await add_backup(connection, body.path, keep_all=body.keep_all)
-    return BegunBackup(key, tuple(one.message for one in find_overlaps(connection, [key])))
+    stored_path = await add_backup(connection, body.path, keep_all=body.keep_all)
+    return BegunBackup(stored_path, tuple(one.message for one in find_overlaps(connection, [stored_path])))
 
 
 @routes.add("POST", f"{_BACKUPS}/run", status=202, local=True)

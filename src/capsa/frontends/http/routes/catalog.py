@@ -97,19 +97,19 @@ class Which(Struct, frozen=True):
 @routes.add("GET", "/api/v1/info/{key:path}")
 async def describe(call: Call, query: At) -> File:
     """Describe a file, and count its copies."""
-    return await call.client.info(call.key, at=query.at)
+    return await call.client.info(call.stored_path, at=query.at)
 
 
 @routes.add("GET", "/api/v1/holders/{key:path}")
 async def find_holders(call: Call, query: Which) -> Holders:
     """List the nodes and targets that hold a file."""
-    return await call.client.holders(call.key, version=query.version)
+    return await call.client.holders(call.stored_path, version=query.version)
 
 
 @routes.add("GET", "/api/v1/versions/{key:path}", for_programs=True)
 async def list_versions(call: Call) -> Versions:
     """List the versions of a file."""
-    return Versions(tuple(await call.files.history(call.key)))
+    return Versions(tuple(await call.files.history(call.stored_path)))
 
 
 @routes.add("GET", "/api/v1/trash")

@@ -146,15 +146,15 @@ async def get_file(call: Call, query: Which) -> Response:
     The `ETag` is the id of the version. Use it to detect changes: a file keeps the modification time that it was stored
     with, so a newer version may have an older time.
     """
-    file = await call.files.look_up(call.key, version=query.version, at=query.at)
+    file = await call.files.look_up(call.stored_path, version=query.version, at=query.at)
     headers = _headers(file, call.request.app.state.clock.now(), download=query.download)
     conditions, current = conditions_of(call.request), _validators(file)
     if not conditions.is_expected(current):
-        raise SurpriseError(call.key)
+        raise SurpriseError(call.stored_path)
     if conditions.is_known(current):
         return Response(status_code=304, headers={name: headers[name] for name in ("etag", "cache-control")})
     # A newer version may come before it is opened.
-    same = partial(call.files.open, call.key, version=file.version if query.at is None else None, at=query.at)
+    same = partial(call.files.open, call.stored_path, version=file.version if query.at is None else None, at=query.at)
     return await send_content(
         call.request,
         file.size,
@@ -187,15 +187,15 @@ async def put_file(call: Call, query: Keep) -> Response:
     """
     if "content-range" in call.request.headers:  # RFC 9110, 14.5: else the part would be taken for the whole
         raise UsageError("A file cannot be stored in parts like this.", "Send all of it, or see /api/v1/uploads.")
-    await call.files.check_write(call.key, query.options)
-    expected = await check_conditions(call, call.key, conditions_of(call.request))  # before the file is sent
+    await call.files.check_write(call.stored_path, query.options)
+    expected = await check_conditions(call, call.stored_path, conditions_of(call.request))  # before the file is sent
     if (size := int(call.request.headers.get("content-length", 0))) >= LARGE_SIZE:
         await call.client.check_room(size)
     cut_off = ChangedError("The upload was cut off, and nothing was stored.", "Send the file again.")
     pieces = content_of(call.request, cut_off)
     is_small = "content-length" in call.request.headers and size <= INLINE_SIZE_MAX
     stored = await call.files.write(
-        call.key,
+        call.stored_path,
         b"".join([piece async for piece in pieces]) if is_small else pieces,  # small ones share their commit
         modified=query.modified,
         expected=expected,
@@ -212,17 +212,17 @@ async def remove_file(call: Call, query: Remove) -> Removed:
 
     If a folder contains a retained file, none of its files are removed. An empty path gets status 400.
     """
-    if not as_stored_path(call.key):  # a script's variable may have been empty
+    if not as_stored_path(call.stored_path):  # a script's variable may have been empty
         raise UsageError("This address names no file or folder, so nothing was removed.", "Give its path.")
     if query.recursive and query.version is not None:
         raise UsageError("A folder has no versions, so nothing was removed.", "Give version or recursive, not both.")
-    expected = await check_conditions(call, call.key, conditions_of(call.request))
+    expected = await check_conditions(call, call.stored_path, conditions_of(call.request))
     recursive = query.recursive and expected is None
     if query.recursive and not recursive:
-        file = await _look_up(call, call.key)
+        file = await _look_up(call, call.stored_path)
         if file is None or file.kind == "folder":
             raise UsageError("Conditional headers cannot be applied to a folder.", "Remove its files one by one.")
-    removed = await call.files.remove(call.key, version=query.version, recursive=recursive, expected=expected)
+    removed = await call.files.remove(call.stored_path, version=query.version, recursive=recursive, expected=expected)
     return Removed(tuple(removed))
 
 
@@ -269,13 +269,13 @@ async def _charset_of(stored: AsyncStoredFile) -> str:
     return ""
 
 
-async def check_conditions(call: Call, key: str, conditions: Conditions) -> Callable[[str | None], bool] | None:
+async def check_conditions(call: Call, path: str, conditions: Conditions) -> Callable[[str | None], bool] | None:
     """Raise `SurpriseError` unless they hold for a key; return what checks them again when a change is recorded."""
     if not conditions:
         return None
-    file = await _look_up(call, key)
+    file = await _look_up(call, path)
     if not conditions.allow_change(None if file is None else _validators(file)):
-        raise SurpriseError(key)
+        raise SurpriseError(path)
 
     def still_hold(version: str | None) -> bool:
         if conditions.unmodified_since is not None:  # the time of another version is not known here
@@ -294,9 +294,9 @@ def _validators(file: File) -> Validators:
     return Validators(etag(file.version), math.floor(file.mtime.timestamp()))
 
 
-async def _look_up(call: Call, key: str) -> File | None:
+async def _look_up(call: Call, path: str) -> File | None:
     with suppress(NotFoundError):
-        return await call.files.current(key)
+        return await call.files.current(path)
     return None
 
 

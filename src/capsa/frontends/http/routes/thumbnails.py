@@ -27,7 +27,7 @@ class WhichPicture(Struct, frozen=True):
 async def get_thumbnail(call: Call, query: WhichPicture) -> Response:
     """Fetch a photo's thumbnail as WebP, or status 404 if it has none."""
     picture = await call.client.thumbnail(
-        call.key, version=query.version, at=query.at, large=query.large, abandoned=call.request.is_disconnected
+        call.stored_path, version=query.version, at=query.at, large=query.large, abandoned=call.request.is_disconnected
     )
     is_fixed = query.version and not query.version.isdecimal()  # a number may come to mean another version
     headers = {

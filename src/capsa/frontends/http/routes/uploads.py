@@ -94,17 +94,17 @@ class NewFolder(Struct, frozen=True):
 @routes.add("POST", "/api/v1/folders", status=201)
 async def make_folder(call: Call, body: NewFolder) -> StoredFile:
     """Make an empty folder."""
-    await call.files.check_write(key := check_new_path(body.key), {})
+    await call.files.check_write(path := check_new_path(body.key), {})
     folder = await asyncio.to_thread(TemporaryDirectory, prefix="capsa-")
     try:
-        async for outcome in call.client.put_folder(folder.name, key, wait=False):
+        async for outcome in call.client.put_folder(folder.name, path, wait=False):
             if isinstance(outcome, FailedFile):
                 raise outcome.error
             if isinstance(outcome, StoredFile):
                 return outcome
     finally:
         await asyncio.to_thread(folder.cleanup)
-    raise RefusedError(f"The folder {key} cannot be made.", "Choose another name.")
+    raise RefusedError(f"The folder {path} cannot be made.", "Choose another name.")
 
 
 @routes.add("GET", "/api/v1/uploads")
@@ -127,8 +127,8 @@ async def begin_upload(call: Call, body: NewUpload) -> Response:
     - Start the new `id` at offset 0. The two uploads continue independently.
     """
     wanted = Wanted(check_new_path(body.key), body.size, body.modified, conditions_of(call.request))
-    await call.files.check_write(wanted.key, body.options)
-    expected = await check_conditions(call, wanted.key, wanted.conditions)
+    await call.files.check_write(wanted.path, body.options)
+    expected = await check_conditions(call, wanted.path, wanted.conditions)
     upload = uploads_of(call).begin(wanted, body.options, expected)
     return _answer(upload, 201, uploads_of(call).offer(upload))
 
@@ -178,7 +178,7 @@ async def append_to_upload(call: Call) -> Response:
         response.headers.update(_headers(upload))
         return response
     if call.request.headers.get("upload-complete") == "?1" and upload.offset < upload.wanted.size:
-        upload.end(UsageError(f"{upload.wanted.key} ended early, and is not stored.", "Begin again with its size."))
+        upload.end(UsageError(f"{upload.wanted.path} ended early, and is not stored.", "Begin again with its size."))
     return _answer(upload, 200)
 
 
@@ -200,7 +200,7 @@ def _find(call: Call) -> Upload:
 
 def _state(upload: Upload) -> UploadState:
     wanted, stored = upload.wanted, upload.outcome if isinstance(upload.outcome, StoredFile) else None
-    return UploadState(upload.id, wanted.key, wanted.size, upload.offset, wanted.modified, stored)
+    return UploadState(upload.id, wanted.path, wanted.size, upload.offset, wanted.modified, stored)
 
 
 def _headers(upload: Upload) -> dict[str, str]:

@@ -41,15 +41,15 @@ class Files:
         cast, number = self._cast, next(self._numbers)
         if not cast.runs(home):
             return False
-        key, data, done = f"{home} kanarie {number}", content(number, size), False
+        path, data, done = f"{home} kanarie {number}", content(number, size), False
 
         async def work(client: SimulatedClient) -> None:
             nonlocal done
-            [stored] = await client.put({key: data}, _OPTIONS)
+            [stored] = await client.put({path: data}, _OPTIONS)
             if stored.error is None:
                 done = True
                 sequence = cast.promises.newest_of(cast.device(home))
-                self.stored[cast.owner(home)][key] = File(home, data, sequence)
+                self.stored[cast.owner(home)][path] = File(home, data, sequence)
 
         await cast.circle.attempt(home, work)
         return done
@@ -64,14 +64,14 @@ class Files:
 
         async def work(client: SimulatedClient) -> None:
             views = await (await client.files.catalog.contents()).look_up_all(sorted(files))
-            for key, file in files.items():
+            for path, file in files.items():
                 if file.sequence > seen_by_all.get(file.home, file.sequence):
                     continue
-                current = views[key].current if key in views else None
+                current = views[path].current if path in views else None
                 if current is None:
-                    violated(Invariant.READS_BACK, f"{home} does not find {key}")
+                    violated(Invariant.READS_BACK, f"{home} does not find {path}")
                 if await client.get(current.cap) != file.data:
-                    violated(Invariant.RIGHT_BYTES, f"{key} at {home}")
+                    violated(Invariant.RIGHT_BYTES, f"{path} at {home}")
 
         outcome = await self._cast.circle.attempt(home, work)
         if isinstance(outcome, CapsaError):

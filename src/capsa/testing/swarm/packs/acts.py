@@ -46,13 +46,13 @@ def _now() -> float:
 
 
 @contextmanager
-def _ending(keys: Iterable[str], *times: MutableMapping[str, float]) -> Iterator[None]:
+def _ending(paths: Iterable[str], *times: MutableMapping[str, float]) -> Iterator[None]:
     """On exit, record in each mapping the current time as the last moment at which the paths may have lost versions."""
     try:
         yield
     finally:
         for one in times:
-            one.update(dict.fromkeys(keys, _now()))
+            one.update(dict.fromkeys(paths, _now()))
 
 
 class Acts:
@@ -88,17 +88,17 @@ class Acts:
 
     def _note(self, stored: Stored, begun: float) -> bool:
         if is_new := stored.error is None and not stored.unchanged:
-            self._book.stored[stored.version] = stored.key, begun
+            self._book.stored[stored.version] = stored.path, begun
         return is_new
 
     async def _put(self, home: str, chance: random.Random, client: SimulatedClient) -> bool:
-        files, begun = {key: _related(chance) for key in chance.sample(_PATHS, chance.randint(4, 14))}, _now()
+        files, begun = {path: _related(chance) for path in chance.sample(_PATHS, chance.randint(4, 14))}, _now()
         options = PutOptions(new_version=True, wait=chance.random() < 0.8, movable=chance.random() < 0.9)
         return any([self._note(one, begun) async for one in client.put_each(files, options)])
 
     async def _retain(self, home: str, chance: random.Random, client: SimulatedClient) -> bool:
-        keys = chance.sample(_PATHS, 9)
-        files = {key: data for key in keys if (data := await client.get_path(key)) is not None}
+        paths = chance.sample(_PATHS, 9)
+        files = {path: data for path in paths if (data := await client.get_path(path)) is not None}
         options = PutOptions(retain_until=int(client.host.clock.now()) + 3, movable=True)
         with _ending(files, self._book.ended):
             return bool(await client.put(files, options))
@@ -106,16 +106,16 @@ class Acts:
     async def _move(self, home: str, chance: random.Random, client: SimulatedClient) -> bool:
         book, (source, target) = self._book, chance.sample(chance.choice((_PATHS, _PATHS, "abc")), 2)
         route, begun = Route(source, target, move=chance.random() < 0.8, new_version=True, merge=True), _now()
-        with _ending(keys := [key for key in _PATHS if route.is_source(key)], book.ended):
+        with _ending(paths := [path for path in _PATHS if route.is_source(path)], book.ended):
             try:
                 return any([self._note(one.stored, begun) async for one in client.files.mover.carry(route)])
             finally:
                 for share in book.shares:
-                    share.keys.update([route.target_of(key) for key in keys if key in share.keys])
+                    share.paths.update([route.target_of(path) for path in paths if path in share.paths])
 
     async def _remove(self, home: str, chance: random.Random, client: SimulatedClient) -> bool:
-        with _ending(keys := chance.sample(_PATHS, chance.randint(6, 14)), self._book.ended, self._book.removed):
-            return any([one.error is None async for one in client.files.remover.remove(keys)])
+        with _ending(paths := chance.sample(_PATHS, chance.randint(6, 14)), self._book.ended, self._book.removed):
+            return any([one.error is None async for one in client.files.remover.remove(paths)])
 
     async def _bring_back(self, home: str, chance: random.Random, client: SimulatedClient) -> bool:
         contents, begun = await client.files.catalog.contents(), _now()
@@ -126,7 +126,7 @@ class Acts:
         kept = {one.claim for one in self._cast.promises.binned(client.host.clock.now(), seconds)}
         for request, one in zip(wanted, stored, strict=True):
             if isinstance(one.error, IntegrityError | NotFoundError) and request.version.claim in kept:
-                violated(Invariant.PACKS_KEPT, f"{one.key} is not in the bin: {one.error!r}")
+                violated(Invariant.PACKS_KEPT, f"{one.path} is not in the bin: {one.error!r}")
         return sum(self._note(one, begun) for one in stored) > 0
 
     async def _share(self, home: str, chance: random.Random, client: SimulatedClient) -> bool:

@@ -26,7 +26,7 @@ class Share(Struct, frozen=True):
 
     cap: Cap
     digest: bytes
-    keys: set[str]
+    paths: set[str]
     since: float
 
 
@@ -66,7 +66,7 @@ class Book:
         contents, found = await client.files.catalog.contents(), list[tuple[VersionEntry, StoredSnapshot | None]]()
         async for view in contents.scan_all():
             if len({one.id for one in view.versions}) < len(view.versions):
-                violated(Invariant.PLACES_KEPT, f"{view.key} has a version twice")
+                violated(Invariant.PLACES_KEPT, f"{view.path} has a version twice")
             for one in view.versions:
                 self._stays(one.key, one.id, (one.key, one.lamport, one.digest))
                 self._check_copies(one, [old for old in view.removed if old.id == one.id])

@@ -84,16 +84,16 @@ class PacksLife:
         found, contents = await book.check(client), await client.files.catalog.contents()
         snapshots = await read_snapshots(client.link, contents)
         ids, names = {version_id(one) for one, shown in found if shown is None}, Counter(one.name for one in snapshots)
-        for version, (key, begun) in book.stored.items():
-            if version not in ids and book.ended[key] < begun:
-                violated(Invariant.PLACES_KEPT, f"{home} does not find a version of {key}")
+        for version, (path, begun) in book.stored.items():
+            if version not in ids and book.ended[path] < begun:
+                violated(Invariant.PLACES_KEPT, f"{home} does not find a version of {path}")
         for name, is_kept in book.snapshots.items():
             if is_kept and names[name] != 1:
                 violated(Invariant.PLACES_KEPT, f"{home} finds {name} {names[name]} times")
         caps = {one.cap: (one.digest, one.key) for one, _ in found}
         for share in book.shares:
-            if all(book.removed[key] < share.since for key in share.keys):
-                caps[share.cap] = share.digest, f"a shared cap of {min(share.keys)}"
+            if all(book.removed[path] < share.since for path in share.paths):
+                caps[share.cap] = share.digest, f"a shared cap of {min(share.paths)}"
         for cap, (digest, what) in caps.items():
             await read_back(client.reader, cap, digest, what)
         named = {one.claim for one, _ in found} | {one.entry.claim for one in snapshots}

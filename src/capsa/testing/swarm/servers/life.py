@@ -84,21 +84,21 @@ class ServersLife:
     async def _change(self, act: Act, connection: CommandContext) -> None:
         contents, chance = await connection.contents(), self._servers.world.chance
         if act.does is Does.PUT:
-            self._seen.update(one.id for one in (await contents.look_up(act.key)).versions)
+            self._seen.update(one.id for one in (await contents.look_up(act.path)).versions)
             data = chance.randbytes(chance.choice(_SIZES))
-            job = Job(act.key, partial(Content, data), len(data))
+            job = Job(act.path, partial(Content, data), len(data))
             async for stored in connection.files().put([job], PutOptions(new_version=True)):
                 if stored.error is not None:
                     violated(Invariant.CAN_PUT, f"{act.home}: {stored.error.message}")
         elif act.does is Does.REMOVE:
-            await remove(connection, act.key, version=None, recursive=False, expected=None)
+            await remove(connection, act.path, version=None, recursive=False, expected=None)
         elif act.does is Does.ACKNOWLEDGE:
             self._seen.update([one.id async for view in contents.scan() for one in view.versions[1:]])
             await acknowledge_conflicts(connection)
 
     async def _expect_conflicts(self, connection: CommandContext) -> list[str]:
         views = (await connection.contents()).scan()
-        return [view.key async for view in views if any(one.id not in self._seen for one in view.versions[1:])]
+        return [view.path async for view in views if any(one.id not in self._seen for one in view.versions[1:])]
 
     async def _compare(self) -> list[Answers]:
         """Check that the nodes of each group agree; return the answers of each group."""

@@ -30,7 +30,7 @@ class Act(Struct, frozen=True):
 
     does: Does
     home: str
-    key: str
+    path: str
 
 
 class ServersPlan(Struct, frozen=True):
@@ -59,4 +59,4 @@ def describe_servers(plan: ServersPlan) -> Iterator[str]:
     """Yield a line that describes the cluster, and a line for each action."""
     yield f"{', '.join(plan.homes)}; {plan.copies} copies besides the writer's{'; repairs soon' * plan.repairs_soon}"
     for act in plan.acts:
-        yield f"{act.home} {act.does}{f' ({act.key})' * (act.does in (Does.PUT, Does.REMOVE))}"
+        yield f"{act.home} {act.does}{f' ({act.path})' * (act.does in (Does.PUT, Does.REMOVE))}"

@@ -68,25 +68,25 @@ class Acts:
 
     async def _put(self, act: Act, chance: random.Random) -> bool:
         book, now = self._book, asyncio.get_running_loop().time
-        keys = chance.sample(PATHS, chance.randint(1, 6))
-        files = {key: book.know(content(chance.randrange(100), chance.choice(_SIZES))) for key in keys}
+        paths = chance.sample(PATHS, chance.randint(1, 6))
+        files = {path: book.know(content(chance.randrange(100), chance.choice(_SIZES))) for path in paths}
 
         async def work(client: SimulatedClient) -> None:
-            puts = {key: book.ledger.begin_put(act.home, key, data, now()) for key, data in files.items()}
+            puts = {path: book.ledger.begin_put(act.home, path, data, now()) for path, data in files.items()}
             async for stored in client.put_each(files, PutOptions(new_version=True, wait=chance.random() < 0.7)):
                 if stored.error is None:
-                    book.ledger.acknowledge(stored.key, puts[stored.key], now(), unchanged=stored.unchanged)
+                    book.ledger.acknowledge(stored.path, puts[stored.path], now(), unchanged=stored.unchanged)
 
         return not isinstance(await self._cast.run(act.home, work, steps=act.steps), CapsaError)
 
     async def _remove(self, act: Act, chance: random.Random) -> bool:
-        ledger, keys = self._book.ledger, chance.sample(PATHS, chance.randint(1, 9))
+        ledger, paths = self._book.ledger, chance.sample(PATHS, chance.randint(1, 9))
 
         async def work(client: SimulatedClient) -> None:
-            removals = {key: ledger.begin_removal(act.home, key) for key in keys}
-            async for removed in client.files.remover.remove(keys):
+            removals = {path: ledger.begin_removal(act.home, path) for path in paths}
+            async for removed in client.files.remover.remove(paths):
                 if removed.error is None:
-                    ledger.acknowledge_removal(removals[removed.key], asyncio.get_running_loop().time())
+                    ledger.acknowledge_removal(removals[removed.path], asyncio.get_running_loop().time())
 
         return not isinstance(await self._cast.run(act.home, work, steps=act.steps), CapsaError)
 
@@ -95,14 +95,14 @@ class Acts:
 
         async def work(client: SimulatedClient) -> None:
             views = [view async for view in (await client.files.catalog.contents()).scan_removed() if not view.versions]
-            wanted = [RestoreRequest(view.removed[0], view.key) for view in views[:5]]
+            wanted = [RestoreRequest(view.removed[0], view.path) for view in views[:5]]
             puts = {
-                one.key: book.ledger.begin_put(act.home, one.key, book.contents[one.version.digest], now())
+                one.path: book.ledger.begin_put(act.home, one.path, book.contents[one.version.digest], now())
                 for one in wanted
             }
             for stored in await client.files.restorer.restore(wanted):
                 if stored.error is None:
-                    book.ledger.acknowledge(stored.key, puts[stored.key], now(), unchanged=stored.unchanged)
+                    book.ledger.acknowledge(stored.path, puts[stored.path], now(), unchanged=stored.unchanged)
 
         return not isinstance(await self._cast.run(act.home, work, steps=act.steps), CapsaError)
 

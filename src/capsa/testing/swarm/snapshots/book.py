@@ -77,9 +77,9 @@ class Book(Struct):
         if sure and not client.link.gaps.since():
             found = {entry.key: self.contents[entry.digest] for entry in entries}
             selection = Selection(made.prefix)
-            for key in self.ledger.keys:
-                if key == selection.key or key.startswith(selection.prefix):
-                    self.ledger.check_read(key, found.get(key), begun, home)
+            for path in self.ledger.paths:
+                if path == selection.path or path.startswith(selection.prefix):
+                    self.ledger.check_read(path, found.get(path), begun, home)
 
     async def renew(self, home: str, client: SimulatedClient) -> None:
         """Update the recorded claims of a device's earlier snapshots, and check that their files are unchanged."""

@@ -324,7 +324,7 @@ class Ending:
         options = BackupArguments(acknowledge=True)
 
         async def back_up(connection: CommandContext) -> dict[str, Set[bytes]]:
-            await backup(connection, folder.path, folder.key, options)
+            await backup(connection, folder.path, folder.stored_path, options)
             return {home: cast.knowledge(home).blocks}
 
         for _ in range(_CLEARANCE_RUNS_MAX):

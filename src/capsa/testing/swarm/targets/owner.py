@@ -68,8 +68,8 @@ class Owner:
     def folder(self, home: str) -> Folder:
         """Return a computer's source folder. A replacement computer uses the same stored path as its predecessor."""
         if home not in self._folders:
-            key = f"kanarie {desk_of(home)}"
-            self._folders[home] = Folder(self._cast.scratch / home / key, key, self._cast.plan.features)
+            path = f"kanarie {desk_of(home)}"
+            self._folders[home] = Folder(self._cast.scratch / home / path, path, self._cast.plan.features)
         return self._folders[home]
 
     # --- targets
@@ -144,13 +144,13 @@ class Owner:
             adopt=True,
             acknowledge=acknowledge,
         )
-        work = partial(backup, folder=folder.path, key=folder.key, options=options)
+        work = partial(backup, folder=folder.path, stored_path=folder.stored_path, options=options)
         if (outcome := await self._statements.run(how, work)) is None:
             return None
         done, sight = outcome
         cast.tell(f"  exit status {done.exit_code}, snapshot {done.snapshot and done.snapshot.id[:8]}. {done.failure}")
         if done.exit_code in _STORED and done.snapshot is not None:
-            files = {(key, blake3(data).digest()) for key, data in folder.read().items()}
+            files = {(path, blake3(data).digest()) for path, data in folder.read().items()}
             self._statements.backed_up[done.snapshot.id] = files
         await self._check_updates(done.targets, sight, "backup")
         has_members = len(cast.members) > 1 and bool(cast.plan.friends)
@@ -278,6 +278,6 @@ class Owner:
     async def restore(self, how: Command, medium: Medium, chance: random.Random) -> bool:
         """Restore a computer's source folder to its usual location; return whether that succeeded."""
         folder = self.folder(how.home)
-        work = partial(restore_folder, what=folder.key, target=folder.path.parent, options=RestoreArguments())
+        work = partial(restore_folder, what=folder.stored_path, target=folder.path.parent, options=RestoreArguments())
         done = await self._cast.command(how, work)
         return not (done is None or isinstance(done, CapsaError) or done.failed)

@@ -72,8 +72,8 @@ class Backups:
     def folder(self, home: str) -> Folder:
         """Return the folder of a computer; all computers that stand at one desk store theirs under one key."""
         if home not in self._folders:
-            key = "kanarie" if self._cast.plan.one_folder else f"kanarie {desk_of(home)}"
-            self._folders[home] = Folder(self._cast.scratch / home / key, key, self._cast.plan.features)
+            path = "kanarie" if self._cast.plan.one_folder else f"kanarie {desk_of(home)}"
+            self._folders[home] = Folder(self._cast.scratch / home / path, path, self._cast.plan.features)
         return self._folders[home]
 
     async def mirror(self, how: Command, chance: random.Random) -> bool:
@@ -102,7 +102,7 @@ class Backups:
                 self._book.drop_local_copies(home, puts)
             try:
                 async with self._with_rules(connection, home):
-                    done = self.results[home] = await backup(connection, folder.path, folder.key, options)
+                    done = self.results[home] = await backup(connection, folder.path, folder.stored_path, options)
             except CapsaError as error:
                 self.results[home] = error
                 raise
@@ -123,16 +123,18 @@ class Backups:
 
     async def apply_rules(self, how: Command, chance: random.Random) -> bool:
         """Run `forget --keep-last` for the folder; return whether that forgot a snapshot."""
-        key, rules = self.folder(how.home).key, KeepRules(last=chance.choice((1, 1, 1, 2)))
+        path, rules = self.folder(how.home).stored_path, KeepRules(last=chance.choice((1, 1, 1, 2)))
 
         async def work(connection: CommandContext) -> bool:
-            async with self._retention.applying(connection, how.home, key):
-                return bool((await forget_snapshots(connection, SnapshotChoice(folder=(key,)), rules)).forgotten)
+            async with self._retention.applying(connection, how.home, path):
+                return bool((await forget_snapshots(connection, SnapshotChoice(folder=(path,)), rules)).forgotten)
 
         return await self._cast.command(how, work) is True
 
     def _with_rules(self, connection: CommandContext, home: str) -> AbstractAsyncContextManager[None]:
-        return self._retention.applying(connection, home, self.folder(home).key) if self._rules else nullcontext()
+        return (
+            self._retention.applying(connection, home, self.folder(home).stored_path) if self._rules else nullcontext()
+        )
 
     def _note_backup(self, home: str, puts: Mapping[str, Put], snapshot: Snapshot | None) -> None:
         """Note that a backup has stored all files, and what its snapshot must restore."""
@@ -142,12 +144,12 @@ class Backups:
             cast.tell(
                 f"  {home} made snapshot {snapshot.id[:8]}: {snapshot.files} files, {snapshot.lacking} lack copies"
             )
-        for key, put in puts.items():  # a run does not tell which files it found unchanged
-            book.acknowledge_unchanged(key, put)
+        for path, put in puts.items():  # a run does not tell which files it found unchanged
+            book.acknowledge_unchanged(path, put)
         # A snapshot shows the current versions, and in these plans another command may replace them meanwhile.
         is_contested = cast.is_concurrent and (cast.plan.one_folder or cast.plan.has(Does.STEAL))
         if snapshot is not None and not snapshot.partial and not is_contested:
-            book.backed_up[snapshot.id] = {key: put.content for key, put in puts.items()}
+            book.backed_up[snapshot.id] = {path: put.content for path, put in puts.items()}
             book.carried[snapshot.id] = snapshot.unread if self._is_restoring(home) else ()
             if not book.forks:
                 book.last_run[home] = snapshot.id
@@ -162,7 +164,8 @@ class Backups:
         async def store(connection: CommandContext, folder: Folder, puts: Mapping[str, Put]) -> bool:
             root, began = connection.home.root, connection.clock.now()
             if not read_settings(root).keep:
-                keep = f'[[keep]]\nfolder = "~/{how.home}/{folder.key}"\nkey = "{folder.key}"\nmirror = true\n'
+                top = folder.stored_path
+                keep = f'[[keep]]\nfolder = "~/{how.home}/{top}"\nkey = "{top}"\nmirror = true\n'
                 keep += "movable = true\n" * (Feature.PACKED_FILES in self._cast.plan.features)
                 keep += "" if self._has_local_copy else 'local_copy = "no"\n'
                 (root / SETTINGS_FILE).write_text(keep)
@@ -203,10 +206,10 @@ class Backups:
 
         async def store(connection: CommandContext, folder: Folder, puts: Mapping[str, Put]) -> bool:
             folder.garble(chance, connection.clock.now())
-            for key, data in folder.read().items():
-                self._book.begin_put(how.home, key, data)
+            for path, data in folder.read().items():
+                self._book.begin_put(how.home, path, data)
             await run_with_hooks(
-                connection, BackupRequest(BackupSettings(str(folder.path), folder.key), acknowledged=True)
+                connection, BackupRequest(BackupSettings(str(folder.path), folder.stored_path), acknowledged=True)
             )
             return False
 
@@ -232,13 +235,16 @@ class Backups:
             await self.restore(Command(home), chance)
         if self._is_restoring(home):
             await self._cast.command(
-                Command(home), lambda connection: dismiss_restore(connection, self.folder(home).key)
+                Command(home), lambda connection: dismiss_restore(connection, self.folder(home).stored_path)
             )
 
     def has_inherited(self, home: str) -> bool:
         """Whether a computer replaces one that had a folder under the same key."""
-        cast, key = self._cast, self.folder(home).key
-        return any(one.key == key and cast.node(name) in cast.predecessors(home) for name, one in self._folders.items())
+        cast, path = self._cast, self.folder(home).stored_path
+        return any(
+            one.stored_path == path and cast.node(name) in cast.predecessors(home)
+            for name, one in self._folders.items()
+        )
 
     def kept_back(self, home: str) -> str:
         """Return why a computer's last backup could not finish its mirror; empty if it did."""
@@ -249,8 +255,12 @@ class Backups:
         cast = self._cast
         scheduled = [home for home in self._folders if self.is_scheduled(home)]
         made = {(one.device, one.prefix) for one in cast.look(cast.members).snapshots()}
-        keys = {self.folder(home).key for home in scheduled if (cast.node(home), self.folder(home).key) in made}
-        return sorted(keys.difference(self.folder(home).key for home in scheduled if home in cast.living))
+        paths = {
+            self.folder(home).stored_path
+            for home in scheduled
+            if (cast.node(home), self.folder(home).stored_path) in made
+        }
+        return sorted(paths.difference(self.folder(home).stored_path for home in scheduled if home in cast.living))
 
     async def _store(self, how: Command, chance: random.Random, store: _Store, *, change: bool = True) -> bool:
         cast, book, folder = self._cast, self._book, self.folder(how.home)
@@ -261,41 +271,41 @@ class Backups:
             if change:
                 folder.change(chance, connection.clock.now())
             files, devices = folder.read(), {cast.node(how.home), *cast.predecessors(how.home)}
-            puts = {key: book.begin_put(how.home, key, data) for key, data in files.items()}
-            had = {key: folder.had.pop(key) for key in (*files, *folder.deleted) if key in folder.had}
+            puts = {path: book.begin_put(how.home, path, data) for path, data in files.items()}
+            had = {path: folder.had.pop(path) for path in (*files, *folder.deleted) if path in folder.had}
             # The mirror may decide to keep a file just before another computer's version of it is removed.
             shared = self._find_shared(how.home, folder.deleted & had.keys(), devices)
-            had = {key: data for key, data in had.items() if key not in shared}
+            had = {path: data for path, data in had.items() if path not in shared}
             with book.removing(how.home, sorted(folder.deleted), of={how.home, *cast.revoked}):
                 if not await store(connection, folder, puts) or self._is_restoring(how.home):  # then deletions wait
                     return False
             if not book.is_rewritten(since=folder.stored_at):  # a version from the bin stays until a run has found it
-                self._check_gone(how.home, {key: had[key] for key in folder.deleted & had.keys()}, devices)
+                self._check_gone(how.home, {path: had[path] for path in folder.deleted & had.keys()}, devices)
             folder.had, folder.stored_at = folder.had | files, begun
             return True
 
         async with self._turns[how.home]:
             return await cast.command(how, work) is True
 
-    def _find_shared(self, home: str, keys: Set[str], devices: Set[NodeId]) -> set[str]:
+    def _find_shared(self, home: str, paths: Set[str], devices: Set[NodeId]) -> set[str]:
         """Return those keys under which a computer lists a version that none of these devices stored."""
-        if not keys:
+        if not paths:
             return set()
         cast = self._cast
         look = cast.oracle.look(map(cast.knowledge, cast.members), cast.knowledge(home).heads)
-        return {key for key in keys if any(one.dot.device not in devices for one in look.view(key).versions)}
+        return {path for path in paths if any(one.dot.device not in devices for one in look.view(path).versions)}
 
     def _check_gone(self, home: str, deleted: Mapping[str, bytes], devices: Set[NodeId]) -> None:
         """Check that a mirror has removed the files that were deleted, unless another computer has a say in them."""
         cast, book = self._cast, self._book
         look = cast.oracle.look(map(cast.knowledge, cast.members), cast.knowledge(home).heads)
-        for key, content in sorted(deleted.items()):
-            view = look.view(key)
+        for path, content in sorted(deleted.items()):
+            view = look.view(path)
             if view.current is None:
                 if any(version.dot.device != cast.node(home) for version in view.removed):
                     cast.reached.note(Seen.INHERITED_FILE_REMOVED)
             elif book.contents[view.current.digest] == content and {one.dot.device for one in view.versions} <= devices:
-                violated(Invariant.MIRRORED, f"{key} was deleted at {home}, and stays")
+                violated(Invariant.MIRRORED, f"{path} was deleted at {home}, and stays")
 
     async def restore(self, how: Command, chance: random.Random) -> bool:
         """Restore the folder and resume its backup, if that is paused; else fetch it, as `get -r` does."""
@@ -303,28 +313,30 @@ class Backups:
 
         async def work(connection: CommandContext) -> bool:
             before, backups = folder.read(), await list_backups(connection)
-            paused = any((one.key, one.state) == (folder.key, "paused") for one in backups.folders)
+            paused = any((one.key, one.state) == (folder.stored_path, "paused") for one in backups.folders)
             self._restores[how.home] += 1
-            await (restore_backup(connection, folder.key, folder.path) if paused else _fetch(connection, folder))
+            await (
+                restore_backup(connection, folder.stored_path, folder.path) if paused else _fetch(connection, folder)
+            )
             self._restores[how.home] -= 1
-            folder.had |= {key: data for key, data in folder.read().items() if key not in before}
+            folder.had |= {path: data for path, data in folder.read().items() if path not in before}
             folder.stored_at = 0.0
             if paused:
-                await resume_backup(connection, folder.key, folder.path)
+                await resume_backup(connection, folder.stored_path, folder.path)
                 self._cast.reached.note(Seen.RESUMED)
             return True
 
         async with self._turns[how.home]:
             done = await self._cast.command(how, work) is True
-            for key, data in folder.read().items():
-                self._book.ledger.check_read(key, data, 0.0, how.home)
-                folder.deleted.discard(key)
+            for path, data in folder.read().items():
+                self._book.ledger.check_read(path, data, 0.0, how.home)
+                folder.deleted.discard(path)
             self._date_settings(how.home)
             return done
 
-    async def renew(self, home: str, key: str) -> None:
+    async def renew(self, home: str, path: str) -> None:
         """Fetch a folder to another place, and store it again."""
-        folder = Folder(self._cast.scratch / home / "again" / key, key)
+        folder = Folder(self._cast.scratch / home / "again" / path, path)
 
         async def work(connection: CommandContext) -> None:
             await ask_health(connection)  # that is how the owner learns of it
@@ -342,11 +354,11 @@ class Backups:
             return {one.key for one in (await list_backups(connection)).folders if one.state in {"paused", "stopped"}}
 
         async def dismiss(connection: CommandContext) -> None:
-            for key in sorted(await find(connection)):
-                await dismiss_backup(connection, key)
+            for path in sorted(await find(connection)):
+                await dismiss_backup(connection, path)
 
         if found := await self._cast.command(Command(home), find):
-            if isinstance(found, set) and self.folder(home).key in found:
+            if isinstance(found, set) and self.folder(home).stored_path in found:
                 await self.restore(Command(home), chance)
             await self._cast.command(Command(home), dismiss)
         if self.is_scheduled(home):
@@ -354,6 +366,6 @@ class Backups:
 
 
 async def _fetch(connection: CommandContext, folder: Folder) -> None:
-    asked = spellings(folder.key)
+    asked = spellings(folder.stored_path)
     async for _ in get_folder(connection, asked, folder.path.parent, overwrite=False, progress=ignore_progress):
         pass

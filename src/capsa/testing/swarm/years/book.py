@@ -23,7 +23,7 @@ from capsa.testing.world.places import SimDrive
 class Acknowledged(Struct, frozen=True):
     """A put that ended with all its `copies`, the home's included."""
 
-    key: str
+    path: str
     put: Put
     copies: int
     dropped: bool = False
@@ -72,10 +72,10 @@ class Book:
 
     # --- commands
 
-    def begin_put(self, home: str, key: str, content: bytes) -> Put:
+    def begin_put(self, home: str, path: str, content: bytes) -> Put:
         """Note that a command begins to store some bytes."""
         self.contents[blake3(content).digest()] = content
-        return self.ledger.begin_put(home, key, content, now())
+        return self.ledger.begin_put(home, path, content, now())
 
     def acknowledge(self, put: Put, stored: StoredFile) -> None:
         """Note that they were stored."""
@@ -85,29 +85,29 @@ class Book:
         elif not stored.unchanged:  # else it goes by receipts that may be older than a loss
             self.complete.append(Acknowledged(stored.key, put, stored.copies.durable))
 
-    def acknowledge_unchanged(self, key: str, put: Put) -> None:
+    def acknowledge_unchanged(self, path: str, put: Put) -> None:
         """Note that a backup has included a file, which it may have found unchanged.
 
         A lost computer counts as offline until it is revoked. If only such computers have another computer's version
         of the file, that version is not known to be lost, so the backup need not store the file again.
         """
         cast = self._cast
-        self.ledger.acknowledge(key, put, now(), unchanged=True)
+        self.ledger.acknowledge(path, put, now(), unchanged=True)
         if not (offline := [home for home in sorted(cast.lost) if not cast.knows_revoked(put.device, home)]):
             return
         look, with_offline = cast.look(cast.members), cast.look([*cast.members, *offline])
-        equal = [one for one in look.view(key).versions if self.contents[one.digest] == put.content]
+        equal = [one for one in look.view(path).versions if self.contents[one.digest] == put.content]
         is_elsewhere = all(one.dot.device != cast.node(put.device) and not look.has(one) for one in equal)
         if is_elsewhere and any(map(with_offline.has, equal)):
             put.status = PutStatus.OPEN
 
     @contextmanager
-    def removing(self, home: str, keys: Collection[str], of: Collection[str]) -> Iterator[dict[str, Removal]]:
+    def removing(self, home: str, paths: Collection[str], of: Collection[str]) -> Iterator[dict[str, Removal]]:
         """Note that, within this context, a command may remove what the computers in `of` stored under some keys."""
         removals = {}
-        for key in keys:
-            theirs = {put.content for put in self.ledger.puts(key) if put.device in of}
-            removals[key] = self.ledger.begin_removal(home, key, theirs)
+        for path in paths:
+            theirs = {put.content for put in self.ledger.puts(path) if put.device in of}
+            removals[path] = self.ledger.begin_removal(home, path, theirs)
         try:
             yield removals
         finally:
@@ -134,7 +134,7 @@ class Book:
         self._excuse_removed()
 
     def _excuse_removed(self) -> None:
-        for put in (put for key in self.ledger.keys for put in self.ledger.puts(key)):
+        for put in (put for path in self.ledger.paths for put in self.ledger.puts(path)):
             if put.status is PutStatus.REMOVED:
                 put.status = PutStatus.OPEN
 
@@ -142,10 +142,10 @@ class Book:
         """Note that the owner wants only so many copies from now on, the home's included."""
         self.complete = [replace(one, copies=min(one.copies, copies)) for one in self.complete]
 
-    def drop_local_copies(self, home: str, keys: Collection[str]) -> None:
+    def drop_local_copies(self, home: str, paths: Collection[str]) -> None:
         """Note that the owner backs up files with `--local-copy no`: their other copies must still outlive losses."""
         self.complete = [
-            replace(one, dropped=True) if one.key in keys and one.put.device == home else one for one in self.complete
+            replace(one, dropped=True) if one.path in paths and one.put.device == home else one for one in self.complete
         ]
 
     # --- old disk images, and rot
@@ -166,9 +166,9 @@ class Book:
             since, self._rewritten = self.forks.pop(one), now()
             self._cast.reached.note(Seen.FORK_JOINED)
             self._excuse_removed()
-            for key in self.ledger.keys:  # the image took files for unchanged that were removed since it was made
-                earlier = {put.content for put in self.ledger.puts(key) if put.begun < since}
-                for put in self.ledger.puts(key):
+            for path in self.ledger.paths:  # the image took files for unchanged that were removed since it was made
+                earlier = {put.content for put in self.ledger.puts(path) if put.begun < since}
+                for put in self.ledger.puts(path):
                     if put.begun >= since and put.content in earlier:
                         put.status = PutStatus.OPEN
 
@@ -194,13 +194,13 @@ class Book:
         rotten = frozenset(block for block, at in self._cast.rotted.items() if at > self._verified.get(home, 0.0))
         return [Knowledge(rotten), *self._outdated.get(home, ())]
 
-    def _excuse_unnoticed(self, look: Look, key: str) -> None:
+    def _excuse_unnoticed(self, look: Look, path: str) -> None:
         """Allow for deduplication against a block whose loss was not noticed yet."""
-        cast, view = self._cast, look.view(key)
+        cast, view = self._cast, look.view(path)
         lost = cast.rotted | self._destroyed
         for version in (*view.versions, *view.removed) if lost else ():
             if version.root in cast.platters.payloads and lost.keys() & cast.oracle.blocks_of(version):
-                for put in self.ledger.puts(key):
+                for put in self.ledger.puts(path):
                     is_aware = max(lost.values()) < self._verified.get(put.device, 0.0) < put.begun
                     if put.content == self.contents.get(version.digest) and not is_aware:
                         put.status = PutStatus.OPEN
@@ -218,10 +218,10 @@ class Book:
         if relied_on := frozenset[bytes]().union(*(one.left_on_targets for one in disks)):
             disks.append(Knowledge(relied_on & self._on_drive()))
         look = cast.oracle.look(disks)
-        for key in self.ledger.keys:
-            self._excuse_superseded(look, key)
-            self._excuse_unnoticed(look, key)
-            self.ledger.check(key, self._found(look, key), "the disks of all")
+        for path in self.ledger.paths:
+            self._excuse_superseded(look, path)
+            self._excuse_unnoticed(look, path)
+            self.ledger.check(path, self._found(look, path), "the disks of all")
         whole = {id_of(one) for one in look.snapshots() if look.has_snapshot(one)}
         ruled = {name for name, record in self._snapshots.items() if record.prefix in self.ruled}
         forgotten = self.forgotten | ruled.difference(map(id_of, look.snapshots()))
@@ -248,16 +248,18 @@ class Book:
         cast = self._cast
         known = [*map(cast.knowledge, cast.members)]
         look = cast.oracle.look(known, keep(head for one in known for head in one.heads))  # as when all have met
-        found = {key: self._found(look, key) for key in self.ledger.keys}
-        for key, put, copies, dropped in map(astuple, () if self.forks else self.complete):
-            self._excuse_superseded(look, key)
+        found = {path: self._found(look, path) for path in self.ledger.paths}
+        for path, put, copies, dropped in map(astuple, () if self.forks else self.complete):
+            self._excuse_superseded(look, path)
             lost = {loss.home for loss in self.losses if loss.at >= put.begun} | cast.revoked
             if dropped and copies > 1:  # the only copy must never be dropped
                 lost.add(put.device)
-            if put.status is PutStatus.STORED and put.content not in found[key] and len(lost) < copies:
-                violated(Invariant.READS_BACK, f"{key} had {copies} copies, and is gone with {', '.join(sorted(lost))}")
-        for key, contents in found.items():
-            for put in self.ledger.puts(key):
+            if put.status is PutStatus.STORED and put.content not in found[path] and len(lost) < copies:
+                violated(
+                    Invariant.READS_BACK, f"{path} had {copies} copies, and is gone with {', '.join(sorted(lost))}"
+                )
+        for path, contents in found.items():
+            for put in self.ledger.puts(path):
                 if (put.content in contents) is (put.status is PutStatus.REMOVED):
                     put.status = PutStatus.OPEN
         self._excuse_lost_removals(look, known)
@@ -270,9 +272,9 @@ class Book:
         Only the members' catalogs count: an old one on the drive must not undo a removal that they still have.
         """
         with_drive = self._cast.oracle.look([*known, Knowledge(self._on_drive())])
-        for key in self.ledger.keys:
-            listed = {self.contents[one.digest] for one in look.view(key).versions if with_drive.has(one)}
-            for put in self.ledger.puts(key):
+        for path in self.ledger.paths:
+            listed = {self.contents[one.digest] for one in look.view(path).versions if with_drive.has(one)}
+            for put in self.ledger.puts(path):
                 if put.status is PutStatus.REMOVED and put.content in listed:
                     put.status = PutStatus.OPEN
 
@@ -282,26 +284,26 @@ class Book:
         if not (former := sorted(cast.revoked - cast.lost)):
             return
         with_former = cast.look([*cast.members, *former])
-        for key in self.ledger.keys:
-            versions = (one for one in with_former.view(key).versions if one not in look.view(key).removed)
+        for path in self.ledger.paths:
+            versions = (one for one in with_former.view(path).versions if one not in look.view(path).removed)
             listed = {self.contents[one.digest] for one in versions if with_former.has(one)}
-            for put in self.ledger.puts(key):
+            for put in self.ledger.puts(path):
                 if put.status is PutStatus.REMOVED and put.content in listed:
                     put.status = PutStatus.OPEN
 
     def _on_drive(self) -> frozenset[bytes]:
         return frozenset(self._cast.platters.in_objects(self.drive.objects))
 
-    def _found(self, look: Look, key: str) -> list[bytes]:
-        return [self.contents[version.digest] for version in look.view(key).versions if look.has(version)]
+    def _found(self, look: Look, path: str) -> list[bytes]:
+        return [self.contents[version.digest] for version in look.view(path).versions if look.has(version)]
 
-    def _excuse_superseded(self, look: Look, key: str) -> None:
+    def _excuse_superseded(self, look: Look, path: str) -> None:
         """Allow for what forgetting a snapshot does: it removes the earlier versions that it showed."""
-        view = look.view(key)
+        view = look.view(path)
         newest = max((*view.versions, *view.removed), key=lambda one: (one.lamport, one.dot), default=None)
         removed = view.removed if self.forgotten or self.ruled else ()
         gone = {self.contents[version.digest] for version in removed if version != newest}
-        for put in self.ledger.puts(key):
+        for put in self.ledger.puts(path):
             if put.status is PutStatus.STORED and put.content in gone:
                 put.status = PutStatus.OPEN
 

@@ -38,7 +38,7 @@ class Clearance:
     async def check(self, chance: random.Random) -> None:
         """Raise a `ViolationError` if snapshots do not outlive the files, or if data outlives both."""
         cast, book, home = self._cast, self._book, self._cast.living[-1]
-        with book.removing(home, book.ledger.keys, of=cast.computers):
+        with book.removing(home, book.ledger.paths, of=cast.computers):
             await self._run(home, _remove_files)
         await self._conditions.expire_bins(days=31)
         await self._restores.restore_all(Command(home), chance)

@@ -133,8 +133,8 @@ class Conditions:
             return False
         block = chance.choice(sorted(blocks))
         holders = cast.platters.holders(block, cast.hosts())
-        keys = sorted({one.key for one in shown + stored if look.has(one) and block in cast.oracle.blocks_of(one)})
-        cast.tell(f"  at {', '.join(holders)}, it belongs to {', '.join(keys) or 'the listing of a snapshot'}")
+        paths = sorted({one.key for one in shown + stored if look.has(one) and block in cast.oracle.blocks_of(one)})
+        cast.tell(f"  at {', '.join(holders)}, it belongs to {', '.join(paths) or 'the listing of a snapshot'}")
         with self._book.losing(*holders):
             for home in holders:
                 cast.rot(home, block)

@@ -259,23 +259,23 @@ class Ending:
         """Fetch the folders whose times and permissions were destroyed, and store them again; describe one of these."""
         cast = self._cast
         look = cast.look(cast.members)
-        keys = [key for key, view in look.views.items() if not all(map(look.has, view.metadata[:1]))]
-        for key in keys:
-            await self._backups.renew(cast.living[-1], key)
-        return f"the folder {keys[0]} stays damaged" if keys else ""
+        paths = [path for path, view in look.views.items() if not all(map(look.has, view.metadata[:1]))]
+        for path in paths:
+            await self._backups.renew(cast.living[-1], path)
+        return f"the folder {paths[0]} stays damaged" if paths else ""
 
     # --- what is left
 
     async def _unmentioned(self) -> str:
         """Describe a verdict that does not name a backup with which no computer goes on, if there is one."""
-        for key in self._backups.orphaned():
+        for path in self._backups.orphaned():
             for home in self._cast.living:
                 health = await self._health_checks.ask(home, locked=False)
-                if health is None or key not in health.sentence:
-                    return f"no computer backs up {key}, and {home} says {health!r}"
+                if health is None or path not in health.sentence:
+                    return f"no computer backs up {path}, and {home} says {health!r}"
                 advised = {one.action for notice in health.notices for one in notice.advice.remedies}
                 if advised.isdisjoint(("resume", "recover")):
-                    return f"no computer backs up {key}, and {home} does not say how to continue: {health!r}"
+                    return f"no computer backs up {path}, and {home} does not say how to continue: {health!r}"
         return ""
 
     async def _run_again(self) -> str:

@@ -53,7 +53,7 @@ class Files:
     async def put(self, how: Command, chance: random.Random) -> bool:
         """Store some files, and check that this works whoever answers."""
         cast, book, begun = self._cast, self._book, now()
-        files = [NewFile(key, draw_content(chance), _MODIFIED) for key in chance.sample(PATHS, chance.randint(1, 3))]
+        files = [NewFile(path, draw_content(chance), _MODIFIED) for path in chance.sample(PATHS, chance.randint(1, 3))]
 
         async def work(connection: CommandContext) -> bool:
             puts = {file.key: book.begin_put(how.home, file.key, file.data) for file in files}
@@ -76,11 +76,11 @@ class Files:
         book, (*written, deleted) = self._book, chance.sample(OBJECTS, len(OBJECTS))
 
         async def work(connection: CommandContext) -> bool:
-            for key in written:
-                with book.removing(how.home, [key], of=self._cast.computers):
-                    put = book.begin_put(how.home, key, draw_content(chance))
-                    await (await _object_view(connection)).write(key, _stream(put.content), lambda piece: None, Labels)
-                book.ledger.acknowledge(key, put, now(), unchanged=False)
+            for path in written:
+                with book.removing(how.home, [path], of=self._cast.computers):
+                    put = book.begin_put(how.home, path, draw_content(chance))
+                    await (await _object_view(connection)).write(path, _stream(put.content), lambda piece: None, Labels)
+                book.ledger.acknowledge(path, put, now(), unchanged=False)
             with book.removing(how.home, [deleted], of=self._cast.computers):
                 await (await _object_view(connection)).delete(deleted, None, None)
             return True
@@ -89,11 +89,11 @@ class Files:
 
     async def remove(self, how: Command, chance: random.Random) -> bool:
         """Remove some keys, with all their versions."""
-        book, keys = self._book, chance.sample(PATHS, chance.randint(1, 3))
+        book, paths = self._book, chance.sample(PATHS, chance.randint(1, 3))
 
         async def work(connection: CommandContext) -> bool:
-            with book.removing(how.home, keys, of=self._cast.computers) as removals:
-                async for one in Removal(keys, version=None, recursive=False).run(connection):
+            with book.removing(how.home, paths, of=self._cast.computers) as removals:
+                async for one in Removal(paths, version=None, recursive=False).run(connection):
                     if isinstance(one, RemovedFile):
                         book.ledger.acknowledge_removal(removals[one.key], now())
             return True
@@ -136,7 +136,7 @@ class Files:
 
         async def work(connection: CommandContext) -> bool:
             reader = connection.reader(listed=True)
-            for view in (await (await connection.contents()).look_up_all({key for key, _ in due})).values():
+            for view in (await (await connection.contents()).look_up_all({path for path, _ in due})).values():
                 for version in (one for one in view.versions if (one.key, book.contents[one.digest]) in due):
                     out = io.BytesIO()
                     try:
@@ -145,8 +145,8 @@ class Files:
                         failures.append(error)
                         continue
                     if out.getvalue() != book.contents[version.digest]:
-                        violated(Invariant.RIGHT_BYTES, f"{view.key} at {how.home}")
-                    found.add((view.key, out.getvalue()))
+                        violated(Invariant.RIGHT_BYTES, f"{view.path} at {how.home}")
+                    found.add((view.path, out.getvalue()))
             return True
 
         outcome = await cast.command(Command(how.home), work)
@@ -160,13 +160,13 @@ class Files:
         others = [one for one in cast.homes if cast.answers(one, since=since) and cast.answers(home, since=since)]
         look = cast.look({home, *others})
         there = {
-            (key, book.contents[one.digest])
-            for key, view in look.views.items()
+            (path, book.contents[one.digest])
+            for path, view in look.views.items()
             for one in view.versions
             if look.has(one)
         }
         stored = (one for one in book.complete if one.put.status is PutStatus.STORED and one.put.ended <= since)
-        return there & {(one.key, one.put.content) for one in stored}
+        return there & {(one.path, one.put.content) for one in stored}
 
 
 async def _object_view(connection: CommandContext) -> ObjectView:

@@ -27,12 +27,12 @@ _MEMORY: Final = Path("/dev/shm")
 
 
 class Folder:
-    """A folder on one computer, which is stored under a `key`, and what the user deleted in it."""
+    """A folder on one computer, which is stored under a `stored_path`, and what the user deleted in it."""
 
-    def __init__(self, path: Path, key: str, features: Collection[Feature] = ()) -> None:
+    def __init__(self, path: Path, stored_path: str, features: Collection[Feature] = ()) -> None:
         self._features = features
         self.path = path
-        self.key = key
+        self.stored_path = stored_path
         self.deleted = set[str]()
         """The keys of the files that were in it, and that the user deleted."""
         self.had: dict[str, bytes] = {}
@@ -41,14 +41,14 @@ class Folder:
         """When the last complete run over it began; 0 if it was restored since."""
 
     @property
-    def keys(self) -> list[str]:
+    def stored_paths(self) -> list[str]:
         """Return the keys of all files that may be in it."""
-        return [f"{self.key}/{name}" for name in _NAMES]
+        return [f"{self.stored_path}/{name}" for name in _NAMES]
 
     def read(self) -> dict[str, bytes]:
         """Return the files in it, by their keys."""
         paths = (self.path / name for name in _NAMES)
-        return {f"{self.key}/{path.name}": path.read_bytes() for path in paths if path.exists()}
+        return {f"{self.stored_path}/{path.name}": path.read_bytes() for path in paths if path.exists()}
 
     def change(self, chance: random.Random, now: float) -> None:
         """Delete some files and write others, at a Unix time."""
@@ -63,11 +63,11 @@ class Folder:
         for name in names:
             if (self.path / name).exists() and chance.random() < deleted_share:
                 (self.path / name).unlink()
-                self.deleted.add(f"{self.key}/{name}")
+                self.deleted.add(f"{self.stored_path}/{name}")
         for name in chance.sample(names, len(_NAMES) if is_first else chance.randint(1, 2)):
             (self.path / name).write_bytes(_draw_packed(chance) if is_packed else draw_content(chance))
             os.utime(self.path / name, (modified, modified))
-            self.deleted.discard(f"{self.key}/{name}")
+            self.deleted.discard(f"{self.stored_path}/{name}")
 
     def garble(self, chance: random.Random, now: float) -> None:
         """Overwrite all files, at a Unix time."""

@@ -99,7 +99,7 @@ class Look:
     @cached_property
     def views(self) -> dict[str, PathView]:
         """Return all keys of these catalogs."""
-        return {view.key: view for view in self._scan(self.roots) or ()}
+        return {view.path: view for view in self._scan(self.roots) or ()}
 
     @property
     def files(self) -> list[VersionEntry]:
@@ -118,9 +118,9 @@ class Look:
         """Whether all pages of a head's catalog are there."""
         return self._scan([open_root(head, self._oracle.keys)]) is not None
 
-    def view(self, key: str) -> PathView:
+    def view(self, path: str) -> PathView:
         """Return all that is known of a key."""
-        return self.views.get(key) or PathView(key, (), (), 0)
+        return self.views.get(path) or PathView(path, (), (), 0)
 
     def has(self, version: VersionEntry) -> bool:
         """Whether all blocks of a version are there."""
@@ -129,7 +129,7 @@ class Look:
     def snapshots(self) -> Iterator[SnapshotRecord]:
         """Yield the records of the snapshots that are whole, and not forgotten."""
         for view in self.views.values():
-            entries = filter(self.has, view.snapshots if view.key.startswith(FOLDER) else ())
+            entries = filter(self.has, view.snapshots if view.path.startswith(FOLDER) else ())
             records = [SnapshotRecord.parse(self._oracle.root(entry).inline) for entry in entries]
             if records and (record := max(records, key=lambda one: one.state)).state is SnapshotState.WHOLE:
                 yield record

@@ -110,13 +110,15 @@ class Restores:
         found = {str(path.relative_to(target)): path.read_bytes() for path in target.rglob("*") if path.is_file()}
         shutil.rmtree(target)
         expected = book.backed_up.setdefault(snapshot.id, found)
-        for key in book.carried.get(snapshot.id, ()):  # each must be there, and the same in every restore
-            expected.setdefault(key, found.get(key, b""))
-        for key in sorted(found.keys() | expected.keys()):
-            if found.get(key) != expected.get(key):
-                fault = "is missing" if key not in found else "differs" if key in expected else "is extra"
-                violated(invariant, f"{home} restored {name}, but {key} {fault}")
-            book.ledger.check_read(key, found[key], 0.0, home)
+        for stored_path in book.carried.get(snapshot.id, ()):  # each must be there, and the same in every restore
+            expected.setdefault(stored_path, found.get(stored_path, b""))
+        for stored_path in sorted(found.keys() | expected.keys()):
+            if found.get(stored_path) != expected.get(stored_path):
+                fault = (
+                    "is missing" if stored_path not in found else "differs" if stored_path in expected else "is extra"
+                )
+                violated(invariant, f"{home} restored {name}, but {stored_path} {fault}")
+            book.ledger.check_read(stored_path, found[stored_path], 0.0, home)
         cast.reached.note(Seen.RESTORED)
 
 
@@ -125,4 +127,4 @@ async def _top_folders(connection: CommandContext, snapshot: Snapshot) -> list[s
     if snapshot.prefix:
         return [snapshot.prefix] if snapshot.files else []
     contents = await (await catalog_at(connection, snapshot, "")).shown()
-    return sorted({view.key.partition("/")[0] async for view in contents.scan("")})
+    return sorted({view.path.partition("/")[0] async for view in contents.scan("")})

@@ -192,7 +192,7 @@ class Targets:
             if promise.files is not None:
                 found = await cast.command(Command(home), _digests)
                 if promise.may_have_more and isinstance(found, dict):
-                    found = {key: digest for key, digest in found.items() if key in promise.files}
+                    found = {path: digest for path, digest in found.items() if path in promise.files}
                 if found != promise.files:
                     violated(Invariant.TARGET_RECOVERS, f"{home} has {found!r}, not {promise.files!r}")
             cast.reached.note(Seen.TARGET_RECOVERED)
@@ -213,5 +213,5 @@ async def _digests(connection: CommandContext) -> dict[str, bytes]:
     async for view in (await connection.contents()).scan(""):
         if view.current is not None:
             await reader.read(await reader.open(view.current.cap), out := io.BytesIO())
-            digests[view.key] = blake3(out.getvalue()).digest()
+            digests[view.path] = blake3(out.getvalue()).digest()
     return digests

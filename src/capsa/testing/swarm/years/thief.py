@@ -72,10 +72,14 @@ class Thief:
                 book.forgotten.update(ids)
                 await forget_snapshots(connection, SnapshotChoice(ids))
 
-        keys = {*PATHS, *OBJECTS, *(key for home in cast.computers for key in self._backups.folder(home).keys)}
+        paths = {
+            *PATHS,
+            *OBJECTS,
+            *(path for home in cast.computers for path in self._backups.folder(home).stored_paths),
+        }
         with cast.busy(how.home):
             await self._backups.garble(how, chance)
-            with book.rewriting(), book.removing(how.home, sorted(keys), of=cast.computers):
+            with book.rewriting(), book.removing(how.home, sorted(paths), of=cast.computers):
                 await cast.command(how, remove)
                 await cast.command(how, forget)
         await cast.command(how, empty_bin)
@@ -123,20 +127,20 @@ class Thief:
         """Check that a computer has all of `then` again; from now on, what it restored must stay."""
         cast, book = self._cast, self._book
         today = cast.oracle.look(map(cast.knowledge, cast.members), cast.knowledge(home).heads)
-        for key, view in then.views.items():
-            still, there = past.all.view(key), {one.cap: one for one in today.view(key).readable if today.has(one)}
+        for path, view in then.views.items():
+            still, there = past.all.view(path), {one.cap: one for one in today.view(path).readable if today.has(one)}
             for version in (one for one in view.readable if one in still.readable and then.has(one)):
                 if version.is_folder_metadata and any(self._restores_alike(version, one) for one in there.values()):
                     continue
                 if (back := there.get(version.cap)) is None:
-                    violated(Invariant.THEFT_UNDONE, f"{home} lacks a version of {key}: {outcome!r}")
-                current = today.view(key).current
+                    violated(Invariant.THEFT_UNDONE, f"{home} lacks a version of {path}: {outcome!r}")
+                current = today.view(path).current
                 is_shown = current is not None and current.cap in there and self._restores_alike(version, current)
                 if version == view.current == still.current and not is_shown:
-                    violated(Invariant.THEFT_UNDONE, f"{home} shows another version of {key}: {outcome!r}")
+                    violated(Invariant.THEFT_UNDONE, f"{home} shows another version of {path}: {outcome!r}")
                 if back.dot.device == cast.node(home) and version in view.versions:
-                    put = book.begin_put(home, key, book.contents[version.digest])
-                    book.ledger.acknowledge(key, put, now(), unchanged=False)
+                    put = book.begin_put(home, path, book.contents[version.digest])
+                    book.ledger.acknowledge(path, put, now(), unchanged=False)
                     cast.reached.note(Seen.VERSION_BACK)
         for time, prefix, _ in sorted((wanted := _snapshots(then) & _snapshots(past.all)) - _snapshots(today)):
             violated(Invariant.THEFT_UNDONE, f"{home} lacks the snapshot of {prefix!r} at {time}: {outcome!r}")
