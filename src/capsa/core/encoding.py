@@ -58,9 +58,7 @@ def decode(kind: type[T], data: Buffer, *, size_max: int, grows: bool = False, g
 
 
 def _agrees(data: bytes, known: bytes, *, longer: bool, shorter: bool) -> bool:
-    """Whether `data` is canonical and equals the encoding `known`, apart from allowed extra or missing trailing
-    items.
-    """
+    """Whether `data` is canonical and equals `known`, apart from allowed extra or missing trailing items."""
     try:
         whole = msgspec.msgpack.decode(data)
         return (
@@ -88,7 +86,7 @@ def _is_shallow(whole: Any) -> bool:
 
 
 def _begins_alike(whole: Any, known: Any, longer: bool, shorter: bool) -> bool:
-    """Whether each array of `whole` begins like the one that `known` has in its place; all else is equal."""
+    """Whether two decoded values are equal, except that the first's arrays may be longer or shorter as allowed."""
     if type(whole) is not type(known):
         return False
     if isinstance(whole, list):

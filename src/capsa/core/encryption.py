@@ -1,4 +1,4 @@
-"""Encrypt chunks and pages into blocks that no peer can read (docs/specifications/format.md).
+"""Keyed convergent encryption of chunks and pages into blocks (docs/specifications/format.md).
 
 P = plaintext padded with zeros to its Padmé length; K = keyed BLAKE3(secret; length-prefixed label,
 suite and aad, then P); block = suite byte + AEAD(K, nonce 0, P, aad = label + suite). K depends on the
@@ -23,9 +23,12 @@ from capsa.errors import FormatError, IntegrityError
 SUITE_AES_256_GCM: Final = 1
 SUITE_CHACHA20_POLY1305: Final = 2
 SUITE_COMPRESSED: Final = 3
-"""AES-256-GCM of a catalog page that is compressed: by the number, an older capsa says that it is too old."""
+"""The cipher suite id for a compressed catalog page, which is encrypted with AES-256-GCM.
+
+It has its own id so that an older capsa reports that it is too old to read the page.
+"""
 PACK_MARK: Final = 4
-"""In place of a suite, what a pack begins with (`capsa.core.files.packs`)."""
+"""The first byte of a pack, where other blocks have their cipher suite's id (`capsa.core.files.packs`)."""
 TAG_SIZE: Final = 16
 SEAL_OVERHEAD: Final = 1 + TAG_SIZE
 BLOCK_SIZE_MAX: Final = 4 * 1024 * 1024
@@ -66,12 +69,12 @@ def _aad(label: Label, suite: int) -> bytes:
 
 @cache
 def _key_prefix(label: Label, suite: int) -> bytes:
-    """Return what is hashed for a key before the plaintext."""
+    """Return the domain separation prefix that is hashed before the plaintext to derive a block's key."""
     return length_prefixed(label.encode(), bytes((suite,)), _aad(label, suite))
 
 
 def seal_into(block: memoryview, secret: bytes, label: Label, padded: Buffer, suite: int = SUITE_AES_256_GCM) -> bytes:
-    """Seal `padded` into `block`, which must be exactly `SEAL_OVERHEAD` longer; return the key.
+    """Encrypt a padded plaintext into a buffer that is exactly `SEAL_OVERHEAD` longer, and return the derived key.
 
     `padded` is already of its Padmé length (see `pad`); the hot path calls this with reused buffers.
     """
@@ -83,9 +86,9 @@ def seal_into(block: memoryview, secret: bytes, label: Label, padded: Buffer, su
 
 
 def reseal_into(block: memoryview, key: bytes, label: Label, padded: Buffer, suite: int = SUITE_AES_256_GCM) -> None:
-    """Make the block again from its key, to learn by its id whether `padded` is what the key was derived from.
+    """Encrypt a padded plaintext with a known key, so that the block's id shows whether it is the original plaintext.
 
-    If the id differs, the key may have met a second plaintext: throw the block away.
+    If the id differs, discard the block: its key and nonce were reused for a second plaintext.
     """
     block[0] = suite
     _AEADS[suite](key).encrypt_into(_NONCE, padded, _aad(label, suite), block[1:])
@@ -115,7 +118,7 @@ def seal(secret: bytes, label: Label, plaintext: Buffer, suite: int = SUITE_AES_
 
 
 def unseal_into(padded: memoryview, key: bytes, label: Label, block: Buffer) -> None:
-    """Open `block` into `padded`, which must be exactly `SEAL_OVERHEAD` shorter.
+    """Decrypt a block into the buffer `padded`, which must be exactly `SEAL_OVERHEAD` shorter.
 
     Raises `FormatError` on an unknown suite or a wrong length, `IntegrityError` on a wrong tag.
     """

@@ -12,7 +12,7 @@ _NEWEST_MAX: Final = 16_384
 
 
 class HashSet:
-    """A set that keeps no members. Of a million, it mistakes a stranger for one once in 10¹² times or so."""
+    """A compact set that stores only 64-bit hashes. With a million items, about one lookup in 10¹² is falsely true."""
 
     def __init__(self) -> None:
         self._buckets = defaultdict[int, bytearray](bytearray)

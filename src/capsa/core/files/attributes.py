@@ -1,4 +1,4 @@
-"""What a file has besides its content and its time: owner, all mode bits, extended attributes, hard links and holes.
+"""The stored metadata of a file: its owner, mode bits, extended attributes, hard links and sparseness.
 
 POSIX ACLs are extended attributes in the layout of Linux (`posix_acl_xattr.h`); acl(5) says what they allow.
 """
@@ -18,11 +18,11 @@ from capsa.core.ids import Buffer
 from capsa.errors import FormatError
 
 ATTRIBUTES_SIZE_MAX: Final = 7900
-"""Encoded bytes; ext4 has room for about half as many."""
+"""The maximum size of a file's encoded attributes in bytes, which is about twice what ext4 can store."""
 ACCESS_ACL: Final = b"system.posix_acl_access"
 DEFAULT_ACL: Final = b"system.posix_acl_default"
 SPECIAL_KINDS: Final = {0o010000: "fifo", 0o140000: "socket", 0o060000: "device", 0o020000: "device"}
-"""By the type bits of stat(2)."""
+"""The names of the special file types, keyed by the file type bits of stat(2)."""
 
 _TYPE: Final = 0o170000
 _SETGID: Final = 0o2000
@@ -30,13 +30,13 @@ _ACL_HEADER_SIZE: Final = 4
 _ACL_ENTRY: Final = Layout("<HHI")
 _NAMED_MAX: Final = 8
 _FOUR_FIELDS: Final = b"\x94"
-"""How MessagePack begins attributes without a name."""
+"""The MessagePack header of a four-item array, which identifies encoded attributes without an exact file name."""
 _Id = Annotated[int, Meta(ge=0, le=2**32 - 1)]
 _Number = Annotated[int, Meta(ge=0, le=2**63 - 1)]
 
 
 class Tag(IntEnum):
-    """For whom an entry of an ACL holds."""
+    """The type of a POSIX ACL entry: for a named user, the owning group, or a named group."""
 
     USER = 0x02
     OWNING_GROUP = 0x04
@@ -55,39 +55,38 @@ NO_OWNER: Final = Account(2**32 - 1, "")
 
 
 class Extras(Struct, frozen=True, array_like=True, gc=False):
-    """What few files have.
-
-    Files with one `inode` other than 0 are hard links of each other. `device` has the major and the minor number of a
-    device. `extended` are names and values, `unread` the names of those that could not be stored. `users` and `groups`
-    are those that its ACLs name.
-    """
+    """The uncommon attributes of a file: hard links, sparseness, device numbers and extended attributes."""
 
     inode: _Number = 0
+    """A number that is equal for files that are hard links of each other; 0 if the file has no other link."""
     sparse: bool = False
     device: tuple[_Id, _Id] | None = None
+    """The major and minor number, if the file is a device."""
     extended: tuple[tuple[bytes, bytes], ...] = ()
+    """The names and values of the extended attributes."""
     unread: tuple[bytes, ...] = ()
+    """The names of the extended attributes that could not be stored."""
     users: tuple[Account, ...] = ()
+    """The users that the file's ACLs mention."""
     groups: tuple[Account, ...] = ()
+    """The groups that the file's ACLs mention."""
 
 
 NO_EXTRAS: Final = Extras()
 
 
 class Attributes(Struct, frozen=True, array_like=True, gc=False):
-    """The attributes of a file, link or folder. Grows.
-
-    `mode` has all twelve bits, and also the type if that is one of `SPECIAL_KINDS`: those are stored as empty files.
-    """
+    """The POSIX attributes of a file, link or folder. Later releases may append fields."""
 
     mode: Annotated[int, Meta(ge=0, le=0o177777)]
+    """All twelve mode bits, plus the file type for `SPECIAL_KINDS`, which are stored as empty files."""
     user: Account
     group: Account
     rare: Extras | None = None
 
     @classmethod
     def parse(cls, encoded: Buffer) -> Attributes:
-        """Read what `encode` returned; raises `FormatError`."""
+        """Decode attributes. Raises `FormatError` if they are malformed."""
         if encoded[:1] != _FOUR_FIELDS:
             try:
                 return decode(NamedAttributes, encoded, size_max=ATTRIBUTES_SIZE_MAX, grows=True)
@@ -96,7 +95,10 @@ class Attributes(Struct, frozen=True, array_like=True, gc=False):
         return decode(cls, encoded, size_max=ATTRIBUTES_SIZE_MAX, grows=True)
 
     def encode(self) -> bytes:
-        """Return at most `ATTRIBUTES_SIZE_MAX` bytes: the longest extended attributes count as unread if necessary."""
+        """Encode the attributes in at most `ATTRIBUTES_SIZE_MAX` bytes.
+
+        If necessary, the longest extended attributes are dropped, and their names are listed as unread.
+        """
         fitted = self
         while len(encoded := encode(fitted)) > ATTRIBUTES_SIZE_MAX:
             extras = fitted.extras
@@ -113,30 +115,30 @@ class Attributes(Struct, frozen=True, array_like=True, gc=False):
 
     @property
     def special(self) -> str | None:
-        """Return what it is, if it is a fifo, a socket or a device."""
+        """Return "fifo", "socket" or "device" for a special file, and None for any other."""
         return SPECIAL_KINDS.get(self.mode & _TYPE)
 
     @property
     def visible(self) -> Attributes:
-        """Return those that a person sets; the others differ between copies of a file."""
+        """Return the attributes without the inode and the sparse flag, which differ between copies of a file."""
         return Attributes(self.mode, self.user, self.group, replace(self.extras, inode=0, sparse=False))
 
 
 class NamedAttributes(Attributes, frozen=True, array_like=True, gc=False, kw_only=True):
-    """The attributes of an entry whose key does not have its exact name."""
+    """Attributes that also record the exact file name, because the stored path was normalized or shortened."""
 
     name: Annotated[bytes, Meta(max_length=4096)]
-    """The name on the disk; for a shortened key, the path within its anchor (`capsa.core.files.long_paths`)."""
+    """The name on the disk; for a shortened path, all of the part that was replaced (`capsa.core.files.long_paths`)."""
 
 
 def with_name(encoded: bytes, name: bytes) -> bytes:
-    """Return encoded attributes with an exact name."""
+    """Add a file's exact on-disk name to its encoded attributes."""
     found = Attributes.parse(encoded)
     return NamedAttributes(found.mode, found.user, found.group, found.rare, name=name).encode()
 
 
 def name_in(encoded: bytes) -> bytes:
-    """Return the exact name in encoded attributes; nothing if they have none."""
+    """Return the exact on-disk file name from encoded attributes; empty if they record none."""
     if encoded[:1] in (b"", _FOUR_FIELDS):
         return b""
     try:
@@ -146,7 +148,7 @@ def name_in(encoded: bytes) -> bytes:
 
 
 def look_alike(one: bytes, other: bytes) -> bool:
-    """Whether encoded attributes show the same to a person; also if either is not known."""
+    """Whether two encoded sets of attributes are equal apart from inode and sparseness. True if either is unknown."""
     try:
         return one == other or not (one and other) or Attributes.parse(one).visible == Attributes.parse(other).visible
     except FormatError:  # one has labels in their place
@@ -154,7 +156,7 @@ def look_alike(one: bytes, other: bytes) -> bool:
 
 
 def is_acl(name: bytes) -> bool:
-    """Whether an extended attribute says who may use a file, or the files that are made in a folder."""
+    """Whether the name of an extended attribute denotes an access ACL or a default ACL."""
     return name.startswith(b"system.") and b"acl" in name
 
 
@@ -170,7 +172,7 @@ def acl_entries(acl: bytes) -> list[tuple[int, int, int]]:
 
 
 def renumbered(acl: bytes, number_of: Callable[[Tag, int], int | None]) -> bytes | None:
-    """Return an ACL with the numbers that its users and groups have here; None if one has none."""
+    """Translate the user and group ids in an ACL to those of this computer; None if any has no translation."""
     entries = []
     for tag, permissions, number in acl_entries(acl):
         if (here := number_of(Tag(tag), number) if tag in (Tag.USER, Tag.GROUP) else number) is None:
@@ -180,9 +182,10 @@ def renumbered(acl: bytes, number_of: Callable[[Tag, int], int | None]) -> bytes
 
 
 def without_acl(mode: int, acl: bytes) -> int:
-    """Return a mode that gives no user more than this one did together with its ACL.
+    """Return a safe mode for a file whose ACL cannot be restored, which gives nobody more access than before.
 
-    With an ACL, the group's bits are only a limit; and those whom it names would count as the group, or as others.
+    With an ACL, the group bits are only a mask. Without it, the users and groups that it names would count as the
+    owning group, or as others.
     """
     limit = group = mode >> 3 & 0o7
     others = mode & 0o7
@@ -195,6 +198,6 @@ def without_acl(mode: int, acl: bytes) -> int:
 
 
 def without_group(mode: int) -> int:
-    """Return a mode that gives no user more if the file belongs to another group."""
+    """Return a safe mode for a file whose group cannot be restored, which gives nobody more access than before."""
     both = mode >> 3 & mode & 0o7
     return mode & ~(_SETGID | 0o077) | both << 3 | both

@@ -17,19 +17,18 @@ _PLACE: Final = 1 + ID_SIZE + KEY_SIZE
 _NUMBER_SIZE: Final = 4
 _SIZES: Final = {CAP_VERSION: _PLACE, _PACKED_VERSION: _PLACE + 2 * _NUMBER_SIZE}
 _READ_SIZE_MAX: Final = 1024
-"""Bytes of a cap that are decoded: more than ours has, to tell a later version's from a mistyped one."""
+"""The maximum decoded size of a cap. It exceeds the current size, to tell a newer format from a typing error."""
 
 
 class Cap(Struct, frozen=True, gc=False):
-    """The right to read one file; its representation shows the public half only.
-
-    If the block `root` is a pack, the root page is the piece of `stored` bytes at `offset`.
-    """
+    """A read capability for one file: the id of its root block, and the decryption key, which `repr` hides."""
 
     root: BlockId
     key: bytes
     offset: int = 0
+    """The position of the root page within the root block, if that is a pack."""
     stored: int = 0
+    """The length of the root page within its pack, in bytes; 0 if the file is not packed."""
 
     def __repr__(self) -> str:
         return f"Cap(root={format_block_id(self.root)})"
@@ -45,7 +44,7 @@ def format_cap(cap: Cap) -> str:
 
 
 def looks_like_cap(text: str) -> bool:
-    """Whether the text is meant as a cap rather than as the key of a file."""
+    """Whether a text has the prefix of a cap, and so is not meant as a stored path."""
     return has_scheme(SCHEME_CAP, text)
 
 

@@ -45,7 +45,7 @@ def open_root(cap: Cap, block: Buffer, shape: Shape = DEFAULT_SHAPE) -> Root:
 
 
 def open_page(entry: BlockRef, block: Buffer) -> bytes:
-    """Return the bytes of an inner page, for `TreeWalk.feed`; raises as `open_root`."""
+    """Decrypt an inner page of a file's tree, for `TreeWalk.feed`. Raises `IntegrityError` or `FormatError`."""
     return _open_packed_page(entry, block) if isinstance(entry, PieceRef) else unseal(entry.key, Label.SEAL_PAGE, block)
 
 
@@ -55,7 +55,7 @@ def _open_packed_page(place: Cap | PieceRef, pack: Buffer) -> bytes:
 
 
 def open_packed_chunk(entry: PieceRef, nonce: bytes, piece: bytes) -> bytes:
-    """Return the plaintext of a chunk that was `cut_out` of its pack; raises as `open_chunk`."""
+    """Decrypt and decompress a chunk that was extracted from its pack. Raises `IntegrityError` or `FormatError`."""
     plain = expand(unseal_piece(entry.key, Label.SEAL_PACKED_CHUNK, nonce, piece), entry.length)
     if len(plain) != entry.length:
         raise FormatError("A chunk is not as long as its page says.")
@@ -77,7 +77,7 @@ def open_chunk(entry: BlockRef, block: Buffer, buffer: memoryview | None = None)
 
 
 def is_chunk(entry: BlockRef, plaintext: Buffer) -> bool:
-    """Whether `plaintext` is the chunk that `entry` names: by its digest or, sealed again, by its id."""
+    """Whether some plaintext is the chunk that a tree entry refers to, by its digest or by encrypting it again."""
     if len(plaintext) != entry.length:
         return False
     if isinstance(entry, PieceRef):

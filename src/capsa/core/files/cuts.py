@@ -1,7 +1,8 @@
-"""Cut bytes where their content says so (FastCDC), so that an insertion changes only the chunks around it.
+"""Content-defined chunking (FastCDC), with which an insertion changes only the chunks around it.
 
-The lengths of such chunks would identify a known file. So they are stored only in packs, which show none; the owner's
-seed is a second defence. Readers take any cuts: another chunker costs room once, and nothing else.
+The lengths of such chunks would identify a known file. So they are stored only in packs, which hide the lengths, and
+the owner's secret seed is a second defence. Readers accept any chunk boundaries: changing the chunker would only lose
+deduplication once.
 """
 
 from __future__ import annotations
@@ -11,11 +12,12 @@ from capsa.core.keys import Label, derive
 
 
 class Cutter:
-    """Cuts one file, which comes in portions of any size."""
+    """Splits one file into content-defined chunks. The file may be passed in portions of any size."""
 
     def __init__(self, secret: bytes, shape: Shape) -> None:
-        """Seed the cuts from the owner's convergence key."""
-        # Here, since few commands cut. Without its extension, the package warns, and makes the same cuts at 3 MB/s.
+        """Create a chunker whose boundaries are seeded from the owner's convergence key."""
+        # Imported late, since few commands need it. Without its C extension, the package warns, and finds the same
+        # boundaries at 3 MB/s.
         from pyfastcdc import FastCDC
 
         seed = int.from_bytes(derive(secret, Label.CUTS)[:8], "big") >> 1  # the library takes 63 bits
@@ -23,7 +25,10 @@ class Cutter:
         self._rest = b""
 
     def cut(self, more: bytes | memoryview, *, last: bool) -> list[memoryview]:
-        """Return the chunks that end within the bytes so far; after the `last` ones, all."""
+        """Add more of the file, and return the chunks that are now complete.
+
+        If `last` is true, include the remainder.
+        """
         data = memoryview(self._rest + more)
         chunks = [data[one.offset : one.offset + one.length] for one in self._cdc.cut_buf(data)] if data else []
         self._rest = b"" if last or not chunks else bytes(chunks.pop())

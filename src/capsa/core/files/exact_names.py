@@ -1,7 +1,7 @@
-"""The names of objects, which programs expect back byte for byte, and the keys under which they are stored.
+"""Convert between S3 object names, which clients expect back byte for byte, and stored paths.
 
-A part that is not in Unicode's normal form C is spelled, as a file's name is beside its normal twin. The name of a
-folder ends with a slash.
+A component that is not in Unicode's normal form C is escaped, in the same way as a file name that collides with its
+normalized form. The object name of a folder ends with a slash.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from capsa.errors import UsageError
 
 
 def stored_form(name: str) -> str:
-    """Return the text that a name, or the beginning of one, is stored as; nothing is checked."""
+    """Convert an S3 object name or prefix to its stored form, by escaping unnormalized parts. Nothing is validated."""
     if name.isascii():
         return name
     parts = name.split(SEPARATOR)
@@ -25,7 +25,7 @@ def stored_form(name: str) -> str:
 
 
 def path_of_name(name: str) -> str:
-    """Return the key of an object or a folder; `UsageError` if no key stands for exactly this name."""
+    """Return the stored path for an S3 object name. Raises `UsageError` if the name cannot be stored exactly."""
     bare = name.removesuffix(SEPARATOR)
     if has_spelling(bare):
         raise UsageError("This name has characters from U+10FE00 to U+10FEFF, which capsa reserves.")
@@ -37,7 +37,7 @@ def path_of_name(name: str) -> str:
 
 
 def name_of_path(path: str) -> str | None:
-    """Return the name that a key stands for, without a folder's slash; None if no name does, as for a broken one."""
+    """Return the S3 object name for a stored path, without a folder's slash; None if no valid name maps to it."""
     if path.isascii():
         return path
     try:

@@ -36,19 +36,18 @@ class MalformedPatternError(ValueError):
 
 
 class IgnorePattern(Struct, frozen=True):
-    """One line: a path matches if it equals `target`, or if that expression matches all of it.
-
-    `by_name`: the line has no slash except a final one, and is compared with the last part of a path only.
-    """
+    """One parsed line of an ignore file in the format of gitignore(5)."""
 
     target: bytes | re.Pattern[bytes]
+    """The literal path, or the regular expression that must match the whole path."""
     excludes: bool
     only_folders: bool
     by_name: bool
+    """Whether only a path's last component is compared, because the line has no slash except a final one."""
 
 
 def parse_line(line: bytes) -> IgnorePattern | None:
-    """Return the pattern of a line without its end; None if it is blank or a comment; `MalformedPatternError`."""
+    """Parse one gitignore line without its line ending; None for a blank or comment. Raises `MalformedPatternError`."""
     text = line.rstrip(b" ")
     if text != line and (len(text) - len(text.rstrip(b"\\"))) % 2:
         text += b" "
@@ -63,7 +62,7 @@ def parse_line(line: bytes) -> IgnorePattern | None:
 
 
 def _of_path(pattern: bytes) -> bytes:
-    """Return the expression of a path. Parts between two `**` are taken where they match first: no backtracking."""
+    """Translate a gitignore pattern to a regular expression. Parts between two `**` never backtrack."""
     runs: list[list[bytes]] = [[]]
     for pieces, slash in _parts(pattern):
         if pieces is not None:
@@ -80,7 +79,7 @@ def _of_path(pattern: bytes) -> bytes:
 
 
 def _of_part(pieces: list[bytes]) -> bytes:
-    """Return the expression of a name, from those between its stars. Only the last one must reach the end."""
+    """Build the regular expression for one path component from the expressions between its `*` wildcards."""
     first, *rest = pieces
     if not rest:
         return first
@@ -112,7 +111,7 @@ def _parts(pattern: bytes) -> Iterator[tuple[list[bytes] | None, bytes]]:
 
 
 def _brackets(pattern: bytes, at: int) -> tuple[set[int], int]:
-    """Return the bytes that match the brackets whose content begins `at`, and where the closing bracket is."""
+    """Parse a bracket expression whose content starts at an index. Return its set of bytes, and the index of `]`."""
     is_inverted = pattern.startswith((b"!", b"^"), at)
     at = first = at + is_inverted
     members: set[int] = set()
@@ -135,7 +134,7 @@ def _brackets(pattern: bytes, at: int) -> tuple[set[int], int]:
 
 
 def _is_class(pattern: bytes, at: int) -> bool:
-    """Whether `[:` begins here, and the next closing bracket is that of `:]`."""
+    """Whether a POSIX character class such as `[:alpha:]` starts at the given index."""
     return pattern.startswith(b"[:", at) and (end := pattern.find(b"]", at)) > at + 2 and pattern[end - 1] == ord(":")
 
 
@@ -147,7 +146,7 @@ def _member(pattern: bytes, at: int) -> tuple[int, int]:
 
 
 def _one_of(members: set[int]) -> bytes:
-    """Return the expression of one byte of these, as ranges."""
+    """Return a regular expression that matches any one of the given bytes."""
     lows = sorted(byte for byte in members if byte - 1 not in members)
     highs = sorted(byte for byte in members if byte + 1 not in members)
     return (

@@ -1,7 +1,7 @@
-"""Shorten the keys of paths that are longer than a catalog allows (docs/specifications/format.md).
+"""Shorten the paths that are longer than a catalog allows (docs/specifications/format.md).
 
-Such an entry is stored directly in its *anchor*, the innermost folder whose key leaves enough space, under a hash of
-the rest of its path. Its attributes have that rest (`capsa.core.catalog.disk_names`).
+Such an entry is stored directly in its *anchor*, the deepest parent folder whose path leaves enough space, under a hash
+of the rest of its path. Its attributes record that rest (`capsa.core.catalog.disk_names`).
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ _HASH_SIZE: Final = 16
 
 
 def shorten(path: str) -> str:
-    """Return the key under which a path is stored, given the key that it would have without a limit."""
+    """Return the stored path for a path of any length. The end of an overlong path is replaced by a hash."""
     if len(path.encode()) <= PATH_SIZE_MAX:
         return path
     anchor = anchor_of(path)
@@ -26,21 +26,21 @@ def shorten(path: str) -> str:
 
 
 def anchor_of(path: str) -> str:
-    """Return the anchor of a deep key with its final slash; nothing if its first part is too long already."""
+    """Return the deepest parent folder of a long path that is short enough to keep, with its slash; or "" if none."""
     head = path.encode()[: _ANCHOR_SIZE_MAX + 1]
     return head[: head.rfind(SEPARATOR.encode()) + 1].decode()
 
 
 def shortened_prefix(anchor: str) -> str:
-    """Return what all shortened keys in an anchor begin with."""
+    """Return the common prefix of the shortened paths that are stored in a folder (their anchor)."""
     return anchor + _MARK
 
 
 def is_shortened(path: str) -> bool:
-    """Whether a key has the form of those that `shorten` makes."""
+    """Whether a stored path looks like an overlong path whose end was replaced by a hash."""
     return _MARK in path and last_part(path)[: -2 * _HASH_SIZE] == _MARK
 
 
 def is_deep(path: str) -> bool:
-    """Whether a folder lies below an anchor, so that the keys of its files need not begin with its own."""
+    """Whether a folder's path is so long that the shortened paths of its files may not begin with it."""
     return len(path.encode()) > _ANCHOR_SIZE_MAX or is_shortened(path)

@@ -1,4 +1,4 @@
-"""Decide whether so many files may leave the current view with one put: an empty folder may be a missing disk."""
+"""The safety limit on how many files a mirroring put may remove, since an empty folder may be an unmounted disk."""
 
 from __future__ import annotations
 
@@ -10,17 +10,20 @@ from capsa.core.text.quantities import parse_count, parse_percent
 from capsa.errors import UsageError
 
 FEW: Final = 5
-"""So many may always go unless a number is given: a tenth of a small folder is less than one file."""
+"""The number of files that a mirroring put may remove even if a percentage limit would allow fewer.
+
+Without this, a tenth of a small folder would be less than one file.
+"""
 
 
 class MirrorLimit(Struct, frozen=True):
-    """How many of a folder's files may go: a number, or else a share in percent."""
+    """How many of a folder's files a mirroring put may remove: a fixed count if given, or else a percentage."""
 
     percent: int = 10
     count: int | None = None
 
     def most(self, files: int) -> int:
-        """Return how many may go of so many files."""
+        """Return the maximum number of files that may be removed from a folder with the given number of files."""
         if self.count is not None:
             return self.count
         return max(FEW, files * self.percent // 100) if self.percent else 0

@@ -1,7 +1,7 @@
-"""The keys of files: check path-like names, and normalise them (docs/specifications/format.md).
+"""Validate and normalize stored paths (docs/specifications/format.md).
 
-Keys are normalised when they are written, but read as they are: another Python's Unicode tables may normalise
-differently.
+Paths are normalized when they are written, but are read as they are, because the Unicode tables of another Python may
+normalize differently.
 """
 
 from __future__ import annotations
@@ -17,28 +17,28 @@ from capsa.core.files.filenames import has_spelling, is_spelling, read_shown, sp
 from capsa.errors import NotFoundError, UsageError
 
 PATH_SIZE_MAX: Final = 1024
-"""Bytes of a key in UTF-8."""
+"""The maximum length of a stored path, in bytes of UTF-8."""
 SEPARATOR: Final = "/"
 
 Spellings: TypeAlias = tuple[str, ...]
-"""Forms of one text, at least one, in the order in which they are looked up."""
+"""The forms under which a typed path may be stored, in the order in which to look them up. Never empty."""
 CONTROLS: Final = re.compile("[\x00-\x1f\x7f-\x9f]")
 """Control characters: Unicode's category Cc, which never changes."""
 
 _FROM_HERE: Final = re.compile(r"\A(?:\.?/|\.\Z)")
-"""The beginning of a path whose rest is a key."""
+"""Matches a leading `./` or `/`, or a lone `.`, which are stripped from a typed path."""
 _CHARACTERS_MAX: Final = 4 * PATH_SIZE_MAX
-"""Longer texts are refused at once: a normal form is at most four times shorter than its source."""
+"""The length above which a path is rejected before normalization, which shrinks a text at most fourfold."""
 
 _TWINS_MAX: Final = 15
-"""Keys that are looked up to find a name to the byte: enough for four names with two forms each."""
+"""The maximum number of escaped variants of a path to look up; enough for four components with two forms each."""
 
 
 def check_path(text: str) -> str:
-    """Return the key in Unicode's normal form C, or raise `UsageError`.
+    """Validate a stored path, and return it in Unicode's normal form C. Raises `UsageError`.
 
-    A key is UTF-8, its parts are separated by `/`, none is empty, `.` or `..`, none has a control character (category
-    Cc), and the whole has at most `PATH_SIZE_MAX` bytes.
+    A path has at most `PATH_SIZE_MAX` bytes of UTF-8. Its components are separated by `/`. None is empty, `.` or `..`,
+    and none has a control character (category Cc).
     """
     if len(text) > _CHARACTERS_MAX:
         raise _too_long()
@@ -55,7 +55,7 @@ def check_path(text: str) -> str:
 
 
 def check_new_path(text: str) -> str:
-    """Return `check_path` of a path to be written; `UsageError`, too, where reserved characters spell no name."""
+    """Validate and normalize a path to be written. Unlike `check_path`, also reject misused escape characters."""
     path = check_path(text)
     if has_spelling(path) and not all(is_spelling(part) for part in path.split(SEPARATOR) if has_spelling(part)):
         raise UsageError(
@@ -66,7 +66,7 @@ def check_new_path(text: str) -> str:
 
 
 def typed_new_path(path: str, *, folder: bool) -> str:
-    """Return `check_new_path` of what a user typed, maybe as a path; a `folder` may have a slash behind it."""
+    """Validate and normalize a destination path that a user typed. Only a folder's path may end with a slash."""
     stored_path = as_stored_path(path)
     if stored_path.endswith(SEPARATOR) and not folder:
         raise UsageError(f"{path} names a folder, but a file is to be stored.", f"Write {path}NAME.")
@@ -74,7 +74,7 @@ def typed_new_path(path: str, *, folder: bool) -> str:
 
 
 def is_sound(path: str) -> bool:
-    """Whether a stored key can be shown and looked up: `check_path` without a judgement on its normal form."""
+    """Whether a stored path is valid by the rules of `check_path`, regardless of its Unicode normal form."""
     if path.isascii() and path.isprintable():
         return len(path) <= PATH_SIZE_MAX and not _leads_elsewhere(path)
     return len(path.encode()) <= PATH_SIZE_MAX and not CONTROLS.search(path) and not _leads_elsewhere(path)
@@ -86,7 +86,7 @@ def _leads_elsewhere(path: str) -> bool:
 
 
 def _normal(text: str) -> str:
-    """Return the key in normal form; `UsageError` if it is not Unicode, too long, or has control characters."""
+    """Normalize a path to form C. Raises `UsageError` if it is invalid Unicode, too long, or has control characters."""
     path = unicodedata.normalize("NFC", text)
     try:
         size_bytes = len(path.encode())
@@ -100,7 +100,7 @@ def _normal(text: str) -> str:
 
 
 def as_stored_path(path: str) -> str:
-    """Return the key that a path stands for: `./photos/x` and `/photos/x` are `photos/x`, `.` and `/` are empty.
+    """Strip a leading `./` or `/` from a typed path. The paths `.` and `/` become empty.
 
     The rest is left for `check_path` to refuse: in `photos//x`, a script's variable may have been empty.
     """
@@ -108,17 +108,19 @@ def as_stored_path(path: str) -> str:
 
 
 def check_prefix(text: str) -> str:
-    """Return the beginning of keys in normal form: empty, a key, or a key and a `/`; else `UsageError`."""
+    """Validate and normalize a path prefix, which may be empty or end with a slash. Raises `UsageError`."""
     stem = text.removesuffix(SEPARATOR)
     return check_path(stem) + text[len(stem) :] if text else ""
 
 
 def spellings(text: str) -> Spellings:
-    """Return the forms under which a key that a user typed, maybe as a path, may be stored; `UsageError`.
+    r"""Return the forms under which a typed file path may be stored, in the order of lookup. Raises `UsageError`.
 
-    First come those of names that are not in normal form and lie beside one that is: what a shell filled in is meant
-    to the byte. The normal one, which is what is written otherwise, is next. What an older Python stored may have
-    another. Last comes what the text says if it is a key as it was shown, with bytes as in `\\xff`.
+    1. The escaped forms of unnormalized names. They come first because a name that a shell completed is exact to the
+       byte.
+    2. The normal form, which is what capsa usually writes.
+    3. The text as typed, because an older Python may have normalized differently.
+    4. The text with display escapes such as `\xff` decoded.
     """
     path = as_stored_path(text)
     if path.endswith(SEPARATOR):
@@ -127,12 +129,12 @@ def spellings(text: str) -> Spellings:
 
 
 def prefix_spellings(text: str) -> Spellings:
-    """Return the same for the beginning of keys; `UsageError` as `check_prefix`."""
+    """Return the forms under which a typed path prefix may be stored, like `spellings`. Raises `UsageError`."""
     return _forms(as_stored_path(text), check_prefix)
 
 
 def usual(forms: Spellings) -> str:
-    """Return the form to be shown, and written: the normal one."""
+    """Return the normal form among the possible stored forms of a path. It is the form to show and to write."""
     return min(forms, key=has_spelling)
 
 
@@ -148,7 +150,7 @@ def _forms(text: str, check: Callable[[str], str]) -> Spellings:
 
 
 def _twins(text: str) -> list[str]:
-    """Return the keys under which names of another form than the normal one are kept apart from those that have it."""
+    """Return the escaped paths under which an unnormalized path is stored if it collides with its normal form."""
     if text.isascii():
         return []
     ways = []
@@ -165,7 +167,7 @@ def last_part(path: str) -> str:
 
 
 def folders_of(path: str) -> Iterator[str]:
-    """Yield the folders that a key lies in, outermost first: `a` and `a/b` for `a/b/c`."""
+    """Yield the parent folders of a path, outermost first: `a` and `a/b` for `a/b/c`."""
     end = path.find(SEPARATOR)
     while end >= 0:
         yield path[:end]
@@ -173,12 +175,12 @@ def folders_of(path: str) -> Iterator[str]:
 
 
 def is_under(path: str, folder: str) -> bool:
-    """Whether a key is that of a folder, or of anything below it."""
+    """Whether a path is the given folder itself, or is below that folder."""
     return f"{path}{SEPARATOR}".startswith(f"{folder}{SEPARATOR}")
 
 
 def overlap(one: str, other: str) -> bool:
-    """Whether either of two keys `is_under` the other."""
+    """Whether two paths are equal, or one is below the other."""
     return is_under(one, other) or is_under(other, one)
 
 
@@ -191,7 +193,7 @@ class NotStoredError(NotFoundError):
 
 
 def nothing_under(path: str) -> NotFoundError:
-    """Return the error for a key or folder that has no files; the key may be the path of what a member publishes."""
+    """Return the error for a path under which nothing is stored. It may be a member's published path (`@...`)."""
     if path.startswith("@"):
         return NotFoundError(
             f"Nothing is stored under {path}.", at_terminal("`capsa ls @` lists what members publish.")

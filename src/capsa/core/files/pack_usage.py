@@ -15,17 +15,20 @@ from capsa.core.files.pages import Shape
 from capsa.core.ids import BlockId
 
 _ALIVE_PERCENT_MAX: Final = 50
-"""Below this a pack is rewritten. Over a year, room is then 1.4 times the live data, for 0.85 times more traffic."""
+"""The percentage of live data below which compaction rewrites a pack.
+
+Over a year, this gives a disk usage of 1.4 times the live data, for 0.85 times more traffic.
+"""
 _FILLER_PERCENT: Final = 4
 _SHORT_PACKS: Final = 2
-"""A rewrite ends with a short pack of files, and one of folders."""
+"""The number of partly filled packs that a rewrite leaves: one with files, and one with folders."""
 
 
 Series = TypeVar("Series", bound=Hashable)
 
 
 class SavedUse(Struct, Generic[Series], frozen=True, array_like=True):
-    """A `PackUse` in a form that can be encoded, and added to others."""
+    """The needed pieces of one pack (`PackUse`), in a form that can be encoded and merged with other records."""
 
     pack: BlockId
     size: int
@@ -34,21 +37,20 @@ class SavedUse(Struct, Generic[Series], frozen=True, array_like=True):
     offsets: bytes
     """Where each needed piece begins, as an array of this machine's unsigned integers."""
     sizes: bytes
-    """The stored size of each piece, in the same form."""
+    """The stored size of each needed piece, as an array of this machine's unsigned integers."""
 
 
 class PackUse:
-    """What is needed of a pack of `size` bytes, and the `series` of snapshots that need some of it.
-
-    It is `pinned` by anything that may not move: rewriting it would then free nothing.
-    """
+    """Tracks which pieces of one pack are still needed, and by which series of snapshots."""
 
     __slots__ = ("_offsets", "_sizes", "alive", "pinned", "series", "size")
 
     def __init__(self, size: int) -> None:
         self.size = size
         self.alive = 0
+        """The number of bytes in the pack that are still needed."""
         self.pinned = False
+        """Whether something that cannot be moved needs the pack, so that rewriting it would free nothing."""
         self.series: tuple[Hashable, ...] = ()
         self._offsets = array("I")
         self._sizes = array("I")
@@ -59,7 +61,7 @@ class PackUse:
 
     @property
     def is_sparse(self) -> bool:
-        """Whether so little of it is needed that it should be rewritten."""
+        """Whether so little of the pack is still needed that compaction should rewrite it."""
         return 100 * self.alive < _ALIVE_PERCENT_MAX * self.size
 
     def add_piece(self, offset: int, stored: int) -> bool:
@@ -76,21 +78,23 @@ class PackUse:
         return SavedUse(pack, self.size, self.pinned, self.series, self._offsets.tobytes(), self._sizes.tobytes())
 
     def add_user(self, series: Hashable | None, *, movable: bool) -> None:
-        """Note who needs some of it: a series of snapshots, or else the catalog."""
+        """Record that a series of snapshots, or the catalog if None, needs this pack. Unmovable data pins the pack."""
         self.pinned |= not movable
         if series is not None and series not in self.series:
             self.series += (series,)
 
 
 class Rewrite(Struct, frozen=True):
-    """Packs to rewrite, the bytes of them that are `moved` and `freed`, and the `series` of snapshots that follow."""
+    """A compaction plan: the packs to rewrite, the bytes that this moves and frees, and the affected snapshot
+    series.
+    """
 
     packs: frozenset[BlockId] = frozenset()
     moved: int = 0
     freed: int = 0
     series: frozenset[Hashable] = frozenset()
     is_all: bool = True
-    """Whether no other pack was left out for the budget's sake."""
+    """Whether the plan includes every pack worth rewriting, rather than stopping at the budget."""
 
 
 class Footprint(Struct, frozen=True):
@@ -98,9 +102,9 @@ class Footprint(Struct, frozen=True):
 
     path: str
     stored: int
-    """The bytes of all its pieces."""
+    """The total stored size of the version's chunks and pages, in bytes."""
     packs: Mapping[BlockId, int]
-    """The size of each pack that it claims."""
+    """The size of each pack that the version's claim covers."""
 
 
 def estimate_use(footprints: Iterable[Footprint]) -> Counter[BlockId]:
@@ -116,24 +120,27 @@ def estimate_use(footprints: Iterable[Footprint]) -> Counter[BlockId]:
 
 
 class PackUsage:
-    """The use of all packs of an owner."""
+    """Adds up the live data in each of an owner's packs, to choose the packs that compaction rewrites."""
 
     def __init__(self) -> None:
         self.packs: dict[BlockId, PackUse] = {}
         self.pieces = 0
 
     def add(self, pack: BlockId, size: int, offset: int, stored: int) -> PackUse:
-        """Count a piece in a pack of this size; return the pack's use."""
+        """Record a needed piece of a pack, and return that pack's usage.
+
+        `size` is the pack's, and `stored` the piece's.
+        """
         use = self.packs.get(pack) or self.packs.setdefault(pack, PackUse(size))
         self.pieces += use.add_piece(offset, stored)
         return use
 
     def save(self) -> list[SavedUse[Any]]:
-        """Return the pieces and users that were counted, without estimates."""
+        """Return the usage of each pack in a form that can be encoded. Estimated bytes are left out."""
         return [use.save(pack) for pack, use in self.packs.items()]
 
     def add_saved(self, uses: Iterable[SavedUse[Any]]) -> None:
-        """Count what another usage has saved. A piece that both have counts once."""
+        """Merge pack usage that was saved earlier. A piece that is already recorded counts only once."""
         for saved in uses:
             use = self.packs.setdefault(saved.pack, PackUse(saved.size))
             self.pieces += sum(map(use.add_piece, array("I", saved.offsets), array("I", saved.sizes)))
@@ -151,7 +158,10 @@ class PackUsage:
         use.alive, use.pinned = min(size, use.alive + estimate), True
 
     def choose(self, moved_max: int, shape: Shape, pieces_max: float = inf) -> Rewrite:
-        """Return the emptiest packs, as many as hold so many live bytes and pieces; none if that frees nothing."""
+        """Plan to rewrite the emptiest packs, within limits on the bytes and pieces to move.
+
+        The plan is empty if it would free no space.
+        """
         sparse = [one for one in self.packs.items() if one[1].is_sparse]
         chosen: dict[BlockId, PackUse] = {}
         moved, pieces, is_all = 0, 0, True

@@ -30,11 +30,11 @@ from capsa.core.keys import Label, derive
 
 _NO_ID: Final = BlockId(b"")
 _COMPRESSED_SIZE_MIN: Final = 256
-"""Shorter pages consist mostly of keys and digests."""
+"""The minimum size in bytes of a page worth compressing. Shorter pages consist mostly of keys and digests."""
 
 
 class Pack:
-    """A pack that pieces lie in. Its `id` and `size` are known once it is sealed."""
+    """A handle for a pack that contains pieces. Its id and size are filled in when the pack is finished."""
 
     __slots__ = ("id", "size")
 
@@ -44,7 +44,7 @@ class Pack:
 
 
 class Piece(Struct, frozen=True):
-    """A chunk or a page as its writer knows it; the fields are those of `PieceRef`."""
+    """A chunk or page in a pack that may still be unfinished. The fields are as in `PieceRef`."""
 
     pack: Pack
     key: bytes
@@ -55,7 +55,7 @@ class Piece(Struct, frozen=True):
 
     @classmethod
     def of(cls, ref: PieceRef) -> Piece:
-        """Return a piece that was stored before."""
+        """Convert a reference to an already stored piece into a `Piece`, so that new pages can reuse it."""
         return cls(Pack(ref.id, ref.pack_size), ref.key, ref.offset, ref.stored, ref.length, ref.digest)
 
     @property
@@ -65,7 +65,7 @@ class Piece(Struct, frozen=True):
         return Cap(self.pack.id, self.key, self.offset, self.stored)
 
     def ref(self, *, with_digest: bool = True) -> PieceRef:
-        """Return its entry for a page in the open pack."""
+        """Return the reference by which a page in the currently open pack points to this piece."""
         pack, digest = self.pack, self.digest if with_digest else b""
         return PieceRef(pack.id, self.key, self.length, CODEC_PIECE, self.offset, self.stored, pack.size, digest)
 
@@ -74,7 +74,7 @@ class Piece(Struct, frozen=True):
 
 
 class Content(Struct, frozen=True):
-    """What a root page says of a file's content: it is `inline`, or in the tree of this `height` below `entries`."""
+    """The fields of a root page that describe a file's content: inline bytes, a link's target, or the top of a tree."""
 
     kind: Kind
     size: int
@@ -86,16 +86,19 @@ class Content(Struct, frozen=True):
 
     @classmethod
     def of(cls, root: PackedRoot) -> Content:
-        """Return what a root page that was stored says."""
+        """Extract the description of a file's content from its stored root page."""
         entries = [Piece.of(ref) for ref in root.entries]
         return cls(root.kind, root.size, root.digest, root.link_target, root.inline, root.height, entries)
 
 
 class Packer:
-    """Appends pieces to the open pack, and seals that when the next one does not fit."""
+    """Encrypts chunks and pages into packs, finishing a pack when the next piece does not fit."""
 
     def __init__(self, secret: bytes, seed: bytes, shape: Shape) -> None:
-        """Encrypt under the owner's convergence key. Nonces and filler derive from `seed`: 32 bytes, never reused."""
+        """Create a packer. `secret` is the owner's convergence key.
+
+        Nonces and padding are derived from `seed`, which has 32 bytes and must never be reused.
+        """
         self.shape = shape
         self._secret = secret
         self._seed = derive(seed, Label.PACK_FILLER)
@@ -112,7 +115,10 @@ class Packer:
         self._data = bytearray((PACK_MARK,)) + self._nonce
 
     def may_name(self, piece: Piece) -> bool:
-        """Whether pages of this packer can name a piece: not one in another packer's open pack, which has no id."""
+        """Whether this packer's pages can refer to a piece.
+
+        They cannot if it is in another packer's unfinished pack.
+        """
         return bool(piece.pack.id) or piece.pack is self._open
 
     def add_chunk(self, plain: Buffer, digest: bytes) -> Piece:
@@ -120,7 +126,7 @@ class Packer:
         return self.add_content(content_of(plain, self._compressor), len(plain), digest)
 
     def add_content(self, content: bytes, length: int, digest: bytes) -> Piece:
-        """Add a chunk of `length` bytes, given its `content_of`."""
+        """Add a chunk that `content_of` has already encoded. The length and the digest are those of its plaintext."""
         if not self._fits(content):
             self._seal(self.shape.pack_size)
         return self._append(Label.SEAL_PACKED_CHUNK, content, length, digest)
@@ -152,7 +158,11 @@ class Packer:
         )
 
     def _add_page(self, make: Callable[[], Struct], length: int) -> Piece:
-        """Add a page, which is made anew if it needs another pack: then the pieces in this one have an id."""
+        """Build a page, and append it to the open pack.
+
+        If it does not fit, the pack is finished and the page is built again, because its references must then contain
+        that pack's id.
+        """
         if not self._fits(content := self._page_content(make())):
             self._seal(self.shape.pack_size)
             content = self._page_content(make())
@@ -171,7 +181,7 @@ class Packer:
         return Piece(self._open, key, offset, len(self._data) - offset, length, digest)
 
     def finish(self) -> None:
-        """Seal the open pack, unless it is empty; it is as long as Padmé asks."""
+        """Finish the open pack, unless it is empty, and pad it to its Padmé length."""
         if len(self._data) > HEADER_SIZE:
             self._seal(max(padme(len(self._data)), self.shape.pack_size_min))
 
@@ -188,7 +198,7 @@ class Packer:
 
 
 class PackedTree:
-    """Takes the chunks of one file in order, and adds its pages to a packer."""
+    """Builds the Merkle tree of one packed file from its chunks, in order, and adds the tree's pages to a packer."""
 
     def __init__(self, packer: Packer) -> None:
         self._packer = packer
@@ -197,7 +207,7 @@ class PackedTree:
         self.size = 0
 
     def add(self, chunk: Piece) -> None:
-        """Add the next chunk, which may lie in any sealed pack, or in the packer's open one."""
+        """Add the file's next chunk, which may be in any finished pack or in the packer's open pack."""
         self._pieces.append(chunk)
         self.size += chunk.length
         self._levels.append(chunk)

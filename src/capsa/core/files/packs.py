@@ -24,7 +24,7 @@ NONCE_SIZE: Final = 12
 HEADER_SIZE: Final = 1 + NONCE_SIZE
 PLAIN: Final = b"\0"
 COMPRESSED: Final = b"\1"
-"""What the content of a piece begins with."""
+"""The codec byte at the start of a piece's plaintext if the rest is compressed with zstd."""
 
 
 @cache
@@ -33,23 +33,23 @@ def _key_prefix(label: Label) -> bytes:
 
 
 def content_of(plain: Buffer, compressor: Compressor) -> bytes:
-    """Return the content of a piece with these bytes, which are compressed if that is worth it."""
+    """Encode a chunk or page for a pack: a codec byte, followed by the data, compressed if that is worthwhile."""
     frame = compressor.shrink(plain)
     return PLAIN + plain if frame is None else COMPRESSED + frame
 
 
 def key_of(secret: bytes, label: Label, content: bytes) -> bytes:
-    """Return the key of a piece, given its content: the codec byte, and the bytes behind it."""
+    """Derive the convergent encryption key of a piece from its encoded content, including the codec byte."""
     return blake3(_key_prefix(label), key=secret).update(content).digest()
 
 
 def seal_piece(key: bytes, label: Label, nonce: bytes, content: bytes) -> bytes:
-    """Encrypt a content under its `key_of`, for the pack with this nonce."""
+    """Encrypt a piece's encoded content with its convergent key and the nonce of its pack."""
     return AESGCM(key).encrypt(nonce, content, label.encode())
 
 
 def cut_out(pack: Buffer, offset: int, stored: int) -> tuple[bytes, bytes]:
-    """Return the nonce of a pack, and a copy of one of its pieces; `FormatError` if none can lie there."""
+    """Return a pack's nonce and a copy of one encrypted piece. Raises `FormatError` if the range is invalid."""
     if not is_pack(pack) or offset < HEADER_SIZE or stored <= TAG_SIZE or offset + stored > len(pack):
         raise FormatError("A piece of a file is not within a pack.")
     return bytes(pack[1:HEADER_SIZE]), bytes(pack[offset : offset + stored])
@@ -64,7 +64,7 @@ def unseal_piece(key: bytes, label: Label, nonce: bytes, piece: bytes) -> bytes:
 
 
 def expand(content: bytes, size_max: int) -> bytes:
-    """Return the plain bytes of a piece's content; `FormatError` if they are more than `size_max`, or unreadable."""
+    """Decompress a decrypted piece according to its codec byte. Raises `FormatError` if it is malformed or too long."""
     codec, rest = content[:1], memoryview(content)[1:]
     if codec == COMPRESSED:
         return decompress(rest, size_max)

@@ -41,16 +41,16 @@ NAME_SIZE_MAX: Final = 255
 LINK_TARGET_SIZE_MAX: Final = 4096
 MODE_MAX: Final = 0o777
 MTIME_MIN_NS: Final = -(2**63)
-"""In September 1677."""
+"""The earliest modification time that can be stored, which is in September 1677."""
 MTIME_MAX_NS: Final = 2**63 - 1
-"""In April 2262."""
+"""The latest modification time that can be stored, which is in April 2262."""
 MEDIA_TYPE_LINK: Final = "inode/symlink"
 MEDIA_TYPE_FOLDER: Final = "inode/directory"
 MEDIA_TYPE_FOLDER_METADATA: Final = "inode/vnd.capsa.folder-metadata"
-"""The type of an entry with the time and permissions of a folder that has files; it is not listed."""
+"""The media type of the hidden catalog entry that stores the time and permissions of a non-empty folder."""
 
 MEDIA_TYPE_SNAPSHOT: Final = "application/vnd.capsa.snapshot"
-"""The type of the small file that stands for a snapshot (`capsa.core.snapshots.record`); it is not listed."""
+"""The media type of the small hidden file that represents a snapshot (`capsa.core.snapshots.record`)."""
 
 _PREFIX_SIZE: Final = 4
 # The restricted names of RFC 6838, section 4.2, in lower case, without parameters.
@@ -65,14 +65,14 @@ WithinBlock: TypeAlias = Annotated[int, Meta(ge=0, le=BLOCK_SIZE_MAX)]
 
 
 class Shape(Struct, frozen=True):
-    """The numbers that shape a tree. Every network uses the defaults; tests and the simulated world use small ones."""
+    """The size parameters of chunks, trees and packs. Real networks use the defaults, and tests use small values."""
 
     chunk_size: int = CHUNK_SIZE
     fanout: int = FANOUT
     inline_max: int = INLINE_SIZE_MAX
     pack_size: int = 2 * 1024 * 1024
     cut_size: int = 128 * 1024
-    """What the chunks of packed files aim at, from 256 bytes on."""
+    """The average size in bytes that content-defined chunking aims at; at least 256."""
 
     @property
     def cut_size_max(self) -> int:
@@ -80,7 +80,7 @@ class Shape(Struct, frozen=True):
 
     @property
     def pack_size_min(self) -> int:
-        """Return the least size of the last pack of a put."""
+        """Return the minimum size to which the last pack of a put is padded."""
         return self.pack_size // 128
 
 
@@ -96,7 +96,7 @@ class Kind(IntEnum):
 
 
 class BlockRef(msgspec.Struct, frozen=True, array_like=True):
-    """A chunk or a page below: its block, the key that opens it, and the number of plaintext bytes that it covers."""
+    """A reference to a chunk or subtree of a file: its block, its decryption key, and its plaintext length."""
 
     id: Id
     key: Key
@@ -108,17 +108,18 @@ class BlockRef(msgspec.Struct, frozen=True, array_like=True):
 
 
 class PieceRef(BlockRef, frozen=True, array_like=True):
-    """A chunk or a page that is the piece of `stored` bytes at `offset` in the pack `id`, which has `pack_size` bytes.
+    """A reference to a chunk or page that is stored inside a pack.
 
-    `digest` is the BLAKE3 of a chunk's plain bytes. As a page is stored, it leaves out id and size of its own pack, and
-    the digest of a file's only chunk.
+    A stored page omits the id and size of its own pack, and the digest of a file's only chunk.
     """
 
     id: Annotated[BlockId, Meta(max_length=32)]
     offset: WithinBlock = 0
     stored: WithinBlock = 0
+    """The length of the encrypted piece within the pack, in bytes."""
     pack_size: WithinBlock = 0
     digest: Annotated[bytes, Meta(max_length=32)] = b""
+    """The BLAKE3 hash of a chunk's plaintext."""
 
 
 Entries: TypeAlias = Annotated[tuple[BlockRef, ...], Meta(max_length=FANOUT)]
@@ -127,7 +128,10 @@ Height: TypeAlias = Annotated[int, Meta(ge=0, le=HEIGHT_MAX)]
 
 
 class Page(msgspec.Struct, frozen=True, array_like=True):
-    """An inner page. Height 0: its entries are chunks; height n: they are pages of height n - 1."""
+    """An inner node of a file's Merkle tree.
+
+    Its entries are chunks at height 0, and pages one level lower otherwise.
+    """
 
     height: Height
     entries: Entries
@@ -144,13 +148,14 @@ _UPDATE: Final = "It needs a newer capsa: update this one."
 
 
 class Root(msgspec.Struct, frozen=True, array_like=True):
-    """The root page of one stored version; `digest` is BLAKE3-256 of the whole plaintext, `mode` permission bits."""
+    """The root page of a stored file version: its metadata, and either its content or the top of its Merkle tree."""
 
     version: int
     kind: Kind
     chunk_size: Annotated[int, Meta(ge=CHUNK_SIZE_MIN, le=CHUNK_SIZE_MAX)]
     size: Size
     digest: Annotated[bytes, Meta(min_length=32, max_length=32)]
+    """The BLAKE3-256 hash of the file's whole plaintext."""
     name: str
     media_type: str
     mtime_ns: Annotated[int, Meta(ge=MTIME_MIN_NS, le=MTIME_MAX_NS)]
@@ -171,19 +176,19 @@ class PackedRoot(Root, frozen=True, array_like=True):
 
 
 class _Versioned(msgspec.Struct, array_like=True):
-    """The first field of a root, in every version."""
+    """The start of any root page, decoded to find out its format version."""
 
     version: int
 
 
 class _Kinded(_Versioned, array_like=True):
-    """The first fields of a root of any kind."""
+    """The start of a root page, decoded to find out its kind, which may be unknown to this release."""
 
     kind: int
 
 
 def nearest_mtime(mtime_ns: int) -> int:
-    """Return the time, in nanoseconds since 1970, that comes nearest to this one and that a page can hold."""
+    """Clamp a modification time, in nanoseconds since 1970, to the range that can be stored."""
     return min(max(mtime_ns, MTIME_MIN_NS), MTIME_MAX_NS)
 
 
@@ -193,12 +198,12 @@ def encode_page(page: msgspec.Struct) -> bytes:
 
 
 def frame(encoded: bytes) -> bytes:
-    """Put the length before the bytes of a page; for catalog pages too."""
+    """Prefix an encoded file page or catalog page with its length."""
     return len(encoded).to_bytes(_PREFIX_SIZE, "big") + encoded
 
 
 def unframe(padded: Buffer, size_max: int) -> memoryview:
-    """Return what was framed and padded; `FormatError` if that is malformed, or longer than `size_max`."""
+    """Strip the length prefix and the padding from a page. Raises `FormatError` if it is malformed or too long."""
     view = memoryview(padded)
     if not _PREFIX_SIZE <= len(view) <= size_max:
         raise FormatError("A page has an invalid length.")
@@ -226,7 +231,7 @@ def parse_root(padded: Buffer, shape: Shape = DEFAULT_SHAPE) -> Root:
 
 
 def parse_packed_root(encoded: Buffer, pack: BlockId, pack_size: int, shape: Shape = DEFAULT_SHAPE) -> PackedRoot:
-    """Return the root page that is a piece of this pack; raises as `parse_root`."""
+    """Parse and validate a decrypted root page that came from the given pack. Raises `FormatError`."""
     root = _decode_root(PackedRoot, PACKED_VERSION, encoded)
     if root.entries:
         only = root.digest if len(root.entries) == 1 else b""
@@ -235,7 +240,7 @@ def parse_packed_root(encoded: Buffer, pack: BlockId, pack_size: int, shape: Sha
 
 
 def _completed(entries: Pieces, height: int, pack: BlockId, pack_size: int, digest: bytes = b"") -> Pieces:
-    """Return the entries of a page in this pack with all that it leaves out."""
+    """Fill in the pack id, pack size and digest that a stored page omits from its entries, and validate the entries."""
     whole = tuple(
         replace(one, id=one.id or pack, pack_size=one.pack_size if one.id else pack_size, digest=one.digest or digest)
         for one in entries
@@ -284,7 +289,7 @@ def _peek(kind: type[P], encoded: Buffer) -> P:
 
 
 def parse_page(padded: Buffer, parent: BlockRef, height: int, root: Root, shape: Shape = DEFAULT_SHAPE) -> Page:
-    """Return the inner page of `height` that `parent` names, in an unsealed block or piece; as `parse_root`."""
+    """Parse a decrypted inner page, and validate it against its parent's entry and height. Raises `FormatError`."""
     if isinstance(parent, PieceRef):
         packed = decode(PackedPage, padded, size_max=PAGE_SIZE_MAX, grows=True)
         page = Page(packed.height, _completed(packed.entries, height, parent.id, parent.pack_size))
@@ -316,15 +321,15 @@ def check_name(name: str) -> None:
 
 
 def name_on_page(part: str) -> str:
-    """Return the name for the root page of a file whose key ends in this part.
+    """Return the file name to store in a root page, given the last component of the stored path.
 
-    Spelled names take up to four times the bytes, and are cut to the room on the page.
+    Escaping makes a name up to four times longer, so an escaped name is truncated to fit.
     """
     return part.encode()[:NAME_SIZE_MAX].decode(errors="ignore") if has_spelling(part) else part
 
 
 def check_link_target(target: str) -> None:
-    """Raise `FormatError` unless `target` can be a symbolic link's; where it leads is judged on restoring."""
+    """Raise `FormatError` unless a symbolic link's target is well-formed. Where it leads is checked on restoring."""
     if not 0 < _utf8_size(target, "A link's target") <= LINK_TARGET_SIZE_MAX or "\0" in target:
         raise FormatError("A link's target is empty, too long, or has a zero byte.")
 
@@ -336,7 +341,7 @@ def check_media_type(media_type: str) -> None:
 
 
 def height_of(size: int, shape: Shape) -> int:
-    """Return the one height of a tree over `size` plaintext bytes (at least one); `FormatError` past `HEIGHT_MAX`."""
+    """Return the height of the tree for a non-empty file of this size. Raises `FormatError` above `HEIGHT_MAX`."""
     height, reach = 0, shape.chunk_size * shape.fanout
     while reach < size:
         height, reach = height + 1, reach * shape.fanout

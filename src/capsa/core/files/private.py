@@ -1,4 +1,4 @@
-"""Encrypt the secret of a private put for its owner, as long as the put is unfinished."""
+"""Encrypt the random secret of a private (not deduplicated) put, so that an unfinished put can be resumed."""
 
 from __future__ import annotations
 
@@ -13,11 +13,11 @@ from capsa.errors import IntegrityError
 
 SECRET_SIZE: Final = 32
 _NONCE: Final = bytes(12)
-"""Constant: each claim id is drawn together with the one secret that its key ever seals."""
+"""The AES-GCM nonce. It can be constant, because the key is derived from a claim id that is used for one secret."""
 
 
 def seal_secret(keys: OwnerKeys, claim: ClaimId, secret: bytes) -> bytes:
-    """Seal a put's secret under the claim id that was drawn with it; 48 bytes."""
+    """Encrypt a private put's secret under a key derived from its new claim id. The result has 48 bytes."""
     assert len(secret) == SECRET_SIZE
     return _aead(keys, claim).encrypt(_NONCE, secret, Label.PRIVATE_SECRET.encode())
 

@@ -28,12 +28,14 @@ def expand_variables(line: str, value_of: Callable[[str], str]) -> str:
 
 
 class ResticPatterns:
-    """Patterns of which the last that matches decides; one that begins with `!` includes a path again."""
+    """A compiled list of restic exclude patterns. The last match decides, and a leading `!` includes a path again."""
 
     def __init__(self, patterns: Sequence[str]) -> None:
         """Compile patterns; `MalformedPatternError` has the first invalid one as its argument."""
         self._groups: list[tuple[bool, set[str], re.Pattern[str]]] = []
-        """The last first: whether they exclude, the plain absolute paths, and one expression for the others."""
+        """The runs of patterns, last first: whether a run excludes, its literal paths, and one regex for its
+        wildcards.
+        """
         for includes, group in groupby(patterns, lambda pattern: pattern.startswith("!")):
             paths, expressions = set[str](), list[str]()
             for pattern in group:
@@ -100,7 +102,7 @@ def _parts(pattern: str) -> list[str]:
 
 
 def _of_path(parts: Sequence[str]) -> str:
-    """Return the expression for the beginning of a path. Parts behind `**` are taken where they match first."""
+    """Translate a pattern's components to a regular expression for the start of a path. `**` never backtracks."""
     runs = [""]
     for part in parts:
         if part == "**":

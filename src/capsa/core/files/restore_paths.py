@@ -1,7 +1,7 @@
-"""Decide to which path a key is restored, and whether a symbolic link may be created.
+"""Decide where a stored file is restored on the disk, and whether a symbolic link may be created.
 
-Keys and links may come from a malicious catalog. The checks here look at names only; `capsa.client.gets.target_tree`
-makes sure that no folder on the way is a link.
+Paths and links may come from a malicious catalog. The checks here look only at names. `capsa.client.gets.target_tree`
+makes sure that no parent folder is a link.
 """
 
 from __future__ import annotations
@@ -28,49 +28,53 @@ _DRIVE: Final = re.compile(r"[A-Za-z]:[/\\]|//[^/]+/[^/]|\\\\[^\\]+\\")
 
 
 class RestorePath(Struct, frozen=True):
-    """The path of a key's file below the target folder: the folders on the way, and its own name.
-
-    The first `inside` of the folders lead to the restored folder, which no link may leave.
-    """
+    """The path at which a file is restored, relative to the destination: its parent folders and its name."""
 
     folders: tuple[str, ...]
     name: str
     inside: int
+    """How many of the leading folders make up the restored folder itself, out of which no link may lead."""
 
     def __str__(self) -> str:
         return SEPARATOR.join((*self.folders, self.name))
 
 
 class Selection(Struct, frozen=True):
-    """The files that a user selects: the file of one key and all that lies under it; everything, if `path` is empty."""
+    """The files that a user selects by one stored path: that path and everything below it.
+
+    An empty path selects all.
+    """
 
     path: str
 
     @classmethod
     def of(cls, text: str) -> Selection:
-        """Parse a key, with or without a slash behind it, or `.` or `/` for everything; `UsageError`."""
+        """Parse a typed path with an optional trailing slash; `.` and `/` select everything. Raises `UsageError`."""
         return cls(usual(cls.spellings(text)))
 
     @staticmethod
     def spellings(text: str) -> Spellings:
-        """Return the keys that `text` may stand for, as `names.spellings` does for a single file."""
+        """Return the Unicode forms under which a typed file or folder path may be stored (see `names.spellings`)."""
         return spellings(text.removesuffix(SEPARATOR)) if as_stored_path(text) else ("",)
 
     @staticmethod
     def check_named(text: str) -> None:
-        """Raise `UsageError` for what a script's empty variable leaves of a name: only `.` asks for everything."""
+        """Raise `UsageError` if a path is empty or only slashes, as from an unset variable.
+
+        Only `.` means everything.
+        """
         if text != _HERE and not as_stored_path(text).strip(SEPARATOR):
             raise UsageError("A path is empty.", at_terminal("Write . after -r for everything."))
 
     @property
     def prefix(self) -> str:
-        """Return the beginning of the keys under it."""
+        """Return the prefix of all stored paths below the selected folder."""
         return self.path + SEPARATOR if self.path else ""
 
     def place(self, path: str) -> RestorePath:
-        """Return where a key of the selection is restored: at the same place within the folder as it was stored from.
+        """Return where a selected file is restored: under the selected folder's name, at the same relative path.
 
-        Raises `RefusedError` if a part cannot be a file name, or is that of a file being fetched.
+        Raises `RefusedError` if a component cannot be a file name, or is reserved for partial downloads.
         """
         assert path == self.path or path.startswith(self.prefix)
         above = self.path.count(SEPARATOR)
@@ -81,7 +85,7 @@ class Selection(Struct, frozen=True):
 
 
 def check_part(part: str, path: str) -> None:
-    """Raise `RefusedError` if a part of a key cannot be a file name, or is that of a file being fetched."""
+    """Raise `RefusedError` if a path component cannot be a file name, or is reserved for partial downloads."""
     if part in ("", _HERE, _ABOVE) or "\0" in part:
         raise RefusedError(f"{path} cannot be the path of a file.", at_terminal("Fetch it alone, with get and -o."))
     if part.startswith(".") and part.endswith(PART_SUFFIX):

@@ -1,6 +1,7 @@
-"""Recognise a safe save, which writes a document by way of other names, so that its history stays with its name.
+"""Recognise when an editor saves a document through temporary files, so that the document keeps its history.
 
-Most write a draft, put the document aside or delete it, and move the draft into its place. Some put it aside first.
+Most programs write a temporary file (the draft), rename or delete the document, and move the draft into its place. Some
+rename the document first.
 """
 
 from __future__ import annotations
@@ -14,7 +15,7 @@ from capsa.core.files.names import SEPARATOR
 T = TypeVar("T")
 
 FRESH_SECONDS: Final = 60
-"""Within which the steps of one saving follow each other."""
+"""The maximum time between the steps with which an editor saves a document through a temporary file."""
 _REMEMBERED_MAX: Final = 256
 _DRAFT: Final = re.compile(
     r"""
@@ -35,7 +36,7 @@ def is_fresh(stored: float, now: float) -> bool:
 
 
 class SafeSaves:
-    """The last files that were written and are still there, and the last that were deleted."""
+    """Remembers recently written and deleted files, to recognise saves that go through a temporary file."""
 
     def __init__(self) -> None:
         self._written: dict[str, tuple[float, str]] = {}
@@ -58,12 +59,17 @@ class SafeSaves:
         return self._written[path][1] if path in self._written else None
 
     def take_deleted(self, path: str, now: float) -> frozenset[Hashable]:
-        """Return the versions that were deleted a moment ago, for the draft that takes their place."""
+        """Return and forget the versions just deleted from a path, so that the file which replaces them can inherit
+        them.
+        """
         deleted, versions = self._deleted.pop(path, (now, frozenset()))
         return versions if is_fresh(deleted, now) else frozenset()
 
     def makes_way(self, path: str, target: str | None, now: float) -> bool:
-        """Whether a file that is moved to `target`, or else deleted, is surely about to get a new version."""
+        """Whether a file is being renamed or deleted only because an editor is about to save a new version of it.
+
+        `target` is the new path, or None for a deletion.
+        """
         if _is_temporary(path):
             return False
         if target is not None:
@@ -82,7 +88,7 @@ def _remember(last: dict[str, T], path: str, value: T) -> None:
 
 
 def is_draft(path: str) -> bool:
-    """Whether a file has a name that programs use while they write it."""
+    """Whether a path looks like a temporary file that a program writes while it saves a document."""
     return bool(_DRAFT.search(SEPARATOR + path))
 
 

@@ -54,11 +54,11 @@ class Metadata(msgspec.Struct, frozen=True):
 
     @classmethod
     def of(cls, root: Root) -> Metadata:
-        """Return what a root page says."""
+        """Extract a file's metadata from its root page."""
         return cls(root.name, root.media_type, root.mtime_ns, root.mode)
 
     def as_stored(self) -> Metadata:
-        """Return it as a root page will say it."""
+        """Return the metadata as a root page stores it, with the mode reduced to the permission bits."""
         return msgspec.structs.replace(self, mode=self.mode & MODE_MAX)
 
 
@@ -85,7 +85,7 @@ def seal_page(secret: bytes, page: Page | Root) -> SealedPage:
 
 
 def inline_root(metadata: Metadata, content: Buffer, shape: Shape = DEFAULT_SHAPE) -> Root:
-    """Return the root of a file of at most `shape.inline_max` bytes, which lies wholly inside it."""
+    """Return the root page of a small file, which contains the content itself (at most `shape.inline_max` bytes)."""
     assert len(content) <= shape.inline_max
     return _root(Kind.FILE, metadata, shape, size=len(content), digest=blake3(content).digest(), inline=bytes(content))
 
@@ -131,10 +131,16 @@ def _root(
 
 
 class Levels(Generic[E]):
-    """The entries of a tree that wait for their pages, by height; a full list waits for one more entry."""
+    """Builds a tree bottom-up, by buffering each level's entries until they fill a page.
+
+    A full page is written only when one more entry arrives, because it may turn out to be the root.
+    """
 
     def __init__(self, write: Callable[[int, Sequence[E]], E], fanout: int) -> None:
-        """`write` makes the page of a height, and returns its entry."""
+        """Create the builder.
+
+        `write` stores a page, given its height and entries, and returns the entry for its parent.
+        """
         self._write = write
         self._fanout = fanout
         self._levels: list[list[E]] = [[]]
@@ -204,7 +210,7 @@ class TreeBuilder:
 
 
 class WantedPage(Struct, frozen=True):
-    """A page that the walk needs: to be fetched, unsealed and fed."""
+    """A tree page that the caller must fetch, decrypt and pass to `TreeWalk.feed` before the walk can continue."""
 
     entry: BlockRef
 
@@ -217,7 +223,7 @@ class WantedChunk(Struct, frozen=True):
 
 
 class _Frame(msgspec.Struct):
-    """A page on the way down, and where its next entry begins."""
+    """One page on the stack of a tree walk, with the index and the file offset of its next entry."""
 
     entries: tuple[BlockRef, ...]
     height: int
@@ -226,9 +232,9 @@ class _Frame(msgspec.Struct):
 
 
 class TreeWalk:
-    """Names the chunks that overlap the bytes from `start` up to `stop`, in order, asking only for pages on the way.
+    """Lists the chunks that overlap a byte range of a file, in order, requesting only the tree pages that it needs.
 
-    A file that lies inside its root page has no chunks. Memory is bounded by fan-out times height.
+    A small file that is stored in its root page has no chunks. Memory is bounded by fan-out times height.
     """
 
     def __init__(self, root: Root, *, start: int = 0, stop: int | None = None, shape: Shape = DEFAULT_SHAPE) -> None:
@@ -260,7 +266,10 @@ class TreeWalk:
         return None
 
     def feed(self, padded: Buffer) -> None:
-        """Take the unsealed bytes of the wanted page; `FormatError` if it does not belong there."""
+        """Give the walk the decrypted page that it requested.
+
+        Raises `FormatError` if the page does not fit the tree.
+        """
         assert self._wanted is not None, "no page was wanted"
         above = self._frames[-1]
         height = above.height - 1

@@ -1,4 +1,4 @@
-"""What a home remembers of a file that comes in parts. It names keys of chunks, and is encrypted on the disk."""
+"""The records of unfinished S3 multipart uploads. They contain the keys of chunks, and so are stored encrypted."""
 
 from __future__ import annotations
 
@@ -17,29 +17,30 @@ NONCE_SIZE: Final = 12
 
 
 class UploadRecord(Struct, frozen=True, array_like=True):
-    """An upload to the object `name`, begun by the `program` with this id. Grows.
-
-    Its parts have checksums by an `algorithm`, if it is named; the file gets a `composite` one, or one of all bytes.
-    """
+    """The parameters of an unfinished S3 multipart upload. Later releases may append fields."""
 
     name: str
     program: str
+    """The id of the access key that began the upload."""
     copies: int
     secret: bytes
     retain_until: int
     headers: tuple[tuple[str, str], ...]
     algorithm: str
+    """The checksum algorithm for the upload's parts; empty if there is none."""
     composite: bool
+    """Whether the file's checksum is computed over its parts' checksums, rather than over all its bytes."""
 
     def __repr__(self) -> str:
         return f"UploadRecord(name={self.name!r})"
 
 
 class PartRecord(Struct, frozen=True, array_like=True):
-    """A part whose `chunks` are at home since the Unix time `stored`; `checksum` is by its `algorithm`. Grows."""
+    """One part of a multipart upload, whose chunks are in the local store. Later releases may append fields."""
 
     number: int
     stored: int
+    """The Unix time at which the part's chunks were stored."""
     md5: bytes
     algorithm: str
     checksum: bytes
@@ -54,12 +55,15 @@ R = TypeVar("R", UploadRecord, PartRecord)
 
 
 def seal_record(keys: OwnerKeys, place: str, record: UploadRecord | PartRecord, nonce: bytes) -> bytes:
-    """Encrypt a record for one place, with a random nonce."""
+    """Encrypt a multipart upload's record, bound to the location (`place`) where it is stored.
+
+    The nonce must be random.
+    """
     return nonce + _cipher(keys).encrypt(nonce, msgspec.msgpack.encode(record), _aad(place))
 
 
 def open_record(keys: OwnerKeys, place: str, kind: type[R], sealed: bytes) -> R:
-    """Return what `seal_record` encrypted for this place; `IntegrityError`."""
+    """Decrypt a multipart upload's record. Raises `IntegrityError` if it is damaged or from another location."""
     try:
         plain = _cipher(keys).decrypt(sealed[:NONCE_SIZE], sealed[NONCE_SIZE:], _aad(place))
         return msgspec.msgpack.decode(plain, type=kind)

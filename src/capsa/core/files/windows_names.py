@@ -18,14 +18,17 @@ from capsa.core.text.quantities import count_of
 _FIRST: Final = 0xF000
 _FIRST_BEYOND_ASCII: Final = 0xEF00
 _LENGTH_MAX: Final = 255
-"""The length of a name in UTF-16 code units."""
+"""The maximum length of a file name on Windows, in UTF-16 code units."""
 _KEPT_START: Final = 80
 _KEPT_END: Final = 16
-"""How many characters of a name that is too long are kept. The end has the extension."""
+"""The number of trailing characters that are kept when an overlong name is shortened. They include the extension."""
 
 _FORBIDDEN: Final = re.compile(r'[\x00-\x1f\\/<>:"|?*\udc80-\udcff]|[. ]\Z')
 _DEVICE: Final = re.compile(r"(?ai)(?:CON|PRN|AUX|NUL|CONIN\$|CONOUT\$|(?:COM|LPT)[1-9¹²³]) *(?:\.|\Z)")
-"""See "Naming Files, Paths, and Namespaces" in Microsoft's documentation, and Python's `ntpath.isreserved`."""
+"""Matches the device names that Windows reserves, such as `CON` and `COM1`.
+
+See "Naming Files, Paths, and Namespaces" in Microsoft's documentation, and Python's `ntpath.isreserved`.
+"""
 _ESCAPES: Final = re.compile("[\uef80-\uf07f]")
 _SURROGATES: Final = re.compile(r"[\ud800-\udfff]")
 _SURROGATE_PAIR: Final = re.compile(r"[\ud800-\udbff][\udc00-\udfff]")
@@ -51,22 +54,22 @@ def escape_name(name: bytes) -> str:
 
 
 def unescape_name(name: str) -> bytes:
-    """Return the name that a name on Windows stands for: itself, unless `escape_name` makes it of another."""
+    """Return the original name for a file name on Windows, undoing `escape_name` if that produced the name."""
     return _original_of(name) or name.encode("utf-8", "surrogatepass")
 
 
 def is_escaped(name: str) -> bool:
-    """Whether a name on Windows stands for a different one."""
+    """Whether a file name on Windows is the escaped or shortened form of a different name."""
     return bool(_SHORTENED.search(name) or _original_of(name))
 
 
 def describe_renamed(count: int) -> str:
-    """Tell the user that the paths of so many files were escaped."""
+    """Return the message that tells the user how many files had to be renamed for Windows."""
     return f"{count_of(count, 'file has', 'files have')} substitutes in the path, where Windows does not allow a name."
 
 
 def _with_lone_surrogates(name: bytes) -> str | None:
-    """Return the name that was stored like this from Windows, if it is not valid UTF-16 there."""
+    """Decode a stored name that came from a Windows name with unpaired surrogates; None for any other name."""
     try:
         text = name.decode("utf-8", "surrogatepass")
     except UnicodeDecodeError:

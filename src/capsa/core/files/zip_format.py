@@ -18,7 +18,7 @@ from msgspec import Struct
 
 _SIZE_MARK: Final = 0xFFFF_FFFF
 _COUNT_MARK: Final = 0xFFFF
-"""A field with these values says that ZIP64 has the real one."""
+"""The value of a 16-bit count field which says that the real count is in the ZIP64 record."""
 _HAS_DESCRIPTOR: Final = 1 << 3
 _IS_UTF8: Final = 1 << 11
 _PLAIN, _ZIP64 = 20, 45
@@ -26,7 +26,7 @@ _PLAIN, _ZIP64 = 20, 45
 _MADE_BY: Final = 3 << 8 | _ZIP64  # on Unix, so that modes count
 _DOS_FOLDER: Final = 0x10
 _DOS_TIMES: Final = (315_619_200, 4_354_646_400)
-"""From 1980 to 2107, in every time zone."""
+"""The range of Unix times that a DOS timestamp can represent in every time zone: from 1980 to 2107."""
 _DIRECTORY_PIECE: Final = 256 * 1024
 _STORED, _DEFLATED = 0, 8
 _BLOCK_SIZE: Final = 32 * 1024
@@ -35,16 +35,22 @@ _LAST_BLOCK: Final = _BLOCK_HEADER.pack(True, 0, 0xFFFF)
 
 
 class Member(Struct, frozen=True):
-    """A file, link or folder. `mode` includes its type, `mtime` is in Unix seconds; a folder's `name` ends in `/`."""
+    """A file, link or folder in a ZIP archive."""
 
     name: bytes
+    """The path within the archive. A folder's path ends with `/`."""
     size: int
     mode: int
+    """The Unix mode, including the file type bits."""
     mtime: int
+    """The modification time in Unix seconds."""
 
 
 def deflate_blocks(data: bytes) -> bytes:
-    """Wrap a piece of a member whose header had no CRC. All pieces but the last must be multiples of 32 KiB."""
+    """Wrap part of a streamed ZIP member in uncompressed deflate blocks.
+
+    All parts but the last must be multiples of 32 KiB.
+    """
     blocks = (memoryview(data)[start : start + _BLOCK_SIZE] for start in range(0, len(data), _BLOCK_SIZE))
     return b"".join(part for one in blocks for part in (_BLOCK_HEADER.pack(False, len(one), len(one) ^ 0xFFFF), one))
 
@@ -59,10 +65,10 @@ def _has_wide_descriptor(member: Member) -> bool:
 
 
 class ZipLayout:
-    """Returns the bytes that surround the members' contents."""
+    """Generates the headers, data descriptors and central directory of a ZIP archive that is streamed."""
 
     def __init__(self, zone: tzinfo | None = None) -> None:
-        """Write times as they are in a `zone`, by default the system's."""
+        """Start an archive whose timestamps are in the given time zone, by default the system's."""
         self._zone = zone
         self._offset = 0
         self._count = 0
@@ -70,9 +76,9 @@ class ZipLayout:
         self._packed: list[bytes] = []
 
     def header(self, member: Member, crc: int | None = None) -> bytes:
-        """Return what comes before a member's bytes.
+        """Return a ZIP member's local header.
 
-        Without their `crc`, they must follow as `deflate_blocks`, and then `descriptor` or `abandon`.
+        If the CRC is not known yet, the content must follow as `deflate_blocks`, and then `descriptor` or `abandon`.
         """
         header = self._header(member, crc)
         if crc is not None:
@@ -81,19 +87,19 @@ class ZipLayout:
         return header
 
     def descriptor(self, member: Member, crc: int) -> bytes:
-        """Return what comes after the bytes of a member whose header had no CRC."""
+        """Return the trailer with the CRC and sizes that follows a ZIP member whose header had no CRC."""
         self._list(member, crc, _HAS_DESCRIPTOR, _deflated_size(member.size))
         return self._end(member, crc, member.size)
 
     def abandon(self, member: Member, crc: int, written: int) -> bytes:
-        """Return what ends a member after `written` of its bytes, which have this `crc`.
+        """Return the trailer that aborts a partly written ZIP member, given the CRC and number of its bytes so far.
 
         The directory leaves it out. Streaming readers see a wrong CRC, so they do not take it for the whole file.
         """
         return self._end(member, crc ^ 0xFFFF_FFFF, written)
 
     def directory(self) -> Iterator[bytes]:
-        """Yield the end of the archive."""
+        """Yield the central directory and the end records of the ZIP archive."""
         size, count, start = 0, self._count, self._offset
         for records in map(zlib.decompress, (*self._packed, zlib.compress(self._records, 0))):
             size += len(records)

@@ -1,7 +1,7 @@
-"""The set of statements that a node keeps, including those that it does not understand, and its limits.
+"""The membership statements that a node keeps, including those that it does not understand, and their quotas.
 
-The limits are such that all nodes come to keep the same. Statements of strangers and of revoked members share a little
-room; if it is full, those with the highest digests go (`fitting`).
+The quotas are applied so that all nodes converge on the same set. Statements of strangers and of revoked members share
+one small quota. If it is exceeded, those with the highest digests are dropped.
 """
 
 from __future__ import annotations
@@ -18,25 +18,36 @@ from capsa.core.members.statements import KIND_NAMING
 from capsa.core.signatures import Signed
 
 STATEMENTS_SIZE_MAX: Final = 16 * 1024 * 1024
-"""Bytes of statements: some sixty thousand. Further ones are ignored, except the leader's, who could not revoke a
-flooding member otherwise."""
+"""The maximum total bytes of membership statements that a node keeps, which is about sixty thousand statements.
+
+The leader's statements are exempt, so that the leader can still revoke a member who floods the network.
+"""
 SHARE_SIZE_MAX: Final = 256 * 1024
-"""Bytes of what one member states with all its devices, except what proves a membership. The oldest stay: so
-what is dropped changes nothing for others, and all nodes keep the same."""
+"""The quota in bytes for the statements of one member and its devices, except those that prove a membership.
+
+The oldest statements stay. So dropping one changes nothing for others, and all nodes keep the same set.
+"""
 JOINS_SIZE_MAX: Final = 2 * 1024
-"""Bytes of what one invite's key signed, except what proves a membership: several joins."""
+"""The quota in bytes for the statements that one invite's key has signed, except those that prove a membership.
+
+This is enough for several joins.
+"""
 STRANGERS_SIZE_MAX: Final = 1024 * 1024
-"""Bytes of statements that neither come from members nor affect who is one: more than one message carries, so that the
-order in which statements come does not matter."""
+"""The quota in bytes for statements that neither come from members nor affect who is a member.
+
+It is more than one message carries, so that the order in which statements arrive does not matter.
+"""
 UNREAD_SIZE_MAX: Final = 256 * 1024
-"""Bytes of values not understood that are kept of each member, with all its devices."""
+"""The quota in bytes, for each member, of signed values in a format that this release does not understand."""
 UNREAD_TOGETHER_MAX: Final = 16 * 1024 * 1024
-"""Bytes of values not understood that are kept of all members."""
+"""The total quota in bytes of signed values in a format that this release does not understand."""
 _DECLINED_MAX: Final = 65_536
 
 
 class Item(Struct, frozen=True):
-    """A value by its digest, its size in bytes, and the account that the size counts for."""
+    """A gossip value for the purpose of quotas: its digest, the account that it is charged to, and its size in
+    bytes.
+    """
 
     digest: bytes
     account: bytes
@@ -44,7 +55,7 @@ class Item(Struct, frozen=True):
 
 
 def fitting(items: Iterable[Item], *, account_size_max: int, size_max: int) -> set[bytes]:
-    """Return the digests of the values that stay, when no account and not all together may have more bytes.
+    """Select the values to keep within a quota for each account and a total quota, and return their digests.
 
     The lowest digests stay, in whatever order the values came. So when two nodes compare their sets, either these are
     the same, or one node gains a value with a lower digest than all that it loses: every exchange ends.
@@ -77,15 +88,15 @@ class Members(Protocol):
         ...
 
     def matters(self, digest: bytes, signer: bytes) -> bool:
-        """Whether a statement may have a say in who is a member."""
+        """Whether a statement may affect who is a member."""
         ...
 
     def answers_for(self, digest: bytes, signer: bytes) -> bytes | None:
-        """Return the member, or the one-time key, whose share of the room a statement uses; None if it stays anyway."""
+        """Return the member or invite key whose quota a statement is charged to; None if the statement is exempt."""
         ...
 
     def comes_too_late(self, signed: Signed) -> bool:
-        """Whether a statement not known so far would change who followed a former leader."""
+        """Whether a new statement would retroactively change who took over from a former leader."""
         ...
 
 
@@ -94,7 +105,7 @@ Kept: TypeAlias = Statement | Unread
 
 
 class StatementSet(Generic[R]):
-    """The statements of one node, by digest. `evaluate` derives the roster from them (`Roster.evaluate`)."""
+    """The membership statements that one node keeps, within their quotas. `evaluate` derives the roster from them."""
 
     def __init__(self, network: NetworkId, evaluate: Callable[[NetworkId, Iterable[Signed]], R]) -> None:
         self._network = network
@@ -107,7 +118,7 @@ class StatementSet(Generic[R]):
         self._unread: dict[bytes, Unread] = {}
         self._declined: dict[bytes, None] = {}
         self._refused: dict[bytes, tuple[int, bytes]] = {}
-        """By signer, the time and digest of the oldest statement for which its member had no room."""
+        """For each signer, the time and digest of its oldest statement that was dropped for exceeding a quota."""
         self._flooding: set[OwnerId] = set()
 
     @property
@@ -121,18 +132,18 @@ class StatementSet(Generic[R]):
         return digest in self._statements or digest in self._unread
 
     def items(self) -> list[tuple[bytes, Kept]]:
-        """Return all that is kept, in the order of digests."""
+        """Return all kept statements and unknown values with their digests, sorted by digest."""
         kept: dict[bytes, Kept] = {**self._statements, **self._unread}
         return sorted(kept.items(), key=lambda item: item[0])
 
     def names(self) -> Iterator[bytes]:
-        """Yield the digests of what is kept, and of what was declined since then, so that peers do not repeat it."""
+        """Yield the digests of all kept and recently declined values, so that peers do not send these again."""
         yield from self._statements
         yield from self._unread
         yield from self._declined
 
     def flooding(self) -> frozenset[OwnerId]:
-        """Return the members who stated more than they have room for since this node started."""
+        """Return the members whose statements have exceeded their quota since this node started."""
         return frozenset(owner for owner in self._flooding if self.roster.is_member(owner))
 
     def certifies(self, owner: OwnerId, device: NodeId) -> bool:
@@ -140,13 +151,14 @@ class StatementSet(Generic[R]):
         return (owner, device) in self._certified
 
     def take(self, new: Mapping[bytes, Kept]) -> tuple[list[Kept], list[bytes]]:
-        """Take in verified values; return those that are kept, and the digests of earlier ones that make room.
+        """Add verified values. Return those that were kept, and the digests of earlier values that were evicted.
 
         All are examined together: a statement may come before the one that makes its signer a member.
         """
         before: dict[bytes, Kept] = {**self._statements, **self._unread}
         new = {digest: value for digest, value in new.items() if digest not in before and not self._late(value)}
-        # What is refused and enables nothing known has no effect: else each further one would have all evaluate anew.
+        # If all new values would be refused anyway, skip them. Otherwise a flood would make every node evaluate the
+        # roster again for each statement.
         for digest, value in new.items() if not all(map(self._is_refused, new, new.values())) else ():
             if isinstance(value, Unread):
                 self._unread[digest] = value
@@ -162,7 +174,7 @@ class StatementSet(Generic[R]):
             self._refused.clear()
         self._refused |= refused
         left_out = {digest: value for digest, value in {**before, **new}.items() if digest not in self}
-        # What may have an effect together with something else has to come again with that.
+        # A dropped statement that authorizes another is not marked as declined, so that peers send it again.
         self._declined |= dict.fromkeys(digest for digest, value in left_out.items() if not self._enables(value))
         for digest in list(self._declined)[_DECLINED_MAX:]:
             del self._declined[digest]
@@ -204,11 +216,11 @@ class StatementSet(Generic[R]):
         return not self._enables(value)
 
     def _enables(self, value: Kept) -> bool:
-        """Whether anything known may count on the strength of a statement."""
+        """Whether a statement may authorize a signer or another statement that this node already knows."""
         return isinstance(value, Statement) and (value.enables in self._signers or value.enables in self._statements)
 
     def _hold_to_shares(self) -> dict[bytes, tuple[int, bytes]]:
-        """Let go of each member's youngest statements that have no room in its share; return the oldest by signer."""
+        """Drop each member's newest statements that exceed its quota. Return each signer's oldest dropped statement."""
         refused: dict[bytes, tuple[int, bytes]] = {}
         if self._size <= SHARE_SIZE_MAX:
             return refused
@@ -224,7 +236,8 @@ class StatementSet(Generic[R]):
             for age in sorted(ages):
                 statement = self._statements[age[1]]
                 room -= len(statement.blob)
-                if room < 0:  # what follows goes, too, though it may be smaller: else the order of arrival would matter
+                # Later statements are dropped too, even if smaller, so that the order of arrival does not matter.
+                if room < 0:
                     gone.add(age[1])
                     signer = statement.signed.signer
                     refused[signer] = min(age, refused.get(signer, age))
@@ -241,9 +254,9 @@ class StatementSet(Generic[R]):
                 self._add(digest, statement)
 
     def _let_unread_go(self) -> None:
-        """Keep what present members and their devices signed, as far as there is room.
+        """Drop the values of unknown format that exceed their quotas, or that no current member has signed.
 
-        The leader has a room of its own: made-up members could push out a change of the secret otherwise.
+        The leader has a separate quota, because fake members could otherwise evict a change of the network's secret.
         """
         accounts = {digest: self._account(value.signed.signer) for digest, value in self._unread.items()}
         items = [Item(digest, owner, len(self._unread[digest].blob)) for digest, owner in accounts.items() if owner]
@@ -254,6 +267,6 @@ class StatementSet(Generic[R]):
         self._unread = {digest: value for digest, value in self._unread.items() if digest in stay}
 
     def _account(self, signer: bytes) -> OwnerId | None:
-        """Return the member whose share of the room is used by what this key signs."""
+        """Return the member whose quota is charged for the values that a signing key signs."""
         owner = OwnerId(signer)
         return owner if self.roster.is_member(owner) else self.roster.owner_of(NodeId(signer))

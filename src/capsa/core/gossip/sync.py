@@ -31,29 +31,32 @@ from capsa.core.signatures import Signed, encode_signed
 from capsa.errors import IntegrityError, ProtocolError
 
 BLOBS_SIZE_MAX: Final = 768 * 1024
-"""Bytes of blobs in one message; marks take up to 200 KiB more, which stays below `BODY_SIZE_MAX`."""
+"""The maximum bytes of signed values in one gossip message.
+
+The lists of ids take up to 200 KiB more, and the total stays below `BODY_SIZE_MAX`.
+"""
 SUMMED: Final = 32
-"""Shards that are summed up for a comparison."""
+"""The number of shards for which two nodes exchange hashes, to find out where their gossip state differs."""
 SUM_SIZE: Final = 16
 _SHARDS_MAX: Final = 65536
 RECORDS_MAX: Final = 256
-"""Records that are kept of one owner's devices: those signed last."""
+"""The maximum number of node records that are kept for one owner's devices. The most recently signed stay."""
 
 
 def within(name: bytes, shard: int, shards: int) -> bool:
-    """Whether a thing of this name belongs to a shard: its first two bytes leave `shard` when divided by `shards`."""
+    """Whether an id belongs to a shard, which is decided by its first two bytes modulo the number of shards."""
     return int.from_bytes(name[:2], "big") % shards == shard
 
 
 def asking_back(news: Sync, head: Head) -> Sync:
-    """Return news with the narrowest shard that has a head. The reply then has that head if the peer has kept it."""
+    """Make a gossip message also request the smallest shard with a catalog head, to learn whether the peer kept it."""
     return replace(news, shard=int.from_bytes(head.digest[:2], "big"), shards=_SHARDS_MAX)
 
 
 class GossipList:
-    """All that a node keeps, sorted by name, with sums by which two nodes find out where they differ.
+    """A sorted snapshot of a node's gossip state, with hashes by which two nodes find out where they differ.
 
-    `names` are those of statements and other values, the declined ones too.
+    `names` are the digests of all statements and unknown values, including the declined values.
     """
 
     def __init__(
@@ -70,7 +73,7 @@ class GossipList:
 
     @cached_property
     def shards(self) -> int:
-        """Into how many shards this must be divided so that the names of each fit into a message."""
+        """Return the number of shards that is needed so that the ids in each shard fit into one message."""
         by_kind = (self.names, [record.node for record in self.records], [head.digest for head in self.heads])
         counts = [Counter(int.from_bytes(name[:2], "big") for name in names) for names in by_kind]
         shards = 1
@@ -80,14 +83,17 @@ class GossipList:
 
     @cached_property
     def sums(self) -> bytes:
-        """`SUMMED` hashes, one for each shard of that many: equal where two nodes keep the same."""
+        """Return the concatenated hashes of the `SUMMED` shards.
+
+        Two nodes with the same values have the same hashes.
+        """
         parts = [bytearray() for _ in range(SUMMED)]
         for name in self._summed():
             parts[int.from_bytes(name[:2], "big") % SUMMED] += name
         return b"".join(blake3(part).digest(SUM_SIZE) for part in parts)
 
     def differing(self, sums: bytes) -> list[int]:
-        """Return the shards, of `SUMMED`, in which a node with these sums keeps something else."""
+        """Return the indexes of the shards whose hashes differ from another node's hashes."""
         starts = range(0, len(self.sums), SUM_SIZE)
         return [at // SUM_SIZE for at in starts if self.sums[at : at + SUM_SIZE] != sums[at : at + SUM_SIZE]]
 
@@ -109,27 +115,27 @@ def _any(value: Record | Head) -> bool:
 
 
 class Learned(Struct, frozen=True):
-    """The new values that are kept; `others` are values not understood that may not go among the statements.
-
-    `outdone` heads are not kept, nor are the values in `gone` (digests, and the nodes of records), which made room.
-    `replaced` heads were kept before. Of these, nothing shows that the newer ones build on the `doubtful` ones: another
-    copy of the home may have signed them.
-    """
+    """The changes that incoming gossip made to a node's state: the values that were added, ignored or evicted."""
 
     statements: tuple[Signed, ...] = ()
     records: tuple[Record, ...] = ()
     heads: tuple[Head, ...] = ()
     others: tuple[bytes, ...] = ()
+    """The new values of unknown format that must not be forwarded as statements."""
     outdone: tuple[Head, ...] = ()
+    """The incoming catalog heads that were not kept, for example because newer heads are known."""
     gone: tuple[bytes, ...] = ()
+    """The ids of the values that were evicted to meet a quota: digests, or node ids for records."""
     doubtful: tuple[Head, ...] = ()
+    """The replaced catalog heads that no known head builds on. A copy of the data directory may have signed them."""
     replaced: tuple[Head, ...] = ()
+    """The catalog heads that were kept before, and have now been dropped."""
 
     def __bool__(self) -> bool:
         return bool(self.statements or self.records or self.heads or self.others)
 
     def news(self) -> Sync:
-        """Return the message that passes these on, as many as fit; regular exchanges bring the rest."""
+        """Return a message that forwards the newly learned values, as many as fit. Regular gossip spreads the rest."""
         return Sync(
             statements=tuple(encode_signed(signed) for signed in self.statements[:LIST_MAX]),
             records=tuple(record.signed for record in self.records if not record.grown)[:LIST_MAX],
@@ -139,10 +145,10 @@ class Learned(Struct, frozen=True):
 
 
 class Gossip(Generic[R]):
-    """The three sets of one node.
+    """One node's gossip state (statements, node records and catalog heads), and the protocol that synchronizes it.
 
-    They begin with the network's `founding` (signed bytes), whose digest is the network id; raises as `learn` if it is
-    invalid. `evaluate` derives the roster from statements (`Roster.evaluate`).
+    `founding` is the network's signed founding statement, whose digest is the network id. If it is invalid, the errors
+    of `learn` are raised. `evaluate` derives the roster from statements (`Roster.evaluate`).
     """
 
     def __init__(self, founding: bytes, evaluate: Callable[[NetworkId, Iterable[Signed]], R]) -> None:
@@ -150,7 +156,7 @@ class Gossip(Generic[R]):
         self._statements = StatementSet(self._network, evaluate)
         self._records: dict[NodeId, Record] = {}
         self._devices = Counter[bytes]()
-        """How many records there are of each owner."""
+        """The number of node records that are kept for each owner."""
         self._crowding: set[OwnerId] = set()
         self._heads: dict[bytes, Head] = {}
         self._listed: GossipList | None = None
@@ -163,7 +169,7 @@ class Gossip(Generic[R]):
         return self._statements.roster
 
     def flooding(self) -> frozenset[OwnerId]:
-        """Return the members of whom there were more statements, records or heads than they have room for."""
+        """Return the members who have exceeded their quota of statements, node records or catalog heads."""
         return self._statements.flooding() | {owner for owner in self._crowding if self.roster.is_member(owner)}
 
     def statements(self) -> list[Signed]:
@@ -171,13 +177,13 @@ class Gossip(Generic[R]):
         return [value.signed for _, value in self._listing().said if _is_statement(value)]
 
     def statements_after(self, digest: bytes, count: int) -> list[bytes]:
-        """Return so many of `statements`, signed bytes, from after this digest on: all takes long if there are many."""
+        """Return up to `count` encoded statements whose digests follow the given digest, for listing in pages."""
         said = self._listing().said
         later = islice(said, bisect_right(said, digest, key=itemgetter(0)), None)
         return list(islice((value.blob for _, value in later if _is_statement(value)), count))
 
     def others(self) -> list[bytes]:
-        """Return all other values that are kept though not understood, in the order of digests."""
+        """Return the kept values of unknown format that are not statements, sorted by digest."""
         return [value.blob for _, value in self._listing().said if not _is_statement(value)]
 
     def records(self) -> list[Record]:
@@ -185,27 +191,28 @@ class Gossip(Generic[R]):
         return list(self._listing().records)
 
     def heads(self) -> list[Head]:
-        """Return the heads kept of members, by digest."""
+        """Return the kept catalog heads of all members, sorted by digest."""
         return list(self._listing().heads)
 
     def keeps(self, digest: bytes) -> bool:
-        """Whether the value of this digest is kept, or the record of this node."""
+        """Whether a value is kept, given its digest or, for a node record, its node id."""
         return digest in self._statements or digest in self._heads or NodeId(digest) in self._records
 
     def learn(
         self, *, statements: Sequence[bytes] = (), records: Sequence[bytes] = (), heads: Sequence[bytes] = ()
     ) -> Learned:
-        """Take in signed bytes of our own, without those that are known already.
+        """Verify and add signed values from a local source, skipping those that are already known.
 
         Raises `FormatError` or `SignatureError`, and learns nothing, if any of them cannot be verified.
         """
         return self.take(read_value(blob, self._network) for blob in self._new((*statements, *records, *heads)))
 
     def absorb(self, sync: Sync, admits: Callable[[Record | Head], bool] = _any) -> Learned:
-        """Take in a peer's blobs, as far as they can be read. New records and heads that `admits` refuses come again.
+        """Verify and add the values in a peer's gossip message, skipping any that cannot be read.
 
-        `ProtocolError`, and nothing is learnt, if any is invalid. A blob's envelope tells its kind, whatever field it
-        came in.
+        `admits` may refuse new node records and catalog heads for now; peers will send them again. Raises
+        `ProtocolError`, and adds nothing, if any value is invalid. A value's envelope tells its kind, whichever field
+        it came in.
         """
         blobs = (*sync.statements, *sync.records, *sync.heads, *(sync.others or ()))
         try:
@@ -214,7 +221,10 @@ class Gossip(Generic[R]):
             raise ProtocolError(f"The other side passed on invalid data: {error.message}") from error
 
     def take(self, values: Iterable[Value | None], admits: Callable[[Record | Head], bool] = _any) -> Learned:
-        """Take in verified values: statements first, which decide whose others are kept."""
+        """Add verified values.
+
+        Statements go first, because they decide whose node records and catalog heads are kept.
+        """
         verified = list(values)
         if verified:
             self._listed = None
@@ -236,28 +246,28 @@ class Gossip(Generic[R]):
         )
 
     def offer(self) -> Sync:
-        """Return the names of what we have. Large sets are offered shard by shard, one a call."""
+        """Return a message that lists the ids of this node's values. Large sets are listed one shard for each call."""
         shards = self._listing().shards
         shard, self._turn = self._turn % shards, self._turn + 1
         return self._marks(shard, shards)
 
     def ask_for_heads(self, owner: OwnerId) -> list[Sync]:
-        """Return offers of all shards that leave out an owner's heads: a peer answers each with those that it has."""
+        """Return gossip messages that make a peer send all its catalog heads of an owner, by listing none as known."""
         offers = [self._marks(shard, self._listing().shards) for shard in range(self._listing().shards)]
         return [
             replace(one, head_marks=tuple(mark for mark in one.head_marks if mark.owner != owner)) for one in offers
         ]
 
     def compare(self) -> Sync:
-        """Return sums over what we have, which tell a peer at little cost whether it has the same.
+        """Return a message with hashes of this node's gossip state, by which a peer cheaply detects differences.
 
-        Nodes that know no sums take this for an offer of one very small shard.
+        Older nodes that do not know these hashes treat it as an offer of one very small shard.
         """
         self._turn += 1
         return replace(self._marks(self._turn % _SHARDS_MAX, _SHARDS_MAX), sums=self._listing().sums)
 
     def offers(self, reply: Sync) -> list[Sync]:
-        """Return what to say next to a peer that replied to `compare`, one after the other: nothing if all is equal."""
+        """Return the messages to send, in order, after a peer's reply to `compare`; none if both states are equal."""
         listing = self._listing()
         if len(reply.sums) != len(listing.sums):
             return [self.offer()]
@@ -267,9 +277,10 @@ class Gossip(Generic[R]):
         return [replace(self._marks(part, SUMMED), sums=listing.sums) for part in parts]
 
     def answer(self, sync: Sync) -> Sync:
-        """Return the names of what we have, and what the sender of `sync` lacks of it, as far as there is room.
+        """Build the reply to a gossip message: the ids of this node's values, and the values that the sender lacks.
 
-        Sums are answered with ours, and with the names in the same shard.
+        The reply has as many values as fit. Hashes are answered with this node's hashes, and with the ids in the same
+        shard.
         """
         room = _Room(BLOBS_SIZE_MAX)
         statements, others = self._statements_beyond(sync)
@@ -303,7 +314,7 @@ class Gossip(Generic[R]):
         )
 
     def _listing(self) -> GossipList:
-        """Return what is kept, in order; sorted again only after something came."""
+        """Return the sorted snapshot of the gossip state, which is cached until new values arrive."""
         if self._listed is None:
             self._listed = GossipList(
                 self._statements.items(),
@@ -314,7 +325,7 @@ class Gossip(Generic[R]):
         return self._listed
 
     def _new(self, blobs: Iterable[bytes]) -> list[bytes]:
-        """Return those that are not kept yet, without repeats."""
+        """Return the encoded values that are not kept yet, without duplicates."""
         records = {record.signed for record in self._records.values()}
         by_digest = {digest_of(blob): blob for blob in blobs if blob not in records}
         return [blob for d, blob in by_digest.items() if d not in self._statements and d not in self._heads]
@@ -332,7 +343,7 @@ class Gossip(Generic[R]):
         return True
 
     def _hold_records(self, owners: Iterable[bytes]) -> list[bytes]:
-        """Let go of the oldest records of owners who have too many; return their nodes."""
+        """Drop the oldest node records of owners who have more than `RECORDS_MAX`, and return those nodes' ids."""
         gone: list[bytes] = []
         for owner in [owner for owner in owners if self._devices[owner] > RECORDS_MAX]:
             mine = [record for record in self._records.values() if record.values.owner == owner]
@@ -345,12 +356,16 @@ class Gossip(Generic[R]):
         return gone
 
     def _keep_heads(self, checked: list[Head], admits: Callable[[Record | Head], bool]) -> tuple[Head, ...]:
-        """Keep heads, also of devices that were revoked meanwhile: what they name is still their owner's."""
+        """Add members' catalog heads, and return those kept.
+
+        Revoked devices count, as their files are still the owner's.
+        """
         new = [h for h in checked if self.roster.is_member(h.owner) and self._statements.certifies(*h.chain)]
         if not new:
             return ()
         kept, crowded = hold_to_room(keep((*self._heads.values(), *new)))
-        wanted = {head.digest for head in kept}  # only these count: any node can repeat an owner's old ones
+        # Only heads that would be kept are passed to `admits`, because any node can replay an owner's old heads.
+        wanted = {head.digest for head in kept}
         refused = {head.digest for head in new if head.digest in wanted and not admits(head)}
         if refused:
             new = [head for head in new if head.digest not in refused]
@@ -384,7 +399,9 @@ class Gossip(Generic[R]):
         return [head for head in self._listing().heads if head.digest not in has and _asked(head.digest, sync)]
 
     def _rotated(self, blobs: list[bytes]) -> list[bytes]:
-        """Begin at another place each time, so that nothing the peer refuses to keep can block what follows it."""
+        """Rotate a list that is too long for one message, so that values which the peer refuses cannot block the
+        rest.
+        """
         start = self._turn % len(blobs) if sum(map(len, blobs)) > BLOBS_SIZE_MAX or len(blobs) > LIST_MAX else 0
         return blobs[start:] + blobs[:start]
 
@@ -406,7 +423,7 @@ class _Room:
 
 
 def _grown(records: Iterable[Record], heads: Iterable[Head]) -> list[bytes]:
-    """Return those with fields of a later version, which nodes of capsa 0.1.0 would refuse."""
+    """Return the encoded node records and catalog heads with newer fields, which nodes of capsa 0.1.0 would reject."""
     return [r.signed for r in records if r.grown] + [h.signed for h in heads if h.grown]
 
 

@@ -39,7 +39,10 @@ from capsa.errors import FormatError, SignatureError
 _KINDS_OF_THE_FIRST_RELEASE: Final = frozenset(
     (KIND_FOUNDING, KIND_GRANT, KIND_ADMISSION, KIND_REVOCATION, KIND_CERTIFICATE, KIND_RECORD, KIND_HEAD)
 )
-"""Nodes of capsa 0.1.0 refuse a whole list if one of these has an unknown form; other kinds they pass on."""
+"""The kinds of signed values that capsa 0.1.0 knows.
+
+Its nodes reject a whole list if a value of such a kind has an unknown form. They forward all other kinds.
+"""
 
 
 class Statement(Struct, frozen=True):
@@ -49,14 +52,14 @@ class Statement(Struct, frozen=True):
     blob: bytes
     certifies: tuple[bytes, bytes] | None
     created: int = 0
-    """When it was stated, by its signer's clock, in Unix seconds."""
+    """The Unix time at which the statement was signed, by its signer's clock."""
     enables: bytes = b""
-    """The one-time key or device (by key), or the join (by digest), that counts on its strength."""
+    """What this statement authorizes: the public key of an invite or a device, or the digest of a join."""
 
 
 @dataclass(frozen=True, slots=True)
 class Record:
-    """A verified node record and its verbatim bytes. `grown`: it has fields that capsa 0.1.0 lacks."""
+    """A verified node record with its original bytes. `grown` says whether it has fields that capsa 0.1.0 lacks."""
 
     node: NodeId
     values: NodeRecord
@@ -65,22 +68,23 @@ class Record:
 
 
 class Unread(Struct, frozen=True):
-    """A value with a valid signature that is not understood.
+    """A validly signed gossip value that this release does not understand, and keeps only to forward it.
 
-    Statements of features count as unread, too: capsa 0.1.0 does not know their kind, and all nodes must keep the
-    same. `as_statement`: nodes of capsa 0.1.0 keep it, too, and pass it on among the statements.
+    Feature statements are treated like this too, because capsa 0.1.0 does not know them, and all nodes must keep the
+    same set.
     """
 
     signed: Signed
     blob: bytes
     as_statement: bool
+    """Whether nodes of capsa 0.1.0 also keep this value, and forward it among the statements."""
 
 
 Value: TypeAlias = Statement | Record | Head | Unread
 
 
 def read_value(blob: bytes, network: NetworkId) -> Value:
-    """Return the value in `blob`, unread if it is a statement of a kind that capsa 0.1.0 does not know.
+    """Decode and verify a signed gossip value. A kind of statement that capsa 0.1.0 lacks is returned as `Unread`.
 
     Raises `FormatError` if it is malformed or does not belong in gossip, `SignatureError` if it is invalid.
     """

@@ -1,4 +1,4 @@
-"""Decide when an owner is told that something is wrong: once it lasts, each week from then on, and when it is over."""
+"""Decide when to alert the owner to a problem: once it has lasted a while, weekly after that, and when it ends."""
 
 from __future__ import annotations
 
@@ -14,27 +14,30 @@ _DAY: Final = 24 * _HOUR
 AGAIN_S: Final = 7 * _DAY
 RETRY_S: Final = _DAY
 _OVER_S: Final = _HOUR
-"""How long a problem that was told must be gone, while the node runs, to be over."""
+"""The seconds of node uptime for which a reported problem must be absent before it counts as resolved."""
 _FORGOTTEN_S: Final = 600.0
-"""The same for others: a disk can be full every other minute, but two evenings with a problem are two problems."""
+"""The seconds for which a problem that was not reported yet must be absent before it is forgotten.
+
+A disk that is full every other minute has one problem, but a problem on two separate evenings counts as two.
+"""
 
 
 class Problem(StrEnum):
-    """What an owner may be told of."""
+    """A kind of problem about which the owner is alerted."""
 
     DISK = "disk"
-    """It failed, and takes nothing new."""
+    """The disk has failed, and accepts no new data."""
     FULL = "full"
     DAMAGE = "damage"
     """Stored data is damaged, or other nodes miss it."""
     COPIES = "copies"
     """Files lack copies on other computers."""
     BACKUP = "backup"
-    """A folder was not stored for too long."""
+    """A scheduled backup has failed or is overdue."""
     DRILL = "drill"
     """A trial recovery failed."""
     CHANGES = "changes"
-    """Most files were removed or changed, and the owner has not said that this was meant."""
+    """Most files of a folder were removed or changed, and the owner has not acknowledged that."""
 
 
 _GRACE: Final[Mapping[Problem, tuple[float, float]]] = {
@@ -46,11 +49,14 @@ _GRACE: Final[Mapping[Problem, tuple[float, float]]] = {
     Problem.DRILL: (0.0, 0.0),
     Problem.CHANGES: (0.0, 0.0),
 }
-"""How long each must last, and for how much of that the node must have run: most problems end by themselves."""
+"""The grace period before each kind of problem is reported, since most problems end by themselves.
+
+The values are how long the problem must last, and how long the node must have run meanwhile, in seconds.
+"""
 
 
 class AlarmEvent(StrEnum):
-    """What happened to a problem."""
+    """Whether an alert reports that a problem has begun, still lasts, or is over."""
 
     BEGAN = "began"
     LASTS = "lasts"
@@ -58,23 +64,28 @@ class AlarmEvent(StrEnum):
 
 
 class Trouble(Struct, frozen=True):
-    """A problem: `since` when it is seen, when it was `told` last (Unix seconds, 0: never), and whether that worked.
-
-    It was `seen` last then. The node ran for `ran_s` seconds with it, and for `gone_s` since. The first begins anew
-    after a day without the node, which then needs time to do what is due.
-    """
+    """The history of one ongoing problem, which decides when the owner is alerted."""
 
     since: float
+    """The Unix time at which the problem was first seen."""
     message: str
     seen: float
+    """The Unix time at which the problem was last seen."""
     ran_s: float = 0.0
+    """The seconds for which the node has run with the problem.
+
+    This is reset if the node was off for a day, because it then needs time to catch up.
+    """
     gone_s: float = 0.0
+    """The seconds for which the node has run since the problem was last seen."""
     told: float = 0.0
+    """The Unix time of the last attempt to alert the owner; 0 for never."""
     heard: bool = False
+    """Whether an alert about this problem was delivered."""
 
 
 class Alarm(Struct, frozen=True):
-    """Something to tell the owner."""
+    """An alert for the owner, which says that a problem has begun, still lasts, or is over."""
 
     problem: Problem
     event: AlarmEvent
@@ -88,10 +99,12 @@ Troubles = Mapping[Problem, Trouble]
 def judge(
     before: Troubles, seen: Mapping[Problem, str], now: float, passed_s: float
 ) -> tuple[dict[Problem, Trouble], list[Alarm]]:
-    """Return the troubles now, and what the owner is to be told.
+    """Update the history of each problem from the current observations.
 
-    `seen` has what is wrong, in words; the node ran for `passed_s` seconds since the last look. A clock that was wrong
-    delays a repetition by a week at most.
+    Return the histories, and the alerts to send.
+
+    `seen` has a message for each current problem. `passed_s` is how long the node has run since the last call. A wrong
+    clock delays a reminder by at most a week.
     """
     after: dict[Problem, Trouble] = {}
     alarms: list[Alarm] = []
@@ -131,7 +144,7 @@ def _is_to_be_told(problem: Problem, trouble: Trouble, now: float) -> bool:
 
 
 def unheard(trouble: Trouble, alarm: Alarm, retry_s: float = RETRY_S) -> Trouble:
-    """Return a trouble of which the owner could not be told just now: that is tried again after `retry_s`."""
+    """Return a problem's history after its alert could not be delivered, so that it is retried after `retry_s`."""
     if alarm.event is AlarmEvent.OVER:
         return replace(trouble, gone_s=_OVER_S - retry_s)
     return replace(trouble, told=trouble.told - AGAIN_S + retry_s, heard=alarm.event is not AlarmEvent.BEGAN)

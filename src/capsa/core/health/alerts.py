@@ -43,7 +43,7 @@ class Service(StrEnum):
 
 
 class Alert(Struct, frozen=True):
-    """An HTTP request: POST with a body, and GET without one. ntfy's headers must be ASCII."""
+    """An HTTP request to an alerting service: a POST if it has a body, or else a GET. ntfy's headers must be ASCII."""
 
     service: Service
     headers: Mapping[str, str] = {}
@@ -63,13 +63,13 @@ def alert_of(alarm: Alarm, computer: str) -> Alert:
 
 
 def trial_of(service: Service, computer: str) -> Alert:
-    """Return what the owner's test sends."""
+    """Return the test alert with which the owner checks that a service is set up correctly."""
     body = f"{computer}: This is a test. Alerts of capsa will arrive here."
     return Alert(service, {"Title": "capsa: test"}, body) if service is Service.NTFY else PING
 
 
 def is_all_well(health_status: HealthStatus, troubles: Troubles) -> bool:
-    """Whether to ping: the health status asks nothing of the owner, and no present problem has caused an alarm.
+    """Whether to ping the healthcheck URL: the owner need not act, and no current problem has caused an alert.
 
     Backups that reach no other place are no success either. How long that may last is for the check's period to decide,
     because it differs between a share and a disk in a drawer.

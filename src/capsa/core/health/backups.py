@@ -1,4 +1,4 @@
-"""Judge backups: those of a folder may be overdue, have failed or be bound to fail, and a drill may have failed."""
+"""Health checks for scheduled backups that are overdue, have failed or will fail, and for failed test restores."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ UNLOCK_FOR_BACKUPS: Final = advise(
 
 
 def check_drills(history: DrillHistory) -> list[Finding]:
-    """Report a drill that failed. That there was none yet is no fault."""
+    """Return an error finding if the last test restore failed. It is no problem if none has run yet."""
     if not history.problem:
         return []
     message = f"The recovery drill of {show_day(history.failed)} failed: {history.problem}."
@@ -39,7 +39,11 @@ def check_backup(
     open_until: float = math.inf,
     pause: PauseReason | None = None,
 ) -> Finding:
-    """Check a folder that may be `unreadable` now, for this reason; a run has the keys `open_until` a Unix time."""
+    """Check whether a folder's scheduled backup is overdue, has failed, or is bound to fail next time.
+
+    `unreadable` is the reason why the folder cannot be read now, if any. `open_until` is the Unix time until which the
+    owner's keys stay unlocked.
+    """
     if history.locked and open_until > now:
         history = replace(history, problem="the keys were locked at the last try", advice=Advice())
     if is_overdue(settings, history, now):

@@ -1,7 +1,7 @@
-"""What a node's owner wants to read in its log after a month: who came and went, and how disk and copies are.
+"""Turn the node's state into log entries about lasting changes: members' presence, the disk, and repairs.
 
-`EventLog.read` is given what the node sees, about once a minute, and returns what is new. It tells what lasts: a member
-that is away for a minute is not mentioned, nor is a disk that has space for a minute.
+`EventLog.read` is given the node's state about once a minute, and returns the new entries. Brief changes are not
+logged, such as a member that is offline for a minute, or a full disk that has space for a minute.
 """
 
 from __future__ import annotations
@@ -15,11 +15,11 @@ from capsa.core.ids import NodeId, format_id
 from capsa.core.text.quantities import count_of, show_seconds, show_size
 
 LASTS_SECONDS: Final = 600.0
-"""How long a member is away, or back, before that is told; and how long a disk has space again."""
+"""How long a member must be offline or back, or a full disk have space again, before that is logged."""
 COPYING_SECONDS: Final = 3600.0
-"""While copies are being made, how much was made is told so often."""
+"""The interval at which progress is logged while missing copies are being made."""
 ID_SHOWN: Final = 12
-"""As many characters of a node's id as `capsa status` shows."""
+"""The number of characters of a node's id that the log shows, which is the same as in `capsa status`."""
 _NAMES_MAX: Final = 8
 
 Fact: TypeAlias = str | int | float | bool
@@ -35,60 +35,60 @@ class OtherNode(Struct, frozen=True):
 
 
 class TargetDisk(Struct, frozen=True):
-    """A target that can be unplugged; it `is_ready` if it is up to date and is not being written."""
+    """The state of a removable target. `is_ready` says that it is up to date, and is not being written."""
 
     id: str
     name: str
     is_present: bool
     is_ready: bool
     contents: str
-    """What it has once it is ready, in the words of `capsa.core.health.targets.describe_contents`."""
+    """A description of what the disk contains once it is up to date (`capsa.core.health.targets.describe_contents`)."""
 
 
 class Observation(Struct, frozen=True):
-    """What a node sees of itself and the others at one moment.
-
-    `failure` says how the disk failed, if it did. Of the last pass of scrubbing: its end (Unix time; 0: there was none,
-    or the next is under way), the bytes read, and the damaged blocks. `copied` are the bytes of missing copies made
-    since the start, by owner.
-    """
+    """The state of the node and its peers at one moment, from which log entries are derived."""
 
     others: Sequence[OtherNode] = ()
     full: bool = False
     failure: str = ""
+    """How the store's disk has failed; empty if it has not."""
     scrub_finished: int = 0
+    """The Unix time at which the last scrub ended; 0 if there was none, or the next is running."""
     scrub_size: int = 0
+    """The bytes that the last scrub read."""
     scrub_damaged: int = 0
+    """The number of damaged blocks that the last scrub found."""
     copied: Mapping[str, int] = {}
+    """For each owner, the bytes of missing copies that were made since the node started."""
     disks: Sequence[TargetDisk] = ()
 
 
 class Entry(Struct, frozen=True):
-    """A sentence for the log, and its facts for programs."""
+    """A log entry: a sentence for people, and structured fields for programs."""
 
     text: str
     facts: Mapping[str, Fact] = {}
     urgent: bool = False
     """Whether the owner must act."""
     for_desktop: bool = False
-    """Whether the owner waits for it, so that it is also shown as a notification."""
+    """Whether the entry is also shown as a desktop notification, because the owner is waiting for it."""
 
 
 class EventLog:
-    """Remembers what was told. Times are seconds of a clock that never jumps."""
+    """Compares successive observations of the node, and produces log entries for the changes. Times are monotonic."""
 
     def __init__(self) -> None:
         self._before: Observation | None = None
         self._away: dict[NodeId, _Switch] = {}
         self._silent_s: dict[NodeId, float] = {}
-        """For how long those that are away have been so."""
+        """For each offline node, the seconds for which it has been offline."""
         self._full = _Switch(on=False, on_after=0.0)
         self._copies: dict[str, _Copies] = {}
         self._awaited: set[str] = set()
-        """The disks that were absent, and have not caught up since."""
+        """The ids of the target disks that were unplugged, and have not been brought up to date since."""
 
     def read(self, seen: Observation, now: float) -> list[Entry]:
-        """Return what is new since the last call, or on the first one how things are."""
+        """Return the log entries for the changes since the last observation, or a summary for the first observation."""
         before, self._before = self._before, seen
         entries = self._first_others(seen.others) if before is None else self._others(seen.others, now)
         if self._full.turn(seen.full, now):
@@ -104,7 +104,9 @@ class EventLog:
         return entries + self._copied(seen.copied, now) + self._caught_up(seen.disks)
 
     def _caught_up(self, disks: Sequence[TargetDisk]) -> list[Entry]:
-        """Name each disk once after it was plugged in; one that stays plugged in is not named after every backup."""
+        """Return a "can be unplugged" entry for each disk that has become up to date, once each time it is plugged
+        in.
+        """
         ready = [disk for disk in disks if disk.id in self._awaited and disk.is_present and disk.is_ready]
         self._awaited = {
             disk.id for disk in disks if not disk.is_present or (disk.id in self._awaited and not disk.is_ready)
@@ -163,17 +165,17 @@ class EventLog:
 
 
 class _Switch:
-    """Something that is on or off, once it has been so for a while."""
+    """A debounced boolean, which changes only after the new value has persisted for a while."""
 
     def __init__(self, *, on: bool, on_after: float = LASTS_SECONDS, off_after: float = LASTS_SECONDS) -> None:
         self.on = on
         self.turned = False
-        """Whether the last call of `turn` did."""
+        """Whether the last observation changed the debounced value."""
         self._after = {True: on_after, False: off_after}
         self._since: float | None = None
 
     def turn(self, on: bool, now: float) -> bool:
-        """Note how it is now; return whether it turned."""
+        """Record the current raw value, and return whether the debounced value has changed."""
         self.turned = False
         if on == self.on:
             self._since = None
@@ -185,7 +187,7 @@ class _Switch:
 
 
 class _Copies:
-    """How many bytes of copies were told."""
+    """Tracks how many bytes of one owner's repaired copies have already been logged."""
 
     def __init__(self) -> None:
         self._told = 0
@@ -193,7 +195,7 @@ class _Copies:
         self._told_at = float("-inf")
 
     def tell(self, total: int, now: float) -> int:
-        """Return what to tell: all that is new, when it has ended, and now and then before that."""
+        """Return the newly copied bytes to log now, or 0. They are logged when copying stops, and hourly until then."""
         pauses, self._last = total == self._last, total
         if total == self._told or not (pauses or now - self._told_at >= COPYING_SECONDS):
             return 0

@@ -12,9 +12,9 @@ from typing import Final
 from capsa.core.text.quantities import show_size
 
 FAT32_CAPACITY: Final = 130 * 10**9
-"""The bytes of one computer's backups from which a disk may accept no further file."""
+"""The size in bytes of one computer's backups at which a FAT32 disk may refuse further files."""
 FOLDER_IS_FULL: Final = "is full although it has free space, because FAT32 limits the number of files in a folder."
-"""The message of a failed update, after its subject."""
+"""The error message, to follow the target's name, for an update that hit FAT32's limit of files in a folder."""
 USE_EXFAT: Final = (
     "Use a disk that is formatted as exFAT. Formatting erases a disk, so copy its files elsewhere first, including "
     "the folder capsa-target, and copy them back afterwards."

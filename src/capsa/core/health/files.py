@@ -18,7 +18,7 @@ from capsa.core.health.targets import Extent, Place, find_places, unchecked_targ
 from capsa.core.pause import PauseReason
 
 _RESTING_SECONDS: Final = 3 * 86400
-"""For how long computers that are off are no cause for alarm: people are away at weekends."""
+"""How long a computer may be offline before that is a cause for alarm. It allows for a weekend away."""
 SETTINGS_ENTRIES_MAX: Final = 200
 """A catalog with more entries than this is taken to have files: a change of schedules or targets adds only two."""
 
@@ -39,7 +39,7 @@ class Safety(StrEnum):
 
 
 class Situation(Enum):
-    """The reason for a `Safety`."""
+    """The specific reason why the owner's files are, or are not, safe."""
 
     SAFE = auto()
     SAFE_ON_TARGETS = auto()
@@ -88,9 +88,9 @@ class Situation(Enum):
     MAYBE_OFFLINE = auto()
     """The files were not counted yet, and the missing data may be on computers that are expected back."""
     UNCOUNTED_LOSS = auto()
-    """Some claims are on no computer, and no count tells whether they are needed."""
+    """Some claimed data is on no computer, and no file count has shown yet whether the catalog needs it."""
     OUTDATED_LOSS = auto()
-    """The last count missed something, and the catalog has changed since."""
+    """The last file count found data missing, but the catalog has changed since."""
     MISSING_WHILE_OFFLINE = auto()
     MAYBE_ON_TARGETS = auto()
     MISSING = auto()
@@ -128,7 +128,7 @@ class FileFacts(Struct, frozen=True):
 
     @property
     def holder_names(self) -> tuple[str, ...]:
-        """Return the other people whose computers have copies."""
+        """Return the names of the other members whose computers store copies of the owner's files."""
         return tuple(dict.fromkeys(one.name for one in self.status.holders if one.owner != self.owner))
 
 
@@ -140,7 +140,7 @@ class FileJudgment(Struct, frozen=True):
     is_problem: bool = False
     """Whether the owner is to be alerted if the situation lasts."""
     nodes: tuple[PeerLine, ...] = ()
-    """The silent nodes that the situation is about."""
+    """The offline nodes that the judgment is about."""
     names: tuple[str, ...] = ()
     """The names of the members that the situation is about."""
     targets: tuple[TargetLine, ...] = ()
@@ -148,7 +148,7 @@ class FileJudgment(Struct, frozen=True):
     grade: Grade = Grade.SAFE
     """The worst grade of the needed data."""
     count: FileCount | None = None
-    """A count whose figures fit that grade, if there is one."""
+    """The last file count, if it agrees with the worst grade."""
     places: tuple[Place, ...] = ()
     """What each target has of the files."""
 

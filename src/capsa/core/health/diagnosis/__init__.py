@@ -1,4 +1,4 @@
-"""Diagnose a home from facts: `home` its files, `machine` the computer, `network` the rest.
+"""The checks of `capsa doctor`, as pure functions: of the data directory (`home`), `machine` and `network`.
 
 `capsa.api.health.doctor` gathers the facts.
 """

@@ -27,7 +27,7 @@ _NETWORK_CHECKS = frozenset(("node", "port", "addresses", "capacity", "peers", "
 
 
 class Finding(Struct, frozen=True):
-    """One sentence on the result of a check and, if there is something to do, one on that."""
+    """The result of one health check: its severity, a message, and any advice on what to do."""
 
     name: str
     """The subject of the check, a word or two."""
@@ -36,7 +36,7 @@ class Finding(Struct, frozen=True):
     advice: Hint = ""
     """What to do; empty if nothing."""
     details: Mapping[str, object] = {}
-    """More fields for programs."""
+    """Additional fields for the JSON output."""
 
     @property
     def remedy(self) -> str:

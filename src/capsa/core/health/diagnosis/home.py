@@ -1,4 +1,4 @@
-"""Judge a home's own files: are all there, readable, and private?"""
+"""Check that the files of a data directory are complete, readable and private."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ _NAMES_SHOWN: Final = 3
 
 
 class HomeFiles(Struct, frozen=True):
-    """The state of a home's files; names are relative to its folder."""
+    """The problems that were found with the files of a data directory. File names are relative to that directory."""
 
     folder: str
     missing: Sequence[str] = ()
@@ -37,20 +37,20 @@ class HomeFiles(Struct, frozen=True):
 
 
 class Process(Struct, frozen=True):
-    """The process that uses the home."""
+    """The state of the process that is using the data directory, if there is one."""
 
     held: bool
-    """Whether a process holds the home's lock."""
+    """Whether a process holds the data directory's lock."""
     answers: bool
-    """Whether something answers on its control socket."""
+    """Whether a process answers on the data directory's control socket."""
     serving: bool = False
-    """Whether that is a node of its own, rather than a command that will end."""
+    """Whether the answering process is a long-running node, rather than a command that will end."""
     holder: str = ""
     """A sentence on the process that holds the lock, if it does not answer."""
 
 
 def check_files(files: HomeFiles) -> Finding:
-    """Check that all files of a home are there and can be read."""
+    """Check that all files of a data directory exist and can be read."""
     if list(files.missing) == ["keys/owner.json"]:
         message = f"The keystore keys/owner.json is missing from the data directory {files.folder}."
         return Finding(_FILES, Level.ERROR, message, REWRITE_KEYSTORE)
@@ -83,7 +83,7 @@ def check_files(files: HomeFiles) -> Finding:
 
 
 def check_permissions(files: HomeFiles) -> Finding:
-    """Check that only the home's user can use it."""
+    """Check that the data directory's files belong to its user, and that other users cannot access its secrets."""
     if files.open_to_others:
         return Finding(
             _PERMISSIONS,
@@ -107,7 +107,7 @@ def check_permissions(files: HomeFiles) -> Finding:
 
 
 def check_keys(*, problem: str, remedy: Hint, sealed: bool) -> Finding:
-    """Report on the keystore: a `problem` when it was parsed, or whether a passphrase seals it."""
+    """Report an error from parsing the key file, or else whether a passphrase protects it (`sealed`)."""
     if problem:
         return Finding("keys", Level.ERROR, problem, remedy)
     if not sealed:
@@ -121,14 +121,14 @@ def check_keys(*, problem: str, remedy: Hint, sealed: bool) -> Finding:
 
 
 def check_settings(*, problem: str, remedy: Hint) -> Finding:
-    """Report a `problem` when `capsa.toml` was read, or none."""
+    """Report whether `capsa.toml` is valid. `problem` is the error from reading it, or empty."""
     if problem:
         return Finding("settings", Level.ERROR, problem, remedy)
     return Finding("settings", Level.OK, "capsa.toml is valid.")
 
 
 def check_process(process: Process) -> Finding:
-    """Check that the home's node runs, and that the process which holds the home answers."""
+    """Check that the node is running, and that the process which has locked the data directory answers."""
     if process.serving:
         return Finding("node", Level.OK, "The node is running.")
     if process.answers:
@@ -157,7 +157,7 @@ def check_process(process: Process) -> Finding:
 
 
 def check_database(name: str, *, problem: str, precious: bool) -> Finding:
-    """Report on a database of the home. A `precious` one cannot be rebuilt from what is on the disk."""
+    """Report whether a database in the data directory is damaged. `precious` says that it cannot be rebuilt."""
     if not problem:
         return Finding(name, Level.OK, f"{name} is intact.")
     if precious:
@@ -194,7 +194,10 @@ def in_app_package(real_path: str) -> Finding:
 def no_access(
     folder: str, names: Sequence[str] = (), *, owner: str, user: str, others_home: bool = False, uses_acls: bool = False
 ) -> HomeError:
-    """Return the error for a `user` who may not read or write these files of a home, which belong to `owner`."""
+    """Return the error, with a fix, for a system user who may not read or write files in a data directory.
+
+    `owner` is the system user to whom the files belong.
+    """
     if others_home:
         return HomeError(
             f"The data directory {folder} belongs to {owner}, and {user} may not use it.",
@@ -214,7 +217,7 @@ def no_access(
 
 
 def _shut_out_others(files: HomeFiles) -> str:
-    """Return the commands that leave a data directory to its user alone."""
+    """Return advice with the commands that deny all other users access to a data directory."""
     if files.uses_acls:
         start = f'icacls "{files.folder}"'
         return f'Run: {start} /reset /T, and then: {start} /inheritance:r /grant:r "{files.user}:(OI)(CI)F"'
@@ -222,7 +225,7 @@ def _shut_out_others(files: HomeFiles) -> str:
 
 
 def _give_back(folder: str, user: str, *, uses_acls: bool) -> str:
-    """Return the command that gives a home's files back to its user."""
+    """Return advice with the command that makes a user the owner of all files in a data directory."""
     if uses_acls:
         return f'Run as an administrator: icacls "{folder}" /setowner "{user}" /T'
     return f"Run: sudo chown -R {user} {shlex.quote(folder)}"

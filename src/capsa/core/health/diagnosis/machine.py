@@ -1,4 +1,4 @@
-"""Judge the computer that a home is on: its disk, its clock, its limits."""
+"""Health checks for the local computer: its disk, its clock, its resource limits and its software versions."""
 
 from __future__ import annotations
 
@@ -17,11 +17,11 @@ from capsa.core.text.quantities import show_size
 INODES_TIGHT_PERCENT: Final = 95
 SKEW_SECONDS_NOTABLE: Final = 120.0
 SKEW_SECONDS_MAX: Final = 3600.0
-"""Beyond this, a node deletes nothing (docs/design/how-it-works.md)."""
+"""The clock difference from other nodes above which a node stops deleting data (docs/design/how-it-works.md)."""
 EARLIEST_UNIX_SECONDS: Final = 1_767_225_600.0
-"""2026-01-01: a clock that shows less was never set."""
+"""The earliest plausible time, 2026-01-01. A clock that shows less was never set."""
 LATEST_UNIX_SECONDS: Final = 4_102_444_800.0
-"""2100-01-01."""
+"""The latest plausible time for this computer's clock, 2100-01-01."""
 OPEN_FILES_MIN: Final = 1024
 _RESTART: Final = advise("Run `capsa restart`.")
 _BACK_SECONDS: Final = 300.0
@@ -31,19 +31,19 @@ NETWORK_FILE_SYSTEMS: Final = frozenset(
 
 
 class DiskFacts(Struct, frozen=True):
-    """The file system that a home lies on; sizes in bytes, `file_system` empty where it is not known."""
+    """The state of the data directory's file system. Sizes are in bytes, and `file_system` is empty if unknown."""
 
     free: int
     total: int
     read_only: bool = False
     inodes_free: int = 0
     inodes: int = 0
-    """0 where the file system does not count them."""
+    """The total number of inodes; 0 if the file system does not count them."""
     file_system: str = ""
 
 
 def check_disk(disk: DiskFacts) -> Finding:
-    """Check that there is room, and that the disk is fit for a home."""
+    """Check that the data directory's disk is writable, has free space and inodes, and is not a network file system."""
     if disk.read_only:
         return Finding("disk", Level.ERROR, "The data directory's disk is read-only.", "Mount it for writing.")
     used = _percent(disk.total - disk.free, disk.total)
@@ -90,9 +90,9 @@ def check_versioning(*, versioned: bool) -> list[Finding]:
 
 
 def check_capacity(*, capacity: int | None, used: int, disk: DiskFacts | None) -> Finding:
-    """Check that the disk has room for what is offered to others and not `used`; None if nothing was offered.
+    """Check that the disk can hold the space that this node offers to other members, and report how much is used.
 
-    A store in a bucket has no `disk`.
+    `capacity` is None if it was never set. `disk` is None for a store in a bucket.
     """
     if capacity is None:
         return Finding(
@@ -127,7 +127,7 @@ def check_capacity(*, capacity: int | None, used: int, disk: DiskFacts | None) -
 
 
 def check_clock(now: float, *, newest_file: float = 0.0, ahead: Sequence[float] = ()) -> Finding:
-    """Check the clock, in Unix seconds, against plausible years, the home's newest file, and the members' clocks.
+    """Check the system clock against plausible years, the data directory's newest file, and the members' clocks.
 
     `ahead` has the seconds by which each member's clock is ahead of ours. Their median counts, so that a few wrong ones
     do not matter.
@@ -173,7 +173,7 @@ def check_limits(open_files: int | None) -> Finding:
 
 
 def check_versions(*, capsa: str, python: str, sqlite: str) -> Finding:
-    """Report what runs here, for those who are asked for help."""
+    """Report the versions of capsa, Python and SQLite, for use in support requests."""
     return Finding("versions", Level.OK, f"capsa {capsa}, Python {python}, SQLite {sqlite}.")
 
 

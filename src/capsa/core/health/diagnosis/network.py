@@ -1,4 +1,4 @@
-"""Judge a node among others: is it reachable, who answers, and what does it say of itself?"""
+"""Health checks for the node's networking: its reachability, its peers, its membership and its status report."""
 
 from __future__ import annotations
 
@@ -32,16 +32,16 @@ RESCUE: Final = advise(
 
 
 class Peer(Struct, frozen=True):
-    """Another node: its name, whether it answers, whether it ever did, and until which day it announced to be away.
-
-    It is `resting` if it went off so lately that it is expected back.
-    """
+    """Another node, as the health checks see it."""
 
     name: str
     state: str
     heard: bool
+    """Whether the node has ever answered."""
     away: str = ""
+    """The day until which the node has announced that it is away; empty if it has not."""
     resting: bool = False
+    """Whether the node went offline so recently that it is expected back."""
 
 
 class Answer(Struct, frozen=True):
@@ -123,9 +123,9 @@ def check_router(state: str, addresses: Sequence[str], sentence: str, advice: Hi
 
 
 def check_peers(peers: Sequence[Peer], *, copies: int, owners: int, targets: Sequence[str] = ()) -> list[Finding]:
-    """Check that other nodes answer, and that there are enough for the copies wanted besides the home's.
+    """Check that other nodes answer, and that there are enough nodes and members for the wanted remote copies.
 
-    `targets` are the names of those on other disks that have the files.
+    `targets` are the names of the targets on other disks that have the files.
     """
     if targets and not peers:
         return [Finding(_PEERS, Level.OK, f"No other node is known; your backups go to {listed(targets)}.")]
@@ -197,7 +197,7 @@ def _check_silence(peers: Sequence[Peer]) -> Finding:
 
 
 def check_vanished(vanished: int, others: int) -> list[Finding]:
-    """Report that so many nodes went silent at once that this one may be cut off."""
+    """Report that many nodes went offline at once, which suggests that this computer has lost its connection."""
     if not vanished:
         return []
     return [
@@ -224,7 +224,7 @@ def check_answers(answers: Sequence[Answer]) -> list[Finding]:
 
 
 def check_membership(*, admitted: bool, refusal: str, left: bool = False, shut_out: bool = False) -> Finding:
-    """Check that this home is a member of its network."""
+    """Check that this computer has been admitted to its network, and has neither left nor been revoked."""
     if left:
         return Finding(
             "membership",
@@ -250,7 +250,7 @@ def check_membership(*, admitted: bool, refusal: str, left: bool = False, shut_o
 
 
 def check_node(status: StatusReply, *, refusal: str, now: float) -> list[Finding]:
-    """Check all that a node says of itself and of other members, but for the copies of files."""
+    """Run all health checks on the node's status report, except for those about the copies of files."""
     full = Finding(
         "space", Level.ERROR, "The disk is full: nothing new is stored on it.", "Free some disk space." + SEE_USAGE
     )
@@ -282,7 +282,7 @@ def check_damage(damaged: int) -> Finding:
 
 
 def check_holders(distrusted: Sequence[str], *, missed: int) -> list[Finding]:
-    """Report nodes (by name) that keep losing blocks, and blocks that others `missed` on this one."""
+    """Warn of other nodes that keep losing blocks, and of blocks that another node has found missing on this node."""
     findings = []
     if distrusted:
         findings.append(
@@ -307,7 +307,7 @@ def check_holders(distrusted: Sequence[str], *, missed: int) -> list[Finding]:
 
 
 def check_gaps(gaps: Sequence[Gap]) -> list[Finding]:
-    """Report the owner's computers whose newest list of files cannot be read."""
+    """Report the owner's computers whose newest catalog cannot be read."""
     if not gaps:
         return []
     told = incomplete(gaps, "Files may be hidden, and none can be removed")
@@ -315,7 +315,7 @@ def check_gaps(gaps: Sequence[Gap]) -> list[Finding]:
 
 
 def check_floods(slowed: Sequence[str]) -> list[Finding]:
-    """Report members (by name) who ask too much of this node."""
+    """Warn of the members whom this node is rate-limiting, given their names."""
     if not slowed:
         return []
     return [
@@ -355,12 +355,12 @@ def check_failure(failure: str, remedy: str = "") -> Finding:
 
 
 def has_misplaced_files(failure: str) -> bool:
-    """Whether a node's failure is that files of its home were deleted, moved or replaced while it ran."""
+    """Whether a node's failure message says that files of its data directory were deleted or moved while it ran."""
     return MISPLACED in failure
 
 
 def describe_copies(*, joining: bool, joined: int, now: float) -> str:
-    """Say what became of another copy of this home, if one was in use within the last month; else return nothing."""
+    """Return a message if a second copy of this data directory was in use within the last month; otherwise ""."""
     if joining:
         return (
             "Another copy of this data directory was in use, or an old copy was restored. The next backup or "
@@ -375,13 +375,13 @@ def describe_copies(*, joining: bool, joined: int, now: float) -> str:
 
 
 def check_copies_of_home(*, joining: bool, joined: int, now: float) -> list[Finding]:
-    """Report that this home was in use in two places, for a month after that."""
+    """Report that two copies of this data directory were in use, until a month after their catalogs were merged."""
     told = describe_copies(joining=joining, joined=joined, now=now)
     return [Finding("copied", Level.NOTE if joining else Level.OK, told)] if told else []
 
 
 def check_keys_elsewhere(*, duplicate: bool, forks: int, alarms: int) -> list[Finding]:
-    """Report signs that keys are in two places, or that an invite was used twice."""
+    """Report signs that a data directory is in use in two places, or that an invite was used twice."""
     findings = []
     if duplicate:
         findings.append(
@@ -421,7 +421,7 @@ def check_keys_elsewhere(*, duplicate: bool, forks: int, alarms: int) -> list[Fi
 
 
 def check_flooding(names: Sequence[str]) -> list[Finding]:
-    """Report members who use up the room that all share for saying who is a member."""
+    """Warn of members who sign enough invites or other statements to exhaust the network's shared quota."""
     if not names:
         return []
     return [
@@ -437,7 +437,7 @@ def check_flooding(names: Sequence[str]) -> list[Finding]:
 
 
 def check_replacement(old: str, successor: str) -> Finding:
-    """Report that this computer was to replace another one, whose place a third one got."""
+    """Report that this computer did not replace a lost computer, because another computer did so at the same time."""
     message = (
         f"This computer does not replace {old}: {successor} replaced it at the same time, and has taken over its "
         "folders."
@@ -446,7 +446,7 @@ def check_replacement(old: str, successor: str) -> Finding:
 
 
 def check_follower(*, leads: bool, members: int, follower: bool) -> list[Finding]:
-    """Remind who leads the network to name somebody who may take over; that needs a third member."""
+    """Remind the leader of a network with three or more members to name a member who can take over."""
     if not leads or follower or members < _MEMBERS_TO_FOLLOW:
         return []
     return [

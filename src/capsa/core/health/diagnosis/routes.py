@@ -13,7 +13,7 @@ from capsa.core.peers.relays import is_relayed
 from capsa.core.text.quantities import count_of
 
 SHOWN_MAX: Final = 10
-"""Members with a finding of their own."""
+"""The maximum number of nodes whose address problems are reported individually. The rest are summarized."""
 _CHECK_NAME: Final = "roads"
 
 
@@ -60,7 +60,7 @@ def _describe(member: ProbedNode) -> str:
 
 
 def _listed(members: Sequence[ProbedNode]) -> list[dict[str, object]]:
-    """Return the same for programs."""
+    """Convert the results of trying each node's addresses to dictionaries for the JSON output."""
     return [
         {
             "node": format_id(member.node),
