@@ -48,7 +48,9 @@ def names_used_by(root: Path, path: Path) -> Iterator[str]:
 
 def select_tests(root: Path, changed: Sequence[Path], depth: int) -> list[Path]:
     """Return the test files for some changed files. All paths are relative to the repository's `root`."""
-    paths = [path.relative_to(root) for top in ("src", "benchmarks", "tests") for path in (root / top).rglob("*.py")]
+    paths = [
+        path.relative_to(root) for top in ("src", "benchmarks", "tests", "tools") for path in (root / top).rglob("*.py")
+    ]
     users = defaultdict[str, set[str]](set)
     for path in paths:
         for name in names_used_by(root, path):

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from pathlib import Path
+
 project = "capsa"
 root_doc = "README"
 extensions = ["myst_parser"]
@@ -13,7 +15,7 @@ html_theme = "furo"
 html_title = "capsa manual"
 html_static_path = ["manual.css"]
 html_css_files = ["manual.css"]
-html_search_scorer = "ranking.js"
+html_search_scorer = str(Path(__file__).with_name("ranking.js"))
 html_copy_source = False
 html_show_copyright = False
 html_use_index = False
