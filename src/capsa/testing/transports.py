@@ -1,4 +1,4 @@
-"""The contract of transports: one check a function, each given the transport and a free address to listen on.
+"""The conformance suite for transports. Each check takes the transport and a free address to listen on.
 
 Run all of `TRANSPORT_CHECKS` on a new transport, each with an address of its own.
 """
@@ -20,7 +20,7 @@ _CLOG_SIZE: Final = 32 * 1024 * 1024  # more than any system keeps for a reader 
 
 
 def pattern(size: int) -> bytes:
-    """Return `size` bytes in which any shift is visible."""
+    """Return `size` bytes of a repeating test pattern, which reveals lost or shifted bytes."""
     return (_PATTERN * (size // len(_PATTERN) + 1))[:size]
 
 

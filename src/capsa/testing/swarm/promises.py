@@ -128,7 +128,7 @@ class Promises:
 
     @property
     def blocks(self) -> set[bytes]:
-        """Return all blocks that were ever promised."""
+        """The ids of all blocks whose storage was ever acknowledged."""
         return {block for promise in self._promises.values() for block in promise.blocks}
 
     def unpromised(self, home: str) -> set[BlockId]:

@@ -1,7 +1,6 @@
-"""Carry out the troubles of a plan.
+"""Inject the faults of the default workload.
 
-Faults are unlimited with one exception: the last copy of a promised block is never lost, since no store could help
-that.
+There is only one limit: no fault destroys the last copy of an acknowledged block, since no store could survive that.
 """
 
 from __future__ import annotations
@@ -25,12 +24,12 @@ _OF_DISKS: Final = {
     *(Befalls.CRASH_AT_STEP, Befalls.SYNC_FAILS, Befalls.DISK_ERRS, Befalls.DISK_FULL),
     *(Befalls.ROT, Befalls.PHANTOM, Befalls.LOST_STORE),
 }
-"""After these, a node is restarted in the end: a store does not write to a file that failed."""
+"""The disk faults. Healing restarts a node after them, because a store does not write to a file that has failed."""
 _CLOCK_ERRORS: Final = (-400 * 86400.0, -7200.0, -60.0, 60.0, 7200.0, 400 * 86400.0)
 
 
 async def befall(cluster: Cluster, trouble: Trouble) -> bool:
-    """Let a trouble happen; whether it could."""
+    """Inject a planned fault into the cluster, and return whether it took effect."""
     if trouble.befalls in _OF_DISKS:
         cluster.sick.add(trouble.home)
     return await _TROUBLES[trouble.befalls](cluster, cluster.host(trouble.home), random.Random(trouble.chance))
@@ -91,7 +90,7 @@ async def _heal(cluster: Cluster, host: Host, chance: random.Random) -> bool:
 
 
 async def _lose(cluster: Cluster, host: Host, chance: random.Random) -> bool:
-    """Break all of a node's connections at once, so that both sides dial anew."""
+    """Break all of a node's connections at once, so that both sides reconnect."""
     for other in cluster.homes:
         cluster.world.network.lose(host.name, other)
     return True
@@ -139,20 +138,21 @@ async def _disk_slow(cluster: Cluster, host: Host, chance: random.Random) -> boo
 
 
 async def _rot(cluster: Cluster, host: Host, chance: random.Random) -> bool:
-    """Damage a few bytes, also of others' blocks."""
+    """Flip a few random bits in a node's segment files, provided that other disks have all its data."""
     names = [f"store/segments/{name}" for name in host.disk.names("store/segments")]
     if not names or not cluster.can_lose(host.name) or not cluster.others_have_all(host.name):
         return False
     for _ in range(chance.randint(1, 3)):
         name = chance.choice(names)
-        if size := len(host.disk.content(name).rstrip(b"\0")):  # behind that lies room that was taken ahead
+        # The trailing zeros are preallocated space.
+        if size := len(host.disk.content(name).rstrip(b"\0")):
             cluster.rot(host.name, name, chance.randrange(size), 1 << chance.randrange(8))
     cluster.excuse(host.name)
     return True
 
 
 async def _phantom(cluster: Cluster, host: Host, chance: random.Random) -> bool:
-    """Lose writes, only at homes that put nothing: a block that is at its home alone could be lost for good."""
+    """Silently lose or misdirect a disk write. Writing nodes are exempt, as they may have a block's only copy."""
     if host.name in cluster.plan.writers or not cluster.can_lose(host.name):
         return False
     faults, after = host.disk.faults, chance.randint(0, 10)
@@ -166,7 +166,7 @@ async def _phantom(cluster: Cluster, host: Host, chance: random.Random) -> bool:
 
 
 async def _clock_jumps(cluster: Cluster, host: Host, chance: random.Random) -> bool:
-    """Change one clock at a time: if most were wrong, no node could know."""
+    """Set one clock wrong, and correct all others. If most clocks were wrong, no node could detect it."""
     for other in cluster.homes:
         cluster.host(other).clock.offset = 0.0
     host.clock.offset = chance.choice(_CLOCK_ERRORS)

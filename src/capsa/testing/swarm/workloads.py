@@ -1,4 +1,4 @@
-"""What simulated networks are put through: files amid troubles, memberships, snapshots, packs, servers, or all."""
+"""The table of simulation workloads: files, members, snapshots, packs, servers, and years (all features combined)."""
 
 from __future__ import annotations
 
@@ -33,13 +33,14 @@ A = TypeVar("A", MembersPlan, SnapshotsPlan, YearsPlan, servers.ServersPlan)
 
 
 class Workload(Struct, Generic[P], frozen=True):
-    """How plans are drawn from seeds, lived, told, and made smaller; `must_happen` in each long campaign."""
+    """The functions that generate, run, describe and shrink the plans of one kind of simulation."""
 
     draw: Callable[[int], P]
     live: Callable[[P], Account]
     describe: Callable[[P], Iterator[str]]
     shrink: Callable[[P, Callable[[P], bool]], P]
     must_happen: Collection[str]
+    """The events that a long campaign must reach at least once."""
 
 
 def _describe_members(plan: MembersPlan) -> Iterator[str]:

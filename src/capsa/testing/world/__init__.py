@@ -1,1 +1,1 @@
-"""The simulated world: the very same nodes on virtual time, from one seed."""
+"""The deterministic simulator: real nodes run on virtual time, with simulated disks and networks, from one seed."""

@@ -1,4 +1,4 @@
-"""Runs the swarm: `python -m capsa.testing.world --seeds 0-299`."""
+"""The command that runs seeded simulation tests: `python -m capsa.testing.world --seeds 0-299`."""
 
 from __future__ import annotations
 

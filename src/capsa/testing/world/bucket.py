@@ -26,17 +26,17 @@ _CALM_SECONDS: Final = 60.0
 
 
 class Trouble(Enum):
-    """What may befall a request."""
+    """The faults that can be injected into a request to a simulated bucket."""
 
     BUSY = auto()
     REFUSED = auto()
     HANGS = auto()
     UNANSWERED = auto()
-    """It is carried out, and the answer never comes."""
+    """The request is executed, but its response never arrives."""
 
 
 class SimBucket:
-    """A `Bucket`. `trouble` is asked for each request, with its method and name; `objects` may be changed freely."""
+    """An in-memory `Bucket` with fault injection. Tests may change its `objects` freely."""
 
     location = "simulated"
     page_size = 7
@@ -49,6 +49,7 @@ class SimBucket:
         self.unlisted = set[str]()
         self.quota = math.inf
         self.trouble: Callable[[str, str], Trouble | None] = lambda method, name: None
+        """A hook that receives each request's method and object name, and returns the fault to inject, or None."""
         self.requests = Counter[str]()
         self.downloaded = 0
         self.latency_s = latency_s
@@ -108,11 +109,11 @@ class _Change(Struct, frozen=True):
     read_at: float
     """The time of the loop from which reads show the change."""
     listed_at: float
-    """The same for listings."""
+    """The event loop time from which listings show the change."""
 
 
 class SimService:
-    """How a cloud drive behaves towards all of its clients. A new one is consistent, and never fails."""
+    """The simulated delays and failures of a cloud drive. By default it is consistent, and never fails."""
 
     def __init__(self, chance: random.Random) -> None:
         self.chance = chance
@@ -128,7 +129,7 @@ class SimService:
         """The last change of each object, by its name."""
 
     def hide(self, name: str, before: bytes | None, read_s: float, listed_s: float) -> None:
-        """Show other content for an object, or no object, in reads and in listings for so many seconds."""
+        """Keep showing an object's old content (None: no object) for `read_s` in reads and `listed_s` in listings."""
         self.changes[name] = _Change(before, loop_time() + read_s, loop_time() + listed_s)
 
     def deny(self, names: Container[str], seconds: float) -> None:
@@ -146,7 +147,7 @@ class SimService:
         self.fault_share = 0.02
 
     async def travel(self) -> None:
-        """Carry a request or an answer over the network."""
+        """Simulate the network delay of a request or response, which may randomly be throttled, dropped or hang."""
         await asyncio.sleep(self.latency_s / 2)
         if loop_time() >= self._calm_until and self.chance.random() < self.fault_share / 2:
             self._calm_until = loop_time() + _CALM_SECONDS

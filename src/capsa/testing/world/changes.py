@@ -25,7 +25,7 @@ class Write:
     data: bytes
 
     def apply(self, files: Files) -> None:
-        """Write into a tree."""
+        """Apply this write to a file tree."""
         content = files.content(self.file).mutable()
         end = self.offset + len(self.data)
         if len(content) < end:
@@ -33,7 +33,7 @@ class Write:
         content[self.offset : end] = self.data
 
     def sectors(self) -> Iterator[Write]:
-        """Return the parts that the disk writes at once."""
+        """Split this write at sector boundaries, into the parts that a disk writes atomically."""
         start = self.offset
         while start < self.offset + len(self.data):
             end = min((start // SECTOR_SIZE + 1) * SECTOR_SIZE, self.offset + len(self.data))
@@ -49,7 +49,7 @@ class Resize:
     size: int
 
     def apply(self, files: Files) -> None:
-        """Cut or lengthen in a tree."""
+        """Apply this change of size to a file tree."""
         content = files.content(self.file).mutable()
         del content[self.size :]
         content.extend(bytes(self.size - len(content)))
@@ -57,7 +57,7 @@ class Resize:
 
 @dataclass(frozen=True, slots=True)
 class Entries:
-    """New files, if any, under names of a folder; a rename has two names."""
+    """An atomic change of a folder's entries, which links each name to a file number, or unlinks it (None)."""
 
     names: tuple[tuple[str, int | None], ...]
 
@@ -75,13 +75,12 @@ Change: TypeAlias = Write | Resize | Entries
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Pending:
-    """A change, visible to readers, of a file (a number) or a folder (a name).
-
-    A sync, or luck at a power failure, makes `landing` durable: the change itself, unless the disk fails.
-    """
+    """A change that readers already see, but that has not been synced."""
 
     place: int | str
+    """The number of the file, or the name of the folder, whose sync makes the change durable."""
     landing: tuple[Change, ...]
+    """The changes that reach the disk: normally the change itself, unless a fault loses or misdirects it."""
 
 
 class Content:
@@ -98,14 +97,14 @@ class Content:
         return len(self._data)
 
     def fork(self) -> Content:
-        """Return the same bytes, to be changed independently."""
+        """Return a copy-on-write copy of the content."""
         other = Content(self._data)
         self._shared = other._shared = True
         other._digest = self._digest
         return other
 
     def mutable(self) -> bytearray:
-        """Return the bytes, to be changed at once."""
+        """Return the buffer for immediate modification, after copying it if it is shared."""
         if self._shared:
             self._data, self._shared = bytearray(self._data), False
         self._digest = None
@@ -136,7 +135,7 @@ class Files:
         return self.contents[file]
 
     def fork(self) -> Files:
-        """Return the same tree, to be changed independently, without files that have no name."""
+        """Return a copy-on-write copy of the tree, without unlinked files."""
         forked = Files(names=dict(self.names))
         for file in self.names.values():
             if file not in forked.contents:
@@ -144,7 +143,7 @@ class Files:
         return forked
 
     def size(self) -> int:
-        """Return the bytes of all files with a name."""
+        """Return the total size in bytes of all files that are not unlinked."""
         return sum(len(self.content(file)) for file in set(self.names.values()))
 
     def digest(self) -> bytes:

@@ -101,7 +101,7 @@ class End:
             self._end(ConnectionResetError("The simulated connection was lost."))
 
     def resume(self) -> None:
-        """Continue after the wires were repaired."""
+        """Resume sending after a network partition has healed."""
         self._outgoing.resume()
 
     # What happens when items arrive; called by the loop.

@@ -18,7 +18,7 @@ Landed: TypeAlias = tuple[Change, ...]
 Outcome: TypeAlias = list[Landed]
 """The durable part of each pending change, in order."""
 Making: TypeAlias = Callable[[], Outcome]
-"""Makes an outcome. There are hundreds at each step, and few are used."""
+"""A function that builds a crash outcome on demand. There are hundreds at each step, and few are used."""
 Rule: TypeAlias = Callable[[Sequence[Pending], random.Random], Iterator[Making]]
 
 _SUBSETS: Final = 8
@@ -55,7 +55,7 @@ def without_middle(change: Pending) -> Landed:
 
 
 def by_chance(change: Pending, chance: random.Random) -> Landed:
-    """Keep, lose or hollow a write, or keep any of its sectors."""
+    """Choose randomly how much of an unsynced change survives a crash: all, nothing, its length, or some sectors."""
     match chance.randrange(6):
         case 0 | 1:
             return kept(change)
@@ -152,10 +152,10 @@ RULES: Final[Mapping[str, Rule]] = {
 
 
 def possible(platter: Platter, chance: random.Random) -> Iterator[tuple[str, Callable[[], Files]]]:
-    """Yield all states that the rules allow after a power failure now, with the rules' names; some may be equal.
+    """Yield each state that a power failure could leave now, as a rule's name and a function that builds the state.
 
-    Each is made when it is asked for, as long as the platter is what it was. Each database that is not durable is found
-    as its file is, and with the first two rules as it was after each of the transactions that it may lose.
+    Some states may be equal. The functions are only valid while the disk is unchanged. With all changes lost or all
+    kept, each non-durable database is also rolled back to each transaction that it may lose.
     """
     for name, rule in RULES.items():
         for outcome in rule(platter.pending, chance):
@@ -167,7 +167,7 @@ def possible(platter: Platter, chance: random.Random) -> Iterator[tuple[str, Cal
 
 
 def states(platter: Platter, chance: random.Random) -> Iterator[tuple[str, Files]]:
-    """Yield all states of `possible`, made."""
+    """Yield each file tree that a power failure could leave now, with the name of the rule that produced it."""
     for name, make in possible(platter, chance):
         yield name, make()
 

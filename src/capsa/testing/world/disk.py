@@ -1,14 +1,14 @@
-"""A simulated disk that loses at power failure what was not synced, and errs when it is told to.
+"""A simulated disk with fault injection, which may lose unsynced changes at a power failure.
 
-What survives a power failure says `capsa.testing.world.platter`; which of it, an entropy source by seed (`crash`) or
-named rules one after the other (`capsa.testing.world.crashes`, over a `record`ed history). Further:
+`capsa.testing.world.platter` defines which states a power failure can leave. `crash` picks one randomly, and
+`capsa.testing.world.crashes` enumerates them over a recorded history. In addition:
 
-* A change is seen by readers at once, and is on the platter only after `sync` of that file or folder.
-* A `sync` that fails leaves its changes kept, lost or torn for good, though readers go on seeing them: the kernel
-  forgets that they were dirty, so that a later sync succeeds without having written them.
-* A full disk takes as much of a write as fits.
-* `faults` make operations fail, writes go astray and jobs slow; the platter rots by `rot`. What went astray is seen
-  once the memory that caches files is gone: after `drop_caches` or a power failure.
+- Readers see a change at once, but it is durable only after a `sync` of its file or folder.
+- A failed `sync` leaves its changes permanently kept, lost or torn, although readers still see them. The kernel forgets
+  that they were dirty, so a later sync succeeds without writing them.
+- A full disk accepts as much of a write as fits.
+- `faults` makes operations fail, loses or misdirects writes, and slows jobs down; `rot` flips bits. A lost or
+  misdirected write only shows once the page cache is gone, after `drop_caches` or a power failure.
 
 Databases are real SQLite over the simulated files (`capsa.testing.world.vfs`).
 """
@@ -94,18 +94,17 @@ class SimFile:
 
 
 class SimDisk:
-    """A `Disk` in memory; `entropy` decides what a power failure keeps. Names as in `capsa.stores.disk`.
-
-    `capacity` is its size in bytes and may be changed at any time. `steps` counts everything that changes or syncs
-    it; with `power_fails_at` the power fails as that step is done, with `power_fails_syncing` before a file of such a
-    name (`*` stands for anything) is synced.
-    """
+    """An in-memory `Disk` that can suffer power failures. `entropy` decides which unsynced changes survive them."""
 
     def __init__(self, entropy: Entropy, *, capacity: int = DISK_SIZE, files: Files | None = None) -> None:
         self.capacity = capacity
+        """The disk's size in bytes, which may be changed at any time."""
         self.steps = 0
+        """The number of changes and syncs so far."""
         self.power_fails_at: int | None = None
+        """The value of `steps` at which the power fails, or None."""
         self.power_fails_syncing: str | None = None
+        """A glob pattern, or None. The power fails just before a matching file is synced."""
         self.faults = Faults()
         self.has_journals = True
         """Whether databases write journals. Without them they are faster, but the power may fail only between jobs."""
@@ -122,7 +121,10 @@ class SimDisk:
     # Faults.
 
     def crash(self, found: Files | None = None) -> SimDisk:
-        """Cut the power: this disk fails from now on; returns what is found when it comes back: `found`, or by seed."""
+        """Cut the power, and return the disk after the reboot: with the files `found`, or a random crash state.
+
+        This object fails all further operations.
+        """
         self._off = True
         return self.after(found if found is not None else state_by_chance(self.platter, self._chance()))
 
@@ -138,12 +140,12 @@ class SimDisk:
         return disk
 
     def record(self) -> History:
-        """Remember from now on all that happens to the platter."""
+        """Start recording all changes and syncs, and return the history that collects them."""
         self._history = History(self.platter)
         return self._history
 
     def drop_caches(self) -> None:
-        """Let readers see what is really on the platter, and what is still to be written."""
+        """Drop the simulated page cache, so that readers see the effects of lost and misdirected writes."""
         found = self.platter.found([change.landing for change in self.platter.pending])
         for name, file in self._seen.names.items():
             self._seen.contents[file] = found.content(found.names.get(name, file)).fork()
@@ -153,16 +155,16 @@ class SimDisk:
         self._failing_syncs = count
 
     def rot(self, name: str, offset: int, mask: int = 1) -> None:
-        """Flip bits of one byte of a file, on the platter and for readers."""
+        """Flip bits of one byte of a file, both in durable storage and in the cache."""
         file = self._seen.names[name]
         self._seen.content(file).mutable()[offset] ^= mask
         if offset < len(self.platter.synced.content(file)):
             self.platter.synced.content(file).mutable()[offset] ^= mask
 
     def replace(self, name: str, contents: Mapping[str, bytes] | None = None) -> None:
-        """Delete a file or a folder ("": all) for good, as another program would; open files can still be used.
+        """Durably delete a file or folder ("" for everything), as another program would. Open files remain usable.
 
-        Those of `contents`, as `contents()` returned them earlier, that lay there come in its place, as new files.
+        If an earlier result of `contents()` is given, its files at or below that name are created again as new files.
         """
 
         def is_there(other: str) -> bool:
@@ -235,7 +237,7 @@ class SimDisk:
         self._add(Pending(change.file, landing))
 
     def sync(self, file: int, name: str) -> None:
-        """Bring what is pending of a file to the platter, or, where that fails, by luck some of it."""
+        """Make a file's pending changes durable. A failing sync keeps a random part of them, and raises `OSError`."""
         if self.power_fails_syncing is not None and fnmatchcase(name, self.power_fails_syncing):
             self._off = True
         self._begin_sync()
@@ -291,7 +293,7 @@ class SimDisk:
         return None if file is None else FileStatus(file, self.size_of(file))
 
     def make_folder(self, name: str) -> None:
-        """Make a folder and those above it, each an entry of the one above; files need none here to lie in."""
+        """Create a folder and its missing parents. On this disk, files can also be created without their folder."""
         self.check_power()
         parts = name.split("/")
         for depth, above in enumerate(["", *accumulate(parts[:-1], "{}/{}".format)]):

@@ -1,4 +1,4 @@
-"""The faults of a simulated disk, on request: errors, lies and slowness.
+"""Fault injection for a simulated disk: I/O errors, lost or misdirected writes, and delays.
 
 Each fault names its operations and files, how many of them succeed first, and how many then fail.
 """
@@ -29,11 +29,13 @@ class Operation(StrEnum):
 
 @dataclass(slots=True)
 class _Strike:
-    """A fault that waits for its operations."""
+    """The trigger of a fault."""
 
     pattern: str
     after: int
+    """The number of matching operations that still succeed before the fault occurs."""
     count: int
+    """The remaining number of times that the fault occurs."""
 
     def due(self, name: str) -> bool:
         if self.count <= 0 or not fnmatchcase(name, self.pattern):
@@ -54,33 +56,36 @@ class _Failure:
 
 @dataclass(slots=True)
 class _Stray:
-    """Acknowledged writes that are lost, or go to the file `target` (their own if empty), `shift` bytes off."""
+    """A scheduled fault that silently loses or misdirects a write."""
 
     target: str | None
+    """The file that receives the write: empty for the intended file, or None if the write is lost."""
     shift: int
     strike: _Strike
 
 
 @dataclass(frozen=True, slots=True)
 class Astray:
-    """Where a write really goes: to the file `name`, `shift` bytes off; nowhere if that is None."""
+    """The actual destination of a lost or misdirected write."""
 
     name: str | None
+    """The file that receives the write; None if the write is lost."""
     shift: int
+    """The number of bytes added to the write's offset."""
 
 
 FOREVER: Final = 2**62
-"""As a count: without end."""
+"""A fault count that is large enough never to run out."""
 
 
 class Faults:
-    """The faults of one disk. Names are whole, `*` in a pattern stands for anything."""
+    """The faults that are scheduled for one simulated disk. Glob patterns select files by their full names."""
 
     def __init__(self) -> None:
         self.read_only = False
         """Whether the disk refuses all changes (EROFS)."""
         self.lag_seconds = 0.0
-        """Additional time of each job on a lane of this disk, in the world's time."""
+        """The simulated delay that is added to each worker job that uses this disk."""
         self._failures: list[_Failure] = []
         self._strays: list[_Stray] = []
         self._chance: random.Random | None = None
@@ -89,12 +94,12 @@ class Faults:
     def fail(
         self, operation: Operation, pattern: str = "*", *, error: int = errno.EIO, after: int = 0, count: int = 1
     ) -> None:
-        """Let `count` operations fail, after `after` that go well, and the next be well again."""
+        """Schedule errors: the next `after` matching operations succeed, and the following `count` operations fail."""
         self._failures.append(_Failure(operation, error, _Strike(pattern, after, count)))
 
     @property
     def struck(self) -> bool:
-        """Whether every failure that was asked for has come as often as it was to."""
+        """Whether all scheduled errors have occurred."""
         return all(failure.strike.count <= 0 for failure in self._failures)
 
     def shut(self, pattern: str) -> None:
@@ -106,11 +111,11 @@ class Faults:
         self._strays.append(_Stray(None, 0, _Strike(pattern, after, 1)))
 
     def misdirect(self, pattern: str = "*", *, to: str = "", shift: int = 0, after: int = 0) -> None:
-        """Write to the file `to` (the same if empty), `shift` bytes off."""
+        """Redirect one matching write to the file `to` (by default its own), with its offset moved by `shift`."""
         self._strays.append(_Stray(to, shift, _Strike(pattern, after, 1)))
 
     def by_chance(self, chance: random.Random, one_in: Mapping[Operation, int]) -> None:
-        """Let one in so many operations fail with EIO, by seed."""
+        """Make operations fail randomly with EIO, each with a probability of `1 / one_in[operation]`."""
         self._chance = chance
         self._one_in = one_in
 

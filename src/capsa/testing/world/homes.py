@@ -1,7 +1,7 @@
-"""Let the functions of `capsa.api` work on a simulated home.
+"""Run the functions of `capsa.api` against a simulated node.
 
-They find the node, the clock, chance and threads in their `CommandContext`. Only the small files that commands keep
-beside them, such as settings and notes, lie in a real folder.
+They get the node, the clock, entropy and workers from their `CommandContext`. Only the small files of commands, such as
+settings, are stored in a real folder.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from capsa.testing.world.members import Circle, SimulatedClient
 
 
 def lay_out_home(circle: Circle, name: str, root: Path) -> DataDirectory:
-    """Make a member's home in a real folder, without its state and its store."""
+    """Create a simulated member's data directory in a real folder, without the node's database and block store."""
     config = circle.members[name].config
     entropy, device_seed = circle.seeds[config.owner], circle.seeds[config.node]
     credentials = Credentials(config.credentials, config.bootstrap)
@@ -28,7 +28,7 @@ def lay_out_home(circle: Circle, name: str, root: Path) -> DataDirectory:
 
 
 async def connect(client: SimulatedClient, home: DataDirectory, keys: OwnerKeys | None, clock: Clock) -> CommandContext:
-    """Return a command's connection to its home; without `keys`, they are locked. `clock` is that of the machine."""
+    """Return the context for a command on a simulated node. If `keys` is None, the owner's keys are locked."""
     facts = await client.link.ask(Greet(), Greeted)
     simulated: tuple[Any, Any, Any] = client.host.workers, clock, client.host.entropy
     workers, time, entropy = simulated

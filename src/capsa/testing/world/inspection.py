@@ -59,7 +59,7 @@ async def copies(circle: Circle, names: Iterable[str], owner: str = "ann") -> Co
 async def forget_block(
     circle: Circle, name: str, owner: str = "ann", index: int = 0, *, among: Container[bytes] | None = None
 ) -> BlockId:
-    """Take a block of an owner, `among` some, from a member that does not run and will not notice it; return it."""
+    """Silently delete one of an owner's blocks from a stopped node, and return its id. `among` limits the choice."""
     taken: list[BlockId] = []
 
     async def take(host: Host) -> None:
@@ -78,7 +78,7 @@ async def forget_block(
 
 
 def lose_store(host: Host) -> None:
-    """Take the segments and the index from a host that does not run."""
+    """Delete the block store's segments and index from a stopped host."""
     for folder in ("store", "store/segments"):
         for name in host.disk.names(folder):
             if name != "segments":

@@ -19,7 +19,7 @@ T = TypeVar("T")
 Ts = TypeVarTuple("Ts")
 
 TURNS_WITHOUT_TIME_MAX: Final = 1_000_000
-"""After so many turns at one moment, the loop is considered endless."""
+"""The number of event loop iterations without any time passing after which a livelock is reported."""
 CLOSING_SECONDS_MAX: Final = 60.0
 """How long a task may take to end after it was cancelled at the end of its world."""
 _TURNS_BETWEEN_COLLECTIONS: Final = 50_000
@@ -121,7 +121,7 @@ class VirtualLoop(asyncio.BaseEventLoop):
         return []
 
     def expect_end(self) -> None:
-        """Raise from `select` in a while."""
+        """Set a deadline for shutdown, after which the loop raises a `WorldError` if it is still running."""
         self._closes_by = min(self._closes_by, self._now + CLOSING_SECONDS_MAX)
 
     def tasks(self) -> list[asyncio.Task[Any]]:
@@ -159,7 +159,7 @@ class VirtualLoop(asyncio.BaseEventLoop):
 
 
 def expect_end(loop: asyncio.AbstractEventLoop) -> None:
-    """Let a world end soon: what is there will be cancelled, and whoever swallows that must not keep it for ever."""
+    """Set a deadline for shutdown, so that a task that ignores its cancellation cannot keep the simulation running."""
     assert isinstance(loop, VirtualLoop)
     loop.expect_end()
 

@@ -1,4 +1,6 @@
-"""The machines of a circle, whose nodes may end by their disks, and whose commands may die at any message."""
+"""A base for simulated clusters whose nodes may stop on disk errors, and whose commands can be killed at any
+message.
+"""
 
 from __future__ import annotations
 
@@ -17,34 +19,34 @@ from capsa.testing.world.world import Host, World
 T = TypeVar("T")
 
 PATIENCE_SECONDS: Final = 90.0
-"""After which a user ends a command."""
+"""The time after which a simulated user cancels a command."""
 REMOTE_PATIENCE_SECONDS: Final = 900.0
 """How many seconds a simulated user waits for a command that uses a slow remote target."""
 
 
 class Machines:
-    """Starts the nodes of a circle, and runs commands beside them."""
+    """Starts the nodes of a simulated network, and runs commands on them that can be killed at a chosen message."""
 
     def __init__(self, world: World, circle: Circle) -> None:
         self.world = world
         self.circle = circle
         self.patience_s = PATIENCE_SECONDS
         self.locks: defaultdict[str, asyncio.Lock] = defaultdict(asyncio.Lock)
-        """Hold a home's while its machine is stopped and started."""
+        """A lock for each computer, which is held while it is stopped and restarted."""
         self.observer: CommandObserver | None = None
         """Sees what commands and their nodes say."""
         self._left = Counter[str]()
-        """How many messages the command of a home may still send or get answered."""
+        """For each computer, the number of messages that remain until its command is killed."""
         self._kill: dict[str, Callable[[], None]] = {}
         circle.observer = self
 
     @property
     def homes(self) -> tuple[str, ...]:
-        """Return all homes that there ever were."""
+        """The names of all computers, including lost and revoked ones."""
         return tuple(self.circle.members)
 
     def host(self, home: str) -> Host:
-        """Return a home's machine."""
+        """Return the simulated machine with this name."""
         return self.circle.host(home)
 
     def hosts(self) -> list[Host]:
@@ -52,7 +54,7 @@ class Machines:
         return [self.host(home) for home in self.homes]
 
     def start(self, home: str) -> None:
-        """Start a node; one whose disk does not let it go on ends, and is started again some day."""
+        """Start a node. If a disk error stops it, that is recorded in the trace and does not fail the run."""
 
         async def serve(host: Host) -> None:
             try:
@@ -63,13 +65,13 @@ class Machines:
         self.host(home).start(serve)
 
     async def gather(self) -> None:
-        """Start all, and wait until they have met."""
+        """Start all nodes, and wait until they are connected."""
         for home in self.homes:
             self.start(home)
         await self.circle.met()
 
     async def fill_disk(self, home: str, room: int, seconds: float) -> None:
-        """Leave so many bytes of `room` on a home's disk, for a while."""
+        """Limit the free space on a computer's disk to `room` bytes for the given time."""
         host = self.host(home)
         free, size = host.disk.space()
         host.disk.capacity = size - free + room
@@ -79,9 +81,9 @@ class Machines:
     async def run(
         self, home: str, work: Work[T], *, steps: int = 0, kill: Callable[[], None] | None = None
     ) -> T | CapsaError | None:
-        """Run a command that may fail: return what it returns, its error, or None.
+        """Run a command, and return its result, its error, or None if it did not finish.
 
-        After so many `steps`, it is killed, or `kill` is called.
+        If `steps` is not 0, the command is killed after that number of messages, or `kill` is called instead.
         """
         if not self.host(home).running:
             return None
@@ -102,13 +104,13 @@ class Machines:
     # What `CommandObserver` asks for.
 
     def asked(self, home: str, message: Message) -> None:
-        """Take a command's request before it is sent."""
+        """Pass a command's request to the observer, and count it towards killing the command."""
         if self.observer is not None:
             self.observer.asked(home, message)
         self._step(home)
 
     def answered(self, home: str, message: Message, answer: Message) -> None:
-        """Take the node's answer."""
+        """Pass a node's answer to the observer, and count it towards killing the command."""
         if self.observer is not None:
             self.observer.answered(home, message, answer)
         self._step(home)

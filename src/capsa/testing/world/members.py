@@ -1,4 +1,4 @@
-"""Owners with homes in the simulated world: the same nodes as on real machines, and commands that use them.
+"""The members of a simulated network: real nodes on simulated hosts, and the commands that use them.
 
 A `Circle` is one network. Each owner's node runs on the host of its name; each command is another host beside it, so
 that a scenario may kill either.
@@ -42,13 +42,16 @@ from capsa.testing.world.world import Host, World
 T = TypeVar("T")
 
 SHAPE: Final = Shape(chunk_size=1024, fanout=4, inline_max=512, pack_size=3072, cut_size=256)
-"""Small, so that a tree of several levels has only a few kilobytes."""
+"""Tiny chunk and pack sizes, so that a file of a few kilobytes has a Merkle tree with several levels."""
 TIMING: Final = Timing(tick=4.0, sync=30.0, transfer=5.0, ask=5.0, dial_retry=0.5, dial_retry_max=4.0)
-"""Idle time is cheap with this timing. With longer ticks, a quiet node would be suspected before it was pinged."""
+"""The default timing of simulated nodes, whose long ticks make idle time cheap.
+
+With even longer ticks, a quiet node would be suspected before it was pinged.
+"""
 BRISK: Final = Timing(replicate=2.0, transfer=5.0, ask=5.0, dial_retry=0.5, dial_retry_max=4.0)
 """The ticks and the gossip of a real node, for tests of how soon something happens."""
 PAGE_SIZE: Final = 1000
-"""Above all pages of such trees, and below a chunk."""
+"""The size up to which a node treats a block as a tree page: above all pages of `SHAPE`, and below a chunk."""
 SEGMENT_SIZE: Final = 32 * 1024
 CAPACITY: Final = 10**9
 PEER_PORT: Final = 1
@@ -69,20 +72,22 @@ class Content(StreamSource):
 
 @dataclass(frozen=True, slots=True, repr=False)
 class Member:
-    """An owner and a home; `make_node` is called like `Node`, at each start. Without `places`, it has no targets."""
+    """The keys and node configuration of one computer in a simulated network."""
 
     keys: OwnerKeys
     device: DeviceKey
     config: NodeConfig
     make_node: Callable[..., Node] = Node
+    """The factory that creates the node at each start, with the arguments of `Node`."""
     places: SimPlaces | None = None
+    """The computer's simulated mount points and buckets; None if it cannot use targets."""
 
     @property
     def name(self) -> str:
         return self.config.name
 
     async def serve(self, host: Host) -> None:
-        """Run the home's node: the `main` of its host."""
+        """Run this member's node on a simulated host."""
         node = self.make_node(
             self.config,
             disk=host.disk,
@@ -97,7 +102,7 @@ class Member:
 
 @dataclass(frozen=True, slots=True)
 class SimulatedClient:
-    """The tools of a command: its link, its files, and the host that it runs on."""
+    """The client with which a simulated command talks to its node, and stores and reads files."""
 
     link: ControlClient
     files: FileWriter
@@ -105,13 +110,13 @@ class SimulatedClient:
     host: Host
 
     def put_each(self, contents: Mapping[str, bytes], options: PutOptions = _PLAIN) -> AsyncIterator[Stored]:
-        """Put bytes under keys, yielding what became of each as soon as it is acknowledged."""
+        """Store contents by path, and yield each file's result as soon as it is acknowledged."""
         return self.files.put(
             [Job(path, partial(Content, data), len(data)) for path, data in contents.items()], options
         )
 
     async def put(self, contents: Mapping[str, bytes], options: PutOptions = _PLAIN) -> list[Stored]:
-        """Put bytes under keys; what became of each."""
+        """Store contents by path, and return each file's result."""
         return [stored async for stored in self.put_each(contents, options)]
 
     async def get(self, cap: Cap) -> bytes:
@@ -121,7 +126,7 @@ class SimulatedClient:
         return out.getvalue()
 
     async def get_path(self, path: str) -> bytes | None:
-        """Return the content of a key's current version; None if it has none."""
+        """Return the content of a path's current version; None if it has none."""
         view = await (await self.files.catalog.contents()).look_up(path)
         return None if view.current is None else await self.get(view.current.cap)
 
@@ -130,14 +135,14 @@ Work = Callable[[SimulatedClient], Awaitable[T]]
 
 
 class CommandObserver(Protocol):
-    """Sees all messages between a home's commands and its node."""
+    """An observer of all messages between simulated commands and their nodes."""
 
     def asked(self, home: str, message: Message) -> None:
-        """Take a command's request before it is sent."""
+        """Observe a command's request before it is sent."""
         ...
 
     def answered(self, home: str, message: Message, answer: Message) -> None:
-        """Take the node's answer."""
+        """Observe the node's answer to a command's request."""
         ...
 
 
@@ -156,9 +161,10 @@ def _observed(session: Session, home: str, observer: CommandObserver) -> Session
 
 
 class Circle:
-    """One network in a world: founded by the first of `names`, who has invited the others.
+    """A simulated capsa network with one member for each name. The first member founds it, and invites the others.
 
-    Those in `bare` have no room for others' blocks. All but the founder are given its address alone.
+    The members named in `bare` store no blocks for others. Each invited member initially knows only the founder's
+    address.
     """
 
     def __init__(
@@ -193,16 +199,16 @@ class Circle:
     # --- who is in it
 
     def invite(self, expires: int = 0, *, by: str = "") -> tuple[bytes, Ed25519Key]:
-        """Return an invite by the owner of a home, or by the founder, and its one-time key."""
+        """Return a signed invite and its one-time key. The inviter is the member named `by`, or else the founder."""
         one_time = Ed25519Key(self._entropy.take(32))
         inviter = self.members[by or self._founder].keys.signing
         grant = invite(inviter, self._network, one_time=one_time.public, created=int(START), expires=expires)
         return encode_signed(grant), one_time
 
     def newcomer(self, name: str, invitation: tuple[bytes, Ed25519Key], *, via: str, again: str = "") -> Member:
-        """Return a new owner with an invite, who knows one member's address and is not in the circle's list yet.
+        """Create an invited member who knows the address of the node `via`. Call `add` to register the member.
 
-        Or the owner of the home `again`, who was invited once more.
+        If `again` names an existing computer, its owner is invited again instead of a new owner.
         """
         grant, one_time = invitation
         owner, device = self._new_keys()
@@ -213,16 +219,16 @@ class Circle:
         return self._member(name, owner, device, credentials, (f"sim://{via}:{PEER_PORT}",))
 
     def another(self, name: str, *, of: str, via: str) -> Member:
-        """Return a further device of an owner, as `recover` makes it from words and a card with the address of `via`.
+        """Create an additional computer for the owner of the computer `of`, as `capsa recover` does.
 
-        It is not in the circle's list yet.
+        It knows the address of the node `via`. Call `add` to register it.
         """
         owner, device = self.members[of].keys, self._new_device()
         certificate = certify(owner.signing, device, self._network, created=int(START))
         return self._member(name, owner, device, (encode_signed(certificate),), (f"sim://{via}:{PEER_PORT}",))
 
     def add(self, member: Member) -> None:
-        """List a newcomer, or another device."""
+        """Register a member's computer, so that it can be started and can run commands."""
         self.members[member.name] = member
         self._commands[member.name] = []
 
@@ -283,7 +289,7 @@ class Circle:
             self.host(name).start(self.members[name].serve)
 
     async def met(self, *names: str) -> float:
-        """Wait until each of these (without names, all) sees all others of them alive; seconds that it took."""
+        """Wait until the named nodes (by default all) see each other as alive; return the seconds that this took."""
         names = names or tuple(self.members)
         loop = asyncio.get_running_loop()
         begun = loop.time()
@@ -302,12 +308,12 @@ class Circle:
         return loop.time() - begun
 
     async def gather(self) -> None:
-        """Start all, and wait until they have met."""
+        """Start all nodes, and wait until they are connected."""
         self.start()
         await self.met()
 
     async def completed(self, name: str, *, within: float) -> None:
-        """Wait until a node counts nothing that is short of copies; `TimeoutError`."""
+        """Wait until a node reports no under-replicated data. Raises `TimeoutError` after `within` seconds."""
 
         async def watch(client: SimulatedClient) -> None:
             async with asyncio.timeout(within):
@@ -321,9 +327,9 @@ class Circle:
     # --- commands
 
     def command(self, name: str, work: Work[object], *, failed: Callable[[CapsaError], None] | None = None) -> Host:
-        """Start a command at a member's home, on a host of its own.
+        """Start a command that uses a member's node, and return the separate host on which it runs.
 
-        Its error is told to `failed`; without that, it ends the world.
+        A `CapsaError` is passed to `failed`. Without that callback, the error ends the simulation.
         """
         commands = self._commands[name]
         host = self._world.host(f"{name}-command-{len(commands) + 1}")
@@ -365,7 +371,7 @@ class Circle:
         return host
 
     async def run(self, name: str, work: Work[T]) -> T:
-        """Run a command to its end; what it returns."""
+        """Run a command on a member's computer, and return its result."""
         results: list[T] = []
 
         async def main(client: SimulatedClient) -> None:
@@ -375,7 +381,7 @@ class Circle:
         return results[0]
 
     async def attempt(self, name: str, work: Work[T]) -> T | CapsaError | None:
-        """Run a command that may fail, or be killed on the way: what it returns, its error, or None."""
+        """Run a command, and return its result, its error, or None if it was killed."""
         outcomes: list[T | CapsaError] = []
 
         async def main(client: SimulatedClient) -> None:
@@ -385,25 +391,25 @@ class Circle:
         return outcomes[0] if outcomes else None
 
     async def put(self, name: str, contents: Mapping[str, bytes], options: PutOptions = _PLAIN) -> dict[str, Stored]:
-        """Put bytes under keys from a member's home; what became of each key."""
+        """Store contents from a member's computer, and return the results by path."""
         stored = await self.run(name, lambda client: client.put(contents, options))
         return {one.path: one for one in stored}
 
     async def get(self, name: str, cap: Cap) -> bytes:
-        """Read a file by its cap at a member's home."""
+        """Read a file by its cap on a member's computer."""
         return await self.run(name, lambda client: client.get(cap))
 
     async def get_path(self, name: str, path: str) -> bytes | None:
-        """Read a file by its key at its owner's home; None if the catalog has no such key."""
+        """Read a file by its path on its owner's computer; None if the catalog has no such path."""
         return await self.run(name, lambda client: client.get_path(path))
 
     async def cut_power(self, name: str) -> None:
-        """Cut the power of a home's machine: its node and its commands end at once."""
+        """Cut a computer's power, and wait until its node and its commands have ended."""
         for host in self.power_off(name):
             await host.ended()
 
     def power_off(self, name: str) -> list[Host]:
-        """Do the same without waiting; return the hosts that end."""
+        """Cut a computer's power without waiting, and return the hosts of its node and its running commands."""
         hosts = [self.host(name), *(host for host in self._commands[name] if host.running)]
         for host in hosts:
             host.power_off()

@@ -1,4 +1,4 @@
-"""The simulated network: every host has a transport in it; links are slow, break, and are cut in two by seed.
+"""The simulated network, which gives each host a transport, and injects latency, resets and partitions.
 
 Addresses are `sim://host:port`. A dead process refuses dials at once; a cut wire swallows them until the dial's
 deadline, holds what is under way, and breaks connections that wait too long for an answer.
@@ -54,11 +54,11 @@ class SimNetwork:
         return SimTransport(self, host)
 
     def set_link(self, a: str, b: str, link: Link) -> None:
-        """Choose what the way between two hosts is like, from now on, in both directions."""
+        """Set the latency, bandwidth and reliability between two hosts, in both directions."""
         self._wire(a, b).link = self._wire(b, a).link = link
 
     def narrow(self, source: str, targets: Iterable[str], bandwidth_bytes_per_s: float) -> None:
-        """Let all that leaves a host for these others share one line from now on."""
+        """Limit the combined upload bandwidth from one host to the given hosts."""
         line = Line(bandwidth_bytes_per_s)
         for target in targets:
             self._wire(source, target).line = line
@@ -78,7 +78,7 @@ class SimNetwork:
                 self._wire(source, target).cut = True
 
     def heal(self) -> None:
-        """Make all wires whole; what they hold travels on."""
+        """End all partitions, and deliver the data that they have held back."""
         self._trace.note("heal")
         for wire in self._wires.values():
             wire.cut = False
@@ -199,7 +199,7 @@ class SimTransport:
         return "sim"
 
     def halt(self) -> None:
-        """Switch off. A repeat does nothing."""
+        """Disable this transport because its process has crashed. A repeat does nothing."""
         self._halted = True
 
     async def listen(self, address: str, accept: ReceiverFactory) -> SimListener:

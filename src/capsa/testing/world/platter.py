@@ -1,16 +1,16 @@
-"""What of a simulated disk survives a power failure: the synced files, and what luck may add to them.
+"""The crash model of a simulated disk: synced data survives a power failure, and unsynced changes may survive it.
 
-The model, which is what POSIX promises and no more:
+The model guarantees no more than POSIX does:
 
-* Each write, truncation and allocation since the last sync of its file is kept, lost, or torn at 512 bytes,
-  whatever becomes of earlier and later ones: the disk writes in any order.
-* Each name that was given, taken or changed since the last sync of its folder is so for good, or is not. A rename is
-  one change. Of several changes of one name the last that was kept counts.
-* A folder that was made is such a name, with a `/` behind it, in the folder above: lost, all in it is lost.
-* A database that is not durable is SQLite's write-ahead log with `synchronous=NORMAL` on a real machine: it may come
-  back as it was after any earlier transaction since it was last checkpointed.
+- Each write, truncation and allocation since the last sync of its file is kept, lost, or torn at 512 bytes,
+  independently of the others, because the disk writes in any order.
+- Each creation, removal or rename since the last sync of its folder is either kept or lost. A rename is atomic. Of
+  several changes to one name, the last one that was kept counts.
+- A new folder is an entry with a final `/` in its parent. If that entry is lost, so is everything in the folder.
+- A non-durable database behaves like SQLite's write-ahead log with `synchronous=NORMAL`: it may roll back to any
+  transaction since its last checkpoint.
 
-A `History` remembers each change and sync, so that the platter can be looked at as it was at any step.
+A `History` records each change and sync, so that the disk's state at any step can be reconstructed.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ JOURNAL_SUFFIX: Final = "-journal"
 
 @dataclass(slots=True)
 class Platter:
-    """The synced files, and the changes, in order, that are not synced."""
+    """The state of a simulated disk below the page cache: its synced files, and its unsynced changes in order."""
 
     synced: Files = field(default_factory=Files)
     pending: list[Pending] = field(default_factory=list)
@@ -38,7 +38,7 @@ class Platter:
     """Databases by name, as they were after each transaction that may still be lost; the newest last."""
 
     def fork(self) -> Platter:
-        """Return the same, to be changed independently."""
+        """Return an independent copy of this state."""
         transactions = {
             name: deque((content.fork() for content in contents), TRANSACTIONS_MAX)
             for name, contents in self.transactions.items()
@@ -46,11 +46,13 @@ class Platter:
         return Platter(self.synced.fork(), list(self.pending), transactions)
 
     def add(self, change: Pending) -> None:
-        """Take a change that is not synced."""
+        """Record an unsynced change."""
         self.pending.append(change)
 
     def settle(self, place: int | str, landed: Sequence[Change]) -> None:
-        """Make `landed` durable of what is pending at a file or a folder, and drop the rest."""
+        """Finish a sync of a file or folder: make the changes in `landed` durable, and drop its other pending
+        changes.
+        """
         for change in landed:
             change.apply(self.synced)
         self.pending = [change for change in self.pending if change.place != place]
@@ -101,12 +103,12 @@ class Platter:
         return found.fork()
 
     def _lost_folders(self, found: Files) -> tuple[str, ...]:
-        """Return new folders that are lost."""
+        """Return the unsynced new folders that are missing from a crash state."""
         made = {name for change in self.pending for name in _names(change) if name.endswith("/")}
         return tuple(made - found.names.keys())
 
     def rolled_back(self, found: Files, name: str, transaction: int) -> Files:
-        """Yield the same files with a database as it was after each of `transactions`."""
+        """Return a copy of a file tree in which a database is rolled back to the recorded transaction at an index."""
         files = found.fork()
         if name.startswith(self._lost_folders(found)):
             return files
@@ -125,18 +127,18 @@ Event = Callable[[Platter], None]
 
 
 class History:
-    """All that happened to a platter since recording began."""
+    """A recording of a simulated disk's changes and syncs, from which its state at each step can be replayed."""
 
     def __init__(self, platter: Platter) -> None:
         self._first = platter.fork()
         self._events: list[tuple[int, Event]] = []
 
     def note(self, step: int, event: Event) -> None:
-        """Note an event in a step of the disk."""
+        """Record a change or sync, with the disk's step number."""
         self._events.append((step, event))
 
     def moments(self) -> Iterator[tuple[int, Platter]]:
-        """Yield the platter at the beginning (step 0) and after each event, with its step; always the same object."""
+        """Yield the step number and the disk's state, initially and after each event. The state object is reused."""
         platter = self._first.fork()
         yield 0, platter
         for step, event in self._events:

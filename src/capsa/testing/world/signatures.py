@@ -23,7 +23,7 @@ class _Signatures:
         self._held: set[tuple[bytes, bytes, bytes]] = set()
 
     def from_public_bytes(self, data: bytes) -> _Signer:
-        """Replace the method of the class."""
+        """Return a public key that caches successful verifications."""
         return _Signer(data, self._held)
 
 
@@ -35,7 +35,7 @@ class _Signer:
         self._held = held
 
     def verify(self, signature: bytes, data: bytes) -> None:
-        """Replace the method of the key."""
+        """Verify an Ed25519 signature, unless it has been verified before."""
         question = (bytes(self._public), bytes(signature), blake3(data).digest())
         if question not in self._held:
             Ed25519PublicKey.from_public_bytes(self._public).verify(signature, data)

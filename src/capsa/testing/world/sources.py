@@ -37,7 +37,7 @@ class SeededEntropy:
 
 
 def dice(seed: int, stream: str) -> random.Random:
-    """Return a world's random source for latencies, faults and orders."""
+    """Return a deterministic random number generator for a seed. Each stream name gives an independent sequence."""
     return random.Random(SeededEntropy(seed, stream).take(32))
 
 
@@ -108,7 +108,7 @@ class InlineWorkers:
         return await done
 
     def halt(self) -> None:
-        """Switch off. A repeat does nothing."""
+        """Cancel all waiting and future jobs, because the machine has lost power. A repeat does nothing."""
         self._halted = True
         for done, timer in self._waiting.items():
             timer.cancel()

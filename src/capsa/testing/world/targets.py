@@ -25,6 +25,6 @@ async def recover_from_drive(connection: CommandContext, mount: str) -> TargetWo
 
 
 def parity_file_of(name: str) -> str:
-    """Return the name on a drive of a segment's sidecar, or of a state's spare."""
+    """Return the name of the file on a target that holds the redundancy for a segment or a state file."""
     folder, target, path = name.split("/", 2)
     return f"{folder}/{target}/{parity_path(path)}"

@@ -48,7 +48,7 @@ class DatabaseDisk(Disk, Protocol):
 
 
 def _translated(fn: Callable[P, R]) -> Callable[P, R]:
-    """Let `fn` raise what SQLite understands where it raises an `OSError`."""
+    """Wrap a function so that its `OSError`s are raised as the corresponding SQLite errors."""
 
     def call(*args: P.args, **kwargs: P.kwargs) -> R:
         try:
@@ -195,7 +195,7 @@ class SimVfs(apsw.VFS):
         return True
 
     def _has_journal(self, path: str) -> bool:
-        """Whether a transaction may have to be undone first, at whose end we hear of it."""
+        """Whether a database has a rollback journal, so that SQLite may first have to undo a transaction."""
         return self.xAccess(path + JOURNAL_SUFFIX, 0)
 
     def _synced(self, path: str) -> None:

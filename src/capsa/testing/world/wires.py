@@ -23,26 +23,26 @@ _PATIENCE_SECONDS: Final = (15.0, 60.0)  # unanswered bytes end a connection aft
 
 @dataclass(frozen=True, slots=True)
 class Link:
-    """The properties of the way from one host to another."""
+    """The latency, bandwidth and reliability of the simulated path between two hosts."""
 
     latency_s: float
     jitter: float = 0.1
     """Up to this share of the latency is added at random."""
     bandwidth_bytes_per_s: float | None = None
-    """None: no limit."""
+    """The link's bandwidth; None if it is unlimited."""
     reset_chance: float = 0.0
     """The probability that a segment breaks its connection."""
 
 
 class Line:
-    """The line that all of a host's wires to other places share: so many bytes a second, to any host."""
+    """A host's limited upload bandwidth, which its connections to several other hosts share."""
 
     def __init__(self, bandwidth_bytes_per_s: float) -> None:
         self._bandwidth = bandwidth_bytes_per_s
         self._free_at = 0.0
 
     def passed(self, size: int, now: float) -> float:
-        """Return when `size` bytes that arrive now have passed."""
+        """Queue `size` bytes on the uplink, and return the time at which they will have been sent."""
         self._free_at = max(self._free_at, now) + size / self._bandwidth
         return self._free_at
 
@@ -52,7 +52,7 @@ Tap = Callable[[str, str, bytes], None]
 
 
 class Mark(Enum):
-    """An event that travels in a pipe like bytes."""
+    """A control event (open, close or reset) that travels through a connection in order with its data."""
 
     OPEN = "open"
     END = "end"
@@ -84,7 +84,7 @@ class Wire:
         return self._free_at + self.link.latency_s * (1 + self._chance.random() * self.link.jitter)
 
     def segment_size(self, size: int) -> int:
-        """Return how many of `size` bytes travel together."""
+        """Choose how many of `size` bytes are sent in the next network segment."""
         size = min(size, SEGMENT_BYTES_MAX)
         return self._chance.randint(1, size) if self._chance.random() < _SHORT_SEGMENTS else size
 
@@ -114,7 +114,7 @@ class Pipe:
         self._held: asyncio.TimerHandle | None = None
 
     def take(self, data: memoryview) -> memoryview:
-        """Send as much of `data` as there is room for; return the rest."""
+        """Send as much data as the flow control window allows, and return the rest."""
         while len(data) and self._room:
             size = self._wire.segment_size(min(len(data), self._room))
             segment, data = bytes(data[:size]), data[size:]
@@ -126,7 +126,7 @@ class Pipe:
         return data
 
     def mark(self, mark: Mark) -> None:
-        """Send a mark behind the bytes."""
+        """Send a control event after the data that is already queued."""
         self._send(mark, 0)
 
     def reset(self) -> None:

@@ -28,7 +28,7 @@ HostMain = Callable[["Host"], Coroutine[Any, Any, None]]
 
 
 class Host:
-    """A machine with a name: its disk and clock stay; each start gives it a new process."""
+    """A simulated machine. Its disk and clock persist, while each start creates a new process."""
 
     def __init__(self, world: World, name: str) -> None:
         self.name = name
@@ -66,7 +66,7 @@ class Host:
         self._process = self._world.own(self._live(self._main), process)
 
     async def stop(self) -> None:
-        """Cancel what runs, and wait until it has tidied up; nothing if nothing runs."""
+        """Cancel the host's process, if one is running, and wait until it has shut down."""
         if self._process is not None and self.running:
             self._world.trace.note("stop", self.name)
             self._process.cancel()
@@ -96,7 +96,7 @@ class Host:
         await self.ended()
 
     async def restart(self) -> None:
-        """Stop, and start what ran again."""
+        """Stop the host's process, and start the same program again."""
         await self.stop()
         self.start()
 

@@ -116,7 +116,7 @@ class Acts:
         return True
 
     async def _invite_again(self, act: Act, chance: random.Random) -> bool:
-        """Invite an existing or revoked owner, who joins on a new computer with the same keys."""
+        """Invite an existing or revoked owner, who joins on a new computer under the same identity."""
         cast = self._cast
         invitation = cast.circle.invite(by=act.home)
         cast.inviters[cast.owner(act.other)].add(cast.owner(act.home))

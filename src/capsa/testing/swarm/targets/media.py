@@ -62,7 +62,7 @@ class Medium:
         self.unaware = set[str]()
         """The computers that have not accessed this medium since it was emptied."""
         self.service = SimService(random.Random(0))
-        """How it delays changes, if it is a remote."""
+        """The eventual consistency behaviour of this medium, if it is a remote."""
         self.writes_left = math.inf
         """The number of puts until an outage begins. An upload to a remote takes two, so it may be left truncated."""
 

@@ -157,7 +157,7 @@ def _episode(chance: random.Random, plan: YearsPlan) -> list[_Step]:
 
 
 def _following(plan: YearsPlan) -> Iterator[_Step]:
-    """Yield acts in which the first computer frees space on a shared target, and the second one keeps up with that."""
+    """Yield steps in which one computer frees space on a shared target, and a second computer then verifies it."""
     (first, second), medium = plan.desks, plan.media[0]
     yield from _at(first, medium, (Does.ADD, Does.BACKUP, Does.FORGET, *(Does.DAYS, Does.SYNC) * 3))
     yield from _at(second, medium, (Does.ADD, Does.VERIFY))

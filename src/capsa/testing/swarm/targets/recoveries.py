@@ -49,7 +49,7 @@ class Recovery(Struct):
 
 
 def file_of(version: VersionEntry) -> File:
-    """Return by what a version is recognised on all computers."""
+    """Return a version's path and content digest, which identify it on every computer."""
     return version.key, version.digest
 
 
@@ -99,7 +99,7 @@ class Recoveries:
         """The computers that were used for a recovery."""
 
     async def of(self, copy: Medium) -> Recovery:
-        """Return what a new computer gets from a medium. Each content is tried only once."""
+        """Return the result of a trial recovery from a medium. Results are cached by the medium's content."""
         if (fingerprint := copy.fingerprint) not in self._known:
             self._known[fingerprint] = await self._try(copy)
         return self._known[fingerprint]

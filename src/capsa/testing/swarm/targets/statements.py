@@ -33,7 +33,7 @@ T = TypeVar("T")
 
 
 class Sight(Struct, frozen=True):
-    """What a computer listed right after a command, and the media as they were at the end of that command."""
+    """The files, snapshots and targets that a computer listed right after a command, with the media's state then."""
 
     home: str
     files: list[VersionEntry]
@@ -48,7 +48,7 @@ class Sight(Struct, frozen=True):
 
 
 class Statements:
-    """Runs commands, and checks what they say."""
+    """Runs commands, and verifies their statements about targets by trial recoveries."""
 
     def __init__(self, cast: Cast, shelf: Shelf, recoveries: Recoveries) -> None:
         self._cast = cast
@@ -103,7 +103,7 @@ class Statements:
         return outcome
 
     async def _check_green(self, health: Health, sight: Sight, named: Mapping[str, int | None]) -> None:
-        """Check that there is something to be safe, and that its snapshots are on the places that keep it safe."""
+        """Check that a "safe" status is true: data exists, and the members or targets that it names have that data."""
         cast, said = self._cast, f"says {health.sentence!r}"
         if not sight.files and not sight.snapshots:
             violated(Invariant.GREEN_IS_TRUE, f"{sight.home} {said}, but has neither files nor snapshots")
@@ -141,10 +141,10 @@ class Statements:
         return any(not self.missing_snapshots(sight.home, one, [snapshot]) for one in recoveries)
 
     async def check_everything(self, sight: Sight, name: str, said: str, *, only_own: bool = False) -> None:
-        """Check a target that is said to be up to date: it must have all but the snapshots that it is said to lack.
+        """Check that a target reported as up to date has all files, and all snapshots not reported as missing.
 
-        Among members, a target need not have what the owner's other computers have stored, until these are revoked.
-        The same holds if the command has said that it has `only_own` files, and has warned of the others.
+        In a network with members, a target need not have the data of the owner's other computers until these are
+        revoked. `only_own` grants the same exception, for a command that has warned that such data is missing.
         """
         cast, target = self._cast, sight.targets[name]
         lacks, inherited = tuple(target.lacks or ()), () if target.may_lack_inherited else cast.revoked
@@ -165,7 +165,11 @@ class Statements:
         *,
         count: int | None = None,
     ) -> None:
-        """Check that a new computer gets some snapshots from a target, and all or a `count` of some files."""
+        """Check that a new computer can recover the given snapshots and files from the target called `name`.
+
+        With `count`, that number of the files is enough. `said` describes the command's statement, for the error
+        message.
+        """
         if name not in sight.targets:
             violated(Invariant.NAMED_PLACES_RECOVER, f"{sight.home} {said}, but has no target called {name}")
         faults = list[str]()

@@ -1,4 +1,4 @@
-"""What happens to media, computers and friends. Each act returns whether it happened."""
+"""The faults of media and computers in a run with targets. Each returns whether it took effect."""
 
 from __future__ import annotations
 
@@ -32,9 +32,9 @@ from capsa.testing.world.targets import parity_file_of
 _REQUESTS_MAX: Final = 60
 _WRITES_MAX: Final = 12
 _SECTOR_SIZE: Final = 32
-"""Smaller than a real sector, as the files are: it must fit into the summary of a small segment."""
+"""The size of a simulated bad sector. It is unrealistically small, to fit into the summary of a small segment."""
 _NOTICED_SECONDS: Final = 2 * QUICK.repair_after
-"""Within which the members count no copies on a lost computer any more."""
+"""The time after which members no longer count the copies on a lost computer."""
 
 
 class Troubles:
@@ -300,5 +300,5 @@ def _ruin_parity(medium: Medium, name: str, chance: random.Random) -> None:
 
 
 def _names_in(medium: Medium, folder: str) -> list[str]:
-    """Return the names of the finished files in all folders of a medium that are called so."""
+    """Return the names of a medium's completely written files whose parent folder has the given name."""
     return sorted(name for name in medium.objects if name.split("/")[-2] == folder and not name.endswith(UNFINISHED))

@@ -1,17 +1,18 @@
-"""The workload of years: an owner's life with everything at once, by the same functions as the command line.
+"""The years workload: long-term use of all features in combination, through the functions that the commands call.
 
-At one or two desks, the owner stores, removes, offloads and backs up files. Computers are lost at any moment, also
-within a command; new ones recover, replace them and restore their folders; old ones are found again. The friends who
-hold the copies are off, full, lose their stores, leave, and are revoked.
+The owner stores, removes, offloads and backs up files on one or two computers. Each computer occupies a slot (`desk`),
+which its replacement takes over. Computers are lost at any moment, even during a command. New computers recover,
+replace them and restore their folders, and lost computers are found again. The friends (other members) who hold the
+copies go offline, run out of space, lose their stores, leave, and are revoked.
 
 Backups are scheduled or manual, with or without keep rules and a local copy. The owner compacts, repairs, changes the
 number of copies, and writes S3 objects. Blocks rot in every copy, computers start from old disk images, clocks are
-wrong, friends take turns being online, and one may store in a bucket.
+wrong, friends are online at different times, and one friend may store blocks in a bucket.
 
-Five in twelve seeds are about targets instead, and are lived by `capsa.testing.swarm.targets`.
+Five in twelve seeds focus on targets instead, and are run by `capsa.testing.swarm.targets`.
 
-Begin with `plans`; `life` carries one out, by `files`, `backups`, `upkeep`, `conditions`, `troubles` and `thief`.
-Five rules hold capsa to what it told the owner:
+Begin with `plans`. `life` executes a plan, using `files`, `backups`, `upkeep`, `conditions`, `troubles` and `thief`.
+Five invariants check that capsa's reports to the owner are true:
 
 - `restores`: every snapshot that is listed, and not reported as damaged, restores exactly.
 - `restores`: if the status is green, that also holds on a new computer after the loss of this one. `health_checks`
@@ -20,17 +21,18 @@ Five rules hold capsa to what it told the owner:
 - `remedies`: where a backup and a repair are not enough, the remedies that the status recommends make it green.
 - `clearance`: after everything is removed and the bins have expired, the holders are nearly empty.
 
-For the other rules, an `oracle` sees all disks, without asking any node:
+For the other invariants, the `oracle` reads all disks directly:
 
-- `files`: every living computer can put, and reads what was acknowledged with all copies while its holders answer.
-- `book`, before each loss: nothing is gone but what was removed. After it: a file outlives all its copies but one.
-- `retention`: keep rules forget neither the last run, nor the last snapshot that has copies.
-- `backups`: a mirror removes what was deleted, also on a successor, and nothing else. Scheduled backups come back.
-- `health_checks`, after each act: green means that other computers alone have every file.
-- `troubles`: a revocation says which files it loses.
-- `thief`: all versions and snapshots of the time before a theft come back, as far as friends had them.
-- `targets`: a new computer without network restores from a drive what that had at its last finished update.
-  If the owner has one computer, it also gets the files that a status has said are there (`sentences`).
-- `ending`: after healing, the verdict counts the files that were destroyed. Once these are removed, it is green, with
-  open and with locked keys, and every file has all its copies.
+- `files`: every computer in use can store files, and can read a fully replicated file while its holders answer.
+- `book`: before each loss, only removed data is missing. After it, a file survives as long as one copy remains.
+- `retention`: keep rules forget neither the latest backup, nor the last snapshot that has copies.
+- `backups`: a mirror removes exactly the deleted files, also on a replacement computer. Scheduled backups are
+  recovered.
+- `health_checks`, after each action: green means that other computers alone have every file.
+- `troubles`: a revocation reports which files it loses.
+- `thief`: all versions and snapshots from before a theft can be restored, as far as friends had them.
+- `targets`: a new computer without network restores everything that a drive had at its last finished update. If the
+  owner has one computer, it also gets the files that a status has reported to be there (`sentences`).
+- `ending`: after healing, the health status counts the destroyed files. Once these are removed, it is green, with
+  unlocked and with locked keys, and every file has all its copies.
 """

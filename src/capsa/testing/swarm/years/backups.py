@@ -46,11 +46,11 @@ from capsa.testing.swarm.years.plans import Does, Feature, Seen
 from capsa.testing.swarm.years.retention import Retention
 
 _Store = Callable[[CommandContext, Folder, Mapping[str, Put]], Awaitable[bool]]
-"""Stores a folder, whose files have these puts; returns whether the mirror came to its end."""
+"""A function that backs up a folder, given the model's puts by path, and returns whether mirroring completed."""
 
 
 class Backups:
-    """Changes, stores and restores folders. Each act returns whether it came to its end."""
+    """The actions that change, back up and restore the owner's folders. Each returns whether it completed."""
 
     def __init__(self, cast: Cast, book: Book) -> None:
         self._cast = cast
@@ -67,10 +67,10 @@ class Backups:
         """By computer, how many restores have begun and not come to their end."""
         self._folders: dict[str, Folder] = {}
         self._turns: defaultdict[str, asyncio.Lock] = defaultdict(asyncio.Lock)
-        """One thing at a time is done to a computer's folder."""
+        """A lock for each computer, so that only one action at a time uses its source folder."""
 
     def folder(self, home: str) -> Folder:
-        """Return the folder of a computer; all computers that stand at one desk store theirs under one key."""
+        """Return a computer's source folder. A replacement computer uses the same stored path as its predecessor."""
         if home not in self._folders:
             path = "kanarie" if self._cast.plan.one_folder else f"kanarie {desk_of(home)}"
             self._folders[home] = Folder(self._cast.scratch / home / path, path, self._cast.plan.features)
@@ -202,7 +202,7 @@ class Backups:
         return {}
 
     async def garble(self, how: Command, chance: random.Random) -> None:
-        """Garble the folder, and store it as `backup` does."""
+        """Overwrite the folder's files with random bytes, as ransomware would, and back them up."""
 
         async def store(connection: CommandContext, folder: Folder, puts: Mapping[str, Put]) -> bool:
             folder.garble(chance, connection.clock.now())
@@ -216,13 +216,13 @@ class Backups:
         await self._store(how, chance, store)
 
     def _date_settings(self, home: str) -> None:
-        """Give a computer's settings the time of its clock: a backup that never ran is due since then."""
+        """Set the settings file's modification time to the simulated time, from which a first backup counts as due."""
         time = self._cast.host(home).clock.now()
         with suppress(FileNotFoundError):
             os.utime(self._cast.folder_of(home).root / SETTINGS_FILE, (time, time))
 
     def is_scheduled(self, home: str) -> bool:
-        """Whether a computer backs up its folder by itself."""
+        """Whether a computer has a scheduled backup."""
         return bool(read_settings(self._cast.folder_of(home).root).keep)
 
     def _is_restoring(self, home: str) -> bool:
@@ -239,7 +239,7 @@ class Backups:
             )
 
     def has_inherited(self, home: str) -> bool:
-        """Whether a computer replaces one that had a folder under the same key."""
+        """Whether a computer replaces a lost computer whose folder had the same stored path."""
         cast, path = self._cast, self.folder(home).stored_path
         return any(
             one.stored_path == path and cast.node(name) in cast.predecessors(home)
@@ -251,7 +251,7 @@ class Backups:
         return "".join(one.kept_back for one in read_records(self._cast.folder_of(home).root).folders.values())
 
     def orphaned(self) -> list[str]:
-        """Return the folders that a computer backed up by itself until it was lost, and that no other does."""
+        """Return the folders whose scheduled backup ran on a lost computer, and that no other computer backs up."""
         cast = self._cast
         scheduled = [home for home in self._folders if self.is_scheduled(home)]
         made = {(one.device, one.prefix) for one in cast.look(cast.members).snapshots()}
@@ -288,7 +288,7 @@ class Backups:
             return await cast.command(how, work) is True
 
     def _find_shared(self, home: str, paths: Set[str], devices: Set[NodeId]) -> set[str]:
-        """Return those keys under which a computer lists a version that none of these devices stored."""
+        """Return those of the paths at which a computer lists a version from a device outside `devices`."""
         if not paths:
             return set()
         cast = self._cast

@@ -1,4 +1,4 @@
-"""What the owner was told of files and snapshots, compared with what the disks have before and after each loss."""
+"""The model of the years workload, which compares acknowledged files and snapshots with the disks around each loss."""
 
 from __future__ import annotations
 
@@ -21,25 +21,27 @@ from capsa.testing.world.places import SimDrive
 
 
 class Acknowledged(Struct, frozen=True):
-    """A put that ended with all its `copies`, the home's included."""
+    """A put that was acknowledged as fully replicated."""
 
     path: str
     put: Put
     copies: int
+    """The number of copies, including the local copy."""
     dropped: bool = False
     """Whether the owner has since told the computer that stored it to drop its local copy."""
 
 
 class Loss(Struct, frozen=True):
-    """A computer's disk, or its store, that was lost `at` some time with all that it `had`."""
+    """A record of an event in which a computer's data was lost or became unreachable."""
 
     home: str
     at: float
     had: Knowledge
+    """The blocks and catalog heads that the computer had just before the loss."""
 
 
 class Book:
-    """The owner's files and snapshots, and the losses that may have destroyed some."""
+    """A model of the files and snapshots that the owner must still have, given the data losses that were injected."""
 
     def __init__(self, cast: Cast) -> None:
         self._cast = cast
@@ -49,7 +51,7 @@ class Book:
         self.complete = list[Acknowledged]()
         self.losses = list[Loss]()
         self.drive = SimDrive()
-        """The owner's target. It must keep a block for the members only if a computer has left that block on it."""
+        """The owner's backup drive. Its blocks only count if a computer relies on the drive to store them."""
         self.forgotten = set[str]()
         """The ids of the snapshots that a command began to forget."""
         self.ruled = set[str]()
@@ -61,13 +63,18 @@ class Book:
         self.last_run: dict[str, str] = {}
         """The id of the snapshot of each computer's last backup, if the owner was told of it."""
         self.forks: dict[str, float] = {}
-        """When computers started from old disk images, until their catalogs have joined the later ones."""
+        """For each computer whose catalog is still forked, the time at which it was rolled back to an old disk
+        image.
+        """
         self._destroyed: dict[bytes, float] = {}
-        """When blocks lost their last copy, if backups keep no local copy and so go by receipts."""
+        """The time at which each block lost its last copy.
+
+        It is only tracked if backups keep no local copy, and so rely on receipts.
+        """
         self._verified: dict[str, float] = {}
         self._outdated: dict[str, list[Knowledge]] = {}
         self._snapshots: dict[str, SnapshotRecord] = {}
-        """Those that were whole since the last loss, by their ids."""
+        """The snapshots that have been fully readable since the last loss, by their ids."""
         self._rewriting, self._rewritten = 0, 0.0
 
     # --- commands
@@ -78,11 +85,12 @@ class Book:
         return self.ledger.begin_put(home, path, content, now())
 
     def acknowledge(self, put: Put, stored: StoredFile) -> None:
-        """Note that they were stored."""
+        """Record that a put succeeded, and whether it was fully replicated."""
         self.ledger.acknowledge(stored.key, put, now(), unchanged=stored.unchanged)
         if not stored.copies.complete:
             self._cast.reached.note(Seen.SHORT_PUT)
-        elif not stored.unchanged:  # else it goes by receipts that may be older than a loss
+        # The copies of an unchanged file are counted from receipts, which may be older than a loss.
+        elif not stored.unchanged:
             self.complete.append(Acknowledged(stored.key, put, stored.copies.durable))
 
     def acknowledge_unchanged(self, path: str, put: Put) -> None:
@@ -103,7 +111,7 @@ class Book:
 
     @contextmanager
     def removing(self, home: str, paths: Collection[str], of: Collection[str]) -> Iterator[dict[str, Removal]]:
-        """Note that, within this context, a command may remove what the computers in `of` stored under some keys."""
+        """Allow a command within this context to remove the versions that the computers `of` stored at the paths."""
         removals = {}
         for path in paths:
             theirs = {put.content for put in self.ledger.puts(path) if put.device in of}
@@ -126,7 +134,7 @@ class Book:
             self.backed_up.clear()
 
     def is_rewritten(self, *, since: float) -> bool:
-        """Whether that was so at any moment `since` then."""
+        """Whether removed files may have reappeared since the given time, through `rewriting` or a forked catalog."""
         return bool(self._rewriting or self.forks) or self._rewritten > since
 
     def _excuse_rewritten(self) -> None:
@@ -139,7 +147,7 @@ class Book:
                 put.status = PutStatus.OPEN
 
     def lower_copies(self, copies: int) -> None:
-        """Note that the owner wants only so many copies from now on, the home's included."""
+        """Record that the owner has lowered the wanted number of copies, which includes the local copy."""
         self.complete = [replace(one, copies=min(one.copies, copies)) for one in self.complete]
 
     def drop_local_copies(self, home: str, paths: Collection[str]) -> None:
@@ -151,7 +159,9 @@ class Book:
     # --- old disk images, and rot
 
     def begin_fork(self, home: str, believed: list[Knowledge]) -> None:
-        """Note that a computer has gone back to a time at which the others had this.
+        """Record that a computer was rolled back.
+
+        `believed` is the data that the others had when its image was made.
 
         No single head shows the whole catalog now, so `check` is put off until `end_forks`.
         """
@@ -161,7 +171,7 @@ class Book:
         self.last_run.pop(home, None)
 
     def end_forks(self, home: str) -> None:
-        """Note that a computer has written while it knew all heads, which joins its fork and those of lost ones."""
+        """Record that a computer wrote while knowing all catalog heads, which merges its fork and lost computers'."""
         for one in [one for one in self.forks if one == home or one not in self._cast.living]:
             since, self._rewritten = self.forks.pop(one), now()
             self._cast.reached.note(Seen.FORK_JOINED)
@@ -173,7 +183,7 @@ class Book:
                         put.status = PutStatus.OPEN
 
     def has_lost_catalog(self, home: str) -> bool:
-        """Whether a computer's later catalog was only on the disk that its image replaced, and in lost stores."""
+        """Whether the newest catalog of a rolled-back computer is lost, because its other holders lost it too."""
         cast = self._cast
         heads = [head for head in cast.knowledge(home).heads if head.device == cast.node(home)]
         if home not in self.forks or not heads or all(loss.home == home for loss in self.losses):
@@ -195,7 +205,7 @@ class Book:
         return [Knowledge(rotten), *self._outdated.get(home, ())]
 
     def _excuse_unnoticed(self, look: Look, path: str) -> None:
-        """Allow for deduplication against a block whose loss was not noticed yet."""
+        """Stop requiring a path's versions that were deduplicated against a block whose loss was not yet noticed."""
         cast, view = self._cast, look.view(path)
         lost = cast.rotted | self._destroyed
         for version in (*view.versions, *view.removed) if lost else ():
@@ -231,7 +241,7 @@ class Book:
 
     @contextmanager
     def losing(self, *homes: str) -> Iterator[None]:
-        """Check all before what these computers have is put out of reach, and write off what that destroys."""
+        """Wrap an injected loss of the computers' data: check the model before, and write off destroyed data after."""
         self.check()
         cast = self._cast
         losses = [Loss(home, now(), cast.knowledge(home)) for home in homes]
@@ -244,7 +254,7 @@ class Book:
         self.write_off()
 
     def write_off(self) -> None:
-        """Expect no more what the members do not have; but a file must outlive all its copies except one."""
+        """Stop requiring data that the members no longer have, but fail if a file was lost with only some copies."""
         cast = self._cast
         known = [*map(cast.knowledge, cast.members)]
         look = cast.oracle.look(known, keep(head for one in known for head in one.heads))  # as when all have met
@@ -298,7 +308,7 @@ class Book:
         return [self.contents[version.digest] for version in look.view(path).versions if look.has(version)]
 
     def _excuse_superseded(self, look: Look, path: str) -> None:
-        """Allow for what forgetting a snapshot does: it removes the earlier versions that it showed."""
+        """Stop requiring a path's earlier versions that forgetting a snapshot has removed."""
         view = look.view(path)
         newest = max((*view.versions, *view.removed), key=lambda one: (one.lamport, one.dot), default=None)
         removed = view.removed if self.forgotten or self.ruled else ()

@@ -1,4 +1,4 @@
-"""The computers of an owner and of the friends: which there are, what became of them, and what each has."""
+"""The simulated cluster of the years workload: the computers of one owner and of the friends who hold the copies."""
 
 from __future__ import annotations
 
@@ -51,7 +51,7 @@ QUICK: Final = replace(
     mend=20.0,
 )
 HEARD_SECONDS: Final = QUICK.sync + QUICK.tick
-"""Within which computers that are on have met, and told each other their heads."""
+"""The time within which running computers connect and exchange their catalog heads."""
 LARGE: Final = 66_000
 """Bytes of a file that has a chunk beside its root page, and can be offloaded."""
 _WAY_BACK_SECONDS: Final = 90.0
@@ -61,16 +61,19 @@ _PAGE_SIZE: Final = 60_000
 
 
 class Command(Struct, frozen=True):
-    """How a command runs: it is killed after so many `steps`, or `kill` is called then; its keys may be `locked`."""
+    """The options for running one simulated command: its computer, and whether it is interrupted."""
 
     home: str
     steps: int = 0
+    """The number of messages to or from the node at which the command is killed; 0 to let it finish."""
     kill: Callable[[], None] | None = None
+    """A function to call at that message instead of killing the command."""
     locked: bool = False
+    """Whether the command runs with the owner's keys locked."""
 
 
 class Cast(Machines):
-    """All computers that there ever were. Their home folders, and the owner's, lie in a real `scratch` folder."""
+    """All simulated computers of a run, and their state. Settings and source files are in the real folder `scratch`."""
 
     def __init__(self, world: World, plan: YearsPlan, scratch: Path, reached: Reached) -> None:
         first = f"{plan.desks[0]}1"
@@ -88,14 +91,14 @@ class Cast(Machines):
         """New computers on which `recover` has not succeeded."""
         self.offline = set[str]()
         self.is_concurrent = False
-        """Whether acts may overlap at present."""
+        """Whether the run is in the phase in which actions overlap."""
         self.copies = {plan.copies}
         """All numbers of copies that the owner has asked for."""
         self.clock_errors: Mapping[str, float] = {}
         self.rotted: dict[bytes, float] = {}
         """When the copies of a block rotted, by its id."""
         self.story = list[str]()
-        """What has happened, for the report of a violation."""
+        """A readable log of the run's events, which is printed with a violation."""
         self.born: dict[str, float] = {}
         self.changed: dict[str, float] = {}
         """When each computer was last started or stopped, or lost or regained its network."""
@@ -123,7 +126,7 @@ class Cast(Machines):
             self.add_computer(desk)
 
     def tell(self, event: str) -> None:
-        """Add a line to the story."""
+        """Append a timestamped line to the run's event log."""
         self.story.append(f"{now():8.3f} {event}")
 
     # --- who is who
@@ -140,20 +143,20 @@ class Cast(Machines):
 
     @property
     def living(self) -> list[str]:
-        """Return those of the `members` that the owner uses."""
+        """The owner's computers that are in use: not lost, not revoked, and not still recovering."""
         return [home for home in self.members if home not in FRIENDS and home not in self.recovering]
 
     @property
     def friends(self) -> list[str]:
-        """Return the other `members`."""
+        """The other members' computers that are neither lost nor revoked."""
         return [home for home in self.members if home in FRIENDS]
 
     def at(self, place: str) -> str | None:
-        """Return the computer of a friend, or the newest one at a desk, if it is in use."""
+        """Return the computer that is in use for a friend's name or one of the owner's slots; None if there is none."""
         return next((home for home in reversed((*self.living, *self.friends)) if home.startswith(place)), None)
 
     def node(self, home: str) -> NodeId:
-        """Return the device of a computer."""
+        """Return a computer's node id."""
         return self.circle.members[home].device.node
 
     def predecessors(self, home: str) -> frozenset[NodeId]:
@@ -242,7 +245,7 @@ class Cast(Machines):
             await host.ended()
 
     def set_offline(self, home: str, *, offline: bool) -> None:
-        """Take the network from a computer, or give it back."""
+        """Disconnect a computer from the network, or reconnect it."""
         (self.offline.add if offline else self.offline.discard)(home)
         self.changed[home] = now()
         self._rewire()
@@ -253,13 +256,13 @@ class Cast(Machines):
             self.world.network.partition([home], [other for other in self.homes if other != home])
 
     def sleep(self, seconds: float) -> None:
-        """Move all clocks on, as if all computers were suspended for so long."""
+        """Advance all wall clocks, as if every computer had been suspended for that time."""
         self._slept += seconds
         for host in self.hosts():
             host.clock.offset = self._slept + self.clock_errors.get(host.name, 0.0)
 
     def set_clock_errors(self, errors: Mapping[str, float]) -> None:
-        """Set the clocks of some computers wrong by so many seconds, and all others right."""
+        """Offset the named computers' clocks by the given seconds, and correct all other clocks."""
         self.clock_errors = errors
         self.sleep(0.0)
 
@@ -286,11 +289,11 @@ class Cast(Machines):
         self._known[home] = replace(self._known[home], blocks=frozenset())
 
     def has_run(self, home: str, *, since: float) -> bool:
-        """Whether a member's computer was on all the time `since` then."""
+        """Whether a member's computer has been running without interruption since the given time."""
         return home in self.members and self._started[home] <= since
 
     def answers(self, home: str, *, since: float) -> bool:
-        """Whether a member's computer is on and has its network, and nothing changed about that `since` then."""
+        """Whether a member's computer has been running and online without interruption since the given time."""
         is_there = self.has_run(home, since=since) and self.host(home).running and home not in self.offline
         return is_there and self.changed[home] <= since
 
@@ -310,7 +313,7 @@ class Cast(Machines):
         return sum(len(self.platters.payloads[block]) for block in self.knowledge(home).blocks)
 
     def knowledge(self, home: str) -> Knowledge:
-        """Return what a computer has now, or had when it was switched off."""
+        """Return the blocks and catalog heads that a computer has, or had when it was switched off."""
         host, peers = self.host(home), self._window.peers(home)
         if host.running and self._started[home] <= now() and peers is not None:
             records = [*map(BlockId, self.platters.records(host))]
@@ -320,27 +323,27 @@ class Cast(Machines):
         return self._known.get(home, Knowledge())
 
     def look(self, homes: Iterable[str]) -> Look:
-        """Return what can be read from these computers."""
+        """Return a view of the owner's files and snapshots that can be read from the given computers' disks."""
         return self.oracle.look(map(self.knowledge, homes))
 
     # --- commands
 
     def folder_of(self, home: str) -> DataDirectory:
-        """Return a computer's home folder."""
+        """Return a computer's data directory, and create it on first use."""
         if home not in self._folders:
             self._folders[home] = lay_out_home(self.circle, home, self.scratch / home / "capsa")
         return self._folders[home]
 
     @contextmanager
     def busy(self, home: str) -> Iterator[None]:
-        """Note that files are worked on at a computer."""
+        """Mark a computer as running a file operation within this context."""
         self._busy[home] += 1
         yield
         self._busy[home] -= 1
         self._idle_since[home] = now()
 
     def busy_until(self, home: str) -> float:
-        """Return when that last ended; infinity while it goes on."""
+        """Return when a computer's last file operation ended; infinity while one is running."""
         return math.inf if self._busy[home] else self._idle_since.get(home, 0.0)
 
     async def command(self, how: Command, work: Callable[[CommandContext], Awaitable[T]]) -> T | CapsaError | None:
@@ -367,10 +370,10 @@ class Cast(Machines):
 
 
 def desk_of(home: str) -> str:
-    """Return the desk at which one of the owner's computers stands."""
+    """Return the slot that a computer shares with its replacements: its name without the final number."""
     return home.rstrip("0123456789")
 
 
 def now() -> float:
-    """Return the world's time."""
+    """Return the simulated time, in seconds since the run began."""
     return asyncio.get_running_loop().time()

@@ -1,4 +1,4 @@
-"""After a life has ended well, the owner removes everything, and the holders must become nearly empty."""
+"""Check garbage collection at the end of a run: the owner removes everything, and holders must become nearly empty."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ _EXPIRIES_MAX: Final = 5
 
 
 class Clearance:
-    """Removes all files, then all snapshots."""
+    """Removes all files and then all snapshots, and checks that their space is freed."""
 
     def __init__(self, cast: Cast, book: Book, conditions: Conditions, restores: Restores) -> None:
         self._cast = cast

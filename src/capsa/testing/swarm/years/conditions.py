@@ -1,4 +1,6 @@
-"""Faults that last until a later act ends them, rot, and old disk images. Each act returns whether it took effect."""
+"""Lasting faults of the years workload: wrong clocks, offline or full holders, bit rot, and rollbacks to disk
+images.
+"""
 
 from __future__ import annotations
 
@@ -34,7 +36,7 @@ class _Image(Struct, frozen=True):
 
 
 class Conditions:
-    """Changes the conditions under which the owner's backups run."""
+    """Injects and ends lasting faults. Each action returns whether it took effect."""
 
     def __init__(self, cast: Cast, book: Book) -> None:
         self._cast = cast
@@ -79,7 +81,7 @@ class Conditions:
         return bool(others)
 
     async def isolate(self, how: Command, chance: random.Random) -> bool:
-        """Take the network from a computer."""
+        """Disconnect a computer from the network until a later action reconnects it."""
         self._cast.set_offline(how.home, offline=True)
         return True
 

@@ -1,4 +1,6 @@
-"""The end of a life: all is healed, the owner does what the verdict asks for, and then it must be green."""
+"""The final checks of the years workload: the faults end, the owner follows the advice, and the status must be
+green.
+"""
 
 from __future__ import annotations
 
@@ -40,16 +42,16 @@ from capsa.testing.swarm.years.upkeep import Upkeep, wanted_copies
 
 _PATIENCE_SECONDS: Final = 400.0
 _LAG_SECONDS: Final = 3600.0
-"""After which a node tells the owner's other computers that a backup works again."""
+"""The delay after which a node tells the owner's other computers that a backup works again."""
 _OTHER_REMEDIES: Final = ("backup", "schedule", "drill", "changes")
 """Findings that ask for other commands than `backup` and `repair`, such as `resume`. Later steps run those."""
 _LOSS_SHARE: Final = 0.2
-"""Of the lives, how many end with the loss of a computer whose status has become green."""
+"""The share of runs that end with the loss of a computer whose status has become green."""
 _AGAIN_SECONDS: Final = (2.0, 30.0)
 
 
 class Ending:
-    """Heals all, and checks the outcome."""
+    """Heals the cluster at the end of a run, and checks that losses are reported and the status becomes green."""
 
     def __init__(
         self,
@@ -109,7 +111,7 @@ class Ending:
     # --- healing
 
     async def _heal(self) -> bool:
-        """Leave a network of living computers that can hold all copies; whether any computer is left to begin with."""
+        """Restore a working network with enough holders for all copies. Return False if the owner has no computer."""
         cast, troubles, chance = self._cast, self._troubles, self._chance
         for home in cast.members:
             cast.switch_on(home)
@@ -220,7 +222,7 @@ class Ending:
         return f"nothing claims {unclaimed[0].key}: {outcome!r}"
 
     async def _miscounted(self) -> str:
-        """Describe a verdict that does not count the files that are on no computer, if there is one."""
+        """Describe a health status that reports the wrong number of lost files; empty if there is none."""
         cast = self._cast
         look = cast.look(cast.members)
         if not (lost := sum(not look.has(one) for one in look.files)):
@@ -267,7 +269,7 @@ class Ending:
     # --- what is left
 
     async def _unmentioned(self) -> str:
-        """Describe a verdict that does not name a backup with which no computer goes on, if there is one."""
+        """Describe a health status that fails to warn of a lost computer's discontinued backup; empty if none does."""
         for path in self._backups.orphaned():
             for home in self._cast.living:
                 health = await self._health_checks.ask(home, locked=False)
@@ -287,7 +289,7 @@ class Ending:
         return ""
 
     async def _failed_drill(self) -> str:
-        """Describe a drill that does not pass, if there is one; one that failed before is a problem until then."""
+        """Run drills, and describe the first failure; empty if all pass. An earlier failure is reported until then."""
         for home in self._cast.living:
             due = home == self._cast.living[-1] or home in self._health_checks.drilled
             if due and not await self._health_checks.drill(Command(home), self._chance):
@@ -297,7 +299,7 @@ class Ending:
         return ""
 
     async def _not_green(self) -> str:
-        """Describe a verdict that is not green, if there is one."""
+        """Describe a health status that is not green, after following its advice; empty if all are green."""
         for home in self._cast.living:
             for locked in (False, True):
                 health = await self._health_checks.ask(home, locked=locked)
@@ -322,7 +324,7 @@ class Ending:
 
 
 async def _eventually(invariant: Invariant, fault: Callable[[], Awaitable[str]]) -> None:
-    """Look ever less often until no fault is found; raise a `ViolationError` with the last if that takes too long."""
+    """Repeat a check with exponential backoff until it reports no problem; raise a `ViolationError` on timeout."""
     give_up, (pause, pause_max) = now() + _PATIENCE_SECONDS, _AGAIN_SECONDS
     while found := await fault():
         if now() > give_up:

@@ -51,7 +51,7 @@ class Files:
         self._book = book
 
     async def put(self, how: Command, chance: random.Random) -> bool:
-        """Store some files, and check that this works whoever answers."""
+        """Store some files, and check that this succeeds regardless of which members are online."""
         cast, book, begun = self._cast, self._book, now()
         files = [NewFile(path, draw_content(chance), _MODIFIED) for path in chance.sample(PATHS, chance.randint(1, 3))]
 
@@ -88,7 +88,7 @@ class Files:
         return await self._cast.command(how, work) is True
 
     async def remove(self, how: Command, chance: random.Random) -> bool:
-        """Remove some keys, with all their versions."""
+        """Remove some random paths, with all their versions."""
         book, paths = self._book, chance.sample(PATHS, chance.randint(1, 3))
 
         async def work(connection: CommandContext) -> bool:
@@ -129,7 +129,7 @@ class Files:
         return await self._cast.command(how, work) is True
 
     async def read(self, how: Command, chance: random.Random) -> bool:
-        """Check that a computer reads all that was acknowledged with all copies, if those that answer have it."""
+        """Check that a computer can read every fully replicated file that the online computers have."""
         cast, book, since = self._cast, self._book, now() - HEARD_SECONDS
         due, found = self._due(how.home, since), set[tuple[str, bytes]]()
         failures = list[CapsaError]()
@@ -155,7 +155,7 @@ class Files:
         return bool(found)
 
     def _due(self, home: str, since: float) -> set[tuple[str, bytes]]:
-        """Return the keys and contents that a computer must be able to read from those that answer `since` then."""
+        """Return the paths and contents that a computer must be able to read from peers online since the given time."""
         cast, book = self._cast, self._book
         others = [one for one in cast.homes if cast.answers(one, since=since) and cast.answers(home, since=since)]
         look = cast.look({home, *others})

@@ -1,4 +1,4 @@
-"""Real folders, for what walks through one: with the same contents, times and permissions in every run of a seed."""
+"""Real source folders for simulated backups, whose contents, times and permissions depend only on the seed."""
 
 from __future__ import annotations
 
@@ -27,18 +27,18 @@ _MEMORY: Final = Path("/dev/shm")
 
 
 class Folder:
-    """A folder on one computer, which is stored under a `stored_path`, and what the user deleted in it."""
+    """A source folder of one simulated computer, with a record of the files that the user deleted from it."""
 
     def __init__(self, path: Path, stored_path: str, features: Collection[Feature] = ()) -> None:
         self._features = features
         self.path = path
         self.stored_path = stored_path
         self.deleted = set[str]()
-        """The keys of the files that were in it, and that the user deleted."""
+        """The stored paths of the files that the user has deleted from this folder."""
         self.had: dict[str, bytes] = {}
-        """What this computer last stored from it, or restored into it, by key."""
+        """The content that this computer last backed up or restored, by stored path."""
         self.stored_at = 0.0
-        """When the last complete run over it began; 0 if it was restored since."""
+        """The start time of the folder's last complete backup; 0 if the folder was restored since."""
 
     @property
     def stored_paths(self) -> list[str]:
@@ -46,7 +46,7 @@ class Folder:
         return [f"{self.stored_path}/{name}" for name in _NAMES]
 
     def read(self) -> dict[str, bytes]:
-        """Return the files in it, by their keys."""
+        """Return the contents of the folder's files, by stored path."""
         paths = (self.path / name for name in _NAMES)
         return {f"{self.stored_path}/{path.name}": path.read_bytes() for path in paths if path.exists()}
 
@@ -70,7 +70,7 @@ class Folder:
             self.deleted.discard(f"{self.stored_path}/{name}")
 
     def garble(self, chance: random.Random, now: float) -> None:
-        """Overwrite all files, at a Unix time."""
+        """Overwrite all files with random bytes, and set their modification time to `now`."""
         for path in sorted(self.path.iterdir()):
             path.write_bytes(chance.randbytes(path.stat().st_size + 1))
             os.utime(path, (now, now))
@@ -82,7 +82,7 @@ def _draw_packed(chance: random.Random) -> bytes:
 
 @contextmanager
 def scratch_folder() -> Iterator[Path]:
-    """Yield an empty folder that is the user's own, and hide from puts what differs between runs of a seed."""
+    """Yield a temporary folder that serves as `$HOME`, and make file metadata deterministic within the context."""
     with (
         tempfile.TemporaryDirectory(prefix="capsa-", dir=_MEMORY if os.access(_MEMORY, os.W_OK) else None) as folder,
         mock.patch.dict(os.environ, HOME=os.path.realpath(folder)),
@@ -93,7 +93,7 @@ def scratch_folder() -> Iterator[Path]:
 
 
 def _fingerprint(found: os.stat_result, acl: bytes | None = None) -> Fingerprint:
-    """Return what a plan decides of a file: not its inode, its change time, or the effect of the umask."""
+    """Return a deterministic fingerprint of a file, which ignores its inode, its change time and the umask."""
     if stat.S_ISDIR(found.st_mode):
         return Fingerprint(0, int(START) * 10**9, 0, 0, int(START) * 10**9, 0o755)
     return Fingerprint(found.st_size, found.st_mtime_ns, 0, 0, found.st_mtime_ns, 0o644)

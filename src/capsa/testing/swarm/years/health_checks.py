@@ -1,12 +1,12 @@
-"""Ask a computer whether the files are safe, by its verdict or by a drill, and compare a yes with the disks.
+"""Check a green health status or a passed drill against the contents of the simulated disks.
 
-A verdict cannot know everything, and these are excused:
+A health status cannot know everything, so these cases are tolerated:
 
-- what changes while it is being asked;
+- changes that happen while the status is computed;
 - a file that another computer has removed;
-- a disk or a store that was lost a moment ago. It counts as it was until both computers were on for `_NOTICED_SECONDS`,
-  but never for a computer that came later, or that knows it to be revoked;
-- rot, and what an old disk image has missed, until the computer has run `verify --deep`.
+- a disk or a store that was lost a moment ago. It still counts until both computers have run for `_NOTICED_SECONDS`,
+  but never for a computer that joined later, or that knows it to be revoked;
+- bit rot, and changes that an old disk image has missed, until the computer has run `verify --deep`.
 """
 
 from __future__ import annotations
@@ -37,11 +37,11 @@ _SAFE_ON_TARGET: Final = re.compile(
 )
 """The beginning of a green status that relies on the drive, for example when the owner has no friend left."""
 _NOTICED_SECONDS: Final = max(Settings().gone_after_s, QUICK.confirm_returned) + 2 * QUICK.tick
-"""Within which a node knows that another is gone, or has audited one that is back."""
+"""The time within which a node notices that a peer is gone, or audits a peer that has returned."""
 
 
 class HealthChecks:
-    """Asks for verdicts, and drills."""
+    """Requests health statuses and drills, and checks that they never report safety falsely."""
 
     def __init__(self, cast: Cast, book: Book) -> None:
         self._cast = cast
@@ -53,7 +53,7 @@ class HealthChecks:
         """Registers the files and snapshot ids that a recovery from the target, as it is now, must return."""
 
     async def ask(self, home: str, *, locked: bool) -> Health | None:
-        """Return a computer's verdict, if it gives one; raise a `ViolationError` if that is wrongly green."""
+        """Return a computer's health status, or None; raise a `ViolationError` if the status is wrongly green."""
         cast, begun = self._cast, now()
 
         async def work(connection: CommandContext) -> Health:
@@ -108,12 +108,12 @@ class HealthChecks:
         return cast.oracle.look([cast.knowledge(home), *self.others(home)], cast.knowledge(home).heads)
 
     def others(self, home: str) -> list[Knowledge]:
-        """Return what the other computers have that exist, and that this one takes for members'."""
+        """Return the stored data of each other surviving computer that this computer does not know to be revoked."""
         cast = self._cast
         return [cast.knowledge(one) for one in cast.homes if one not in cast.lost and self._counts(home, one)]
 
     def unnoticed(self, home: str, at: float) -> list[Knowledge]:
-        """Return what was lost so shortly before some time that a computer need not know of it."""
+        """Return the lost data that a computer cannot be expected to know is lost at the given time."""
         cast = self._cast
         return self._book.unverified(home) + [
             loss.had

@@ -1,4 +1,4 @@
-"""One run: the owner's years pass as planned, all is healed, and checked."""
+"""One run of the years workload: execute the planned actions, heal the cluster, and check invariants."""
 
 from __future__ import annotations
 
@@ -37,13 +37,13 @@ from capsa.testing.world.sources import dice
 from capsa.testing.world.world import World
 
 _CLEARANCE_SHARE: Final = 0.5
-"""Of the lives with concurrent acts, how many end by removing everything, which is slow with their many computers."""
+"""The share of concurrent runs that end by removing everything, which is slow with their many computers."""
 _MORNING_SECONDS: Final = 9 * 3600.0
-"""When a routine begins. Folders are dated to midnight, and a backup skips only those older than a minute."""
+"""The time of day at which backups start. Folders are dated to midnight, and must be a minute old to be skipped."""
 
 
 class YearsLife:
-    """A plan, carried out in a world."""
+    """One simulation run of the years workload, in which other members hold the owner's copies."""
 
     def __init__(self, world: World, plan: YearsPlan, scratch: Path, reached: Reached, done: Counter[str]) -> None:
         self._done = done
@@ -139,7 +139,7 @@ class YearsLife:
         await self._targets.check()
 
     async def _follow_routine(self, acts: Sequence[Act], chance: random.Random) -> None:
-        """Do one act after the other, then end the lasting faults, and have forked catalogs joined."""
+        """Execute the sequential actions, then end the lasting faults and merge forked catalogs."""
         cast = self._cast
         cast.sleep(_MORNING_SECONDS)
         for act in acts:
@@ -153,7 +153,7 @@ class YearsLife:
             self._book.end_forks(home)
 
     async def _do(self, act: Act, when: float) -> None:
-        """Do one thing when it is time, and ask one of the owner's computers for its verdict."""
+        """Execute an action at the given time, and then check the health status of one of the owner's computers."""
         await asyncio.sleep(max(0.0, when - now()))
         cast, chance = self._cast, random.Random(act.chance)
         cast.world.trace.note("act", act.place, act.does)
@@ -193,10 +193,10 @@ class YearsLife:
 
 
 class Life(Protocol):
-    """A plan that is carried out in a world."""
+    """The interface of a simulation run that executes a `YearsPlan`."""
 
     story: list[str]
-    """What has happened, for the report of a violation."""
+    """A readable log of the run's events, which is printed with a violation."""
 
     async def live(self) -> None:
         """Run everything; raise a `ViolationError` if an invariant does not hold."""
@@ -206,7 +206,7 @@ class Life(Protocol):
 def live_years(
     plan: YearsPlan, make_life: Callable[[World, YearsPlan, Path, Reached, Counter[str]], Life] = YearsLife
 ) -> Account:
-    """Live a plan of years from its beginning to its end."""
+    """Simulate a plan of the years workload, and return the result."""
     story = list[str]()
     with (  # intervals that are not among a node's settings are shortened, too
         scratch_folder() as scratch,

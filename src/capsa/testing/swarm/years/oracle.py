@@ -45,7 +45,7 @@ class _MissingError(Exception):
 
 
 class Oracle:
-    """Opens the owner's blocks. `payloads` has all that were ever on a disk, by their ids."""
+    """Decrypts the owner's blocks without asking a node. `payloads` has every block that was ever stored, by id."""
 
     def __init__(self, keys: OwnerKeys, payloads: Mapping[bytes, bytes]) -> None:
         self.keys = keys
@@ -54,7 +54,7 @@ class Oracle:
         self._roots: dict[Cap, Root] = {}
 
     def look(self, computers: Iterable[Knowledge], heads: Iterable[Head] | None = None) -> Look:
-        """Return what can be read from some computers together, by their own heads or by these."""
+        """Return a view of the files that the computers have together. `heads` overrides their own catalog heads."""
         computers = [*computers]
         blocks = frozenset[bytes]().union(*(one.blocks for one in computers))
         return Look(self, blocks, [head for one in computers for head in one.heads] if heads is None else [*heads])
@@ -79,7 +79,7 @@ class Oracle:
 
 
 class Look:
-    """The catalog and the files that some blocks and heads make up."""
+    """A view of the catalog, files and snapshots that can be read from a given set of blocks and catalog heads."""
 
     def __init__(self, oracle: Oracle, blocks: Set[bytes], heads: Iterable[Head]) -> None:
         self._oracle = oracle
@@ -89,7 +89,7 @@ class Look:
 
     @cached_property
     def roots(self) -> list[PageRef]:
-        """Return where the newest catalog of each device begins that is whole."""
+        """The root page of each device's newest catalog that has no missing pages."""
         roots: dict[NodeId, PageRef | None] = {}
         for head in sorted(self._heads, key=lambda head: head.sequence, reverse=True):
             if head.device not in roots and self._scan([root := open_root(head, self._oracle.keys)]) is not None:
@@ -98,7 +98,7 @@ class Look:
 
     @cached_property
     def views(self) -> dict[str, PathView]:
-        """Return all keys of these catalogs."""
+        """The merged catalog entries of all devices, by path."""
         return {view.path: view for view in self._scan(self.roots) or ()}
 
     @property
@@ -119,7 +119,7 @@ class Look:
         return self._scan([open_root(head, self._oracle.keys)]) is not None
 
     def view(self, path: str) -> PathView:
-        """Return all that is known of a key."""
+        """Return the catalog entries of a path; an empty view if it has none."""
         return self.views.get(path) or PathView(path, (), (), 0)
 
     def has(self, version: VersionEntry) -> bool:

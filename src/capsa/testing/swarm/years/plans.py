@@ -1,10 +1,10 @@
-"""Draw from a seed what an owner does over the years, and what happens to the computers.
+"""Generate the plan of the years workload from a seed: the owner's actions, and the faults of the computers.
 
-A life begins with a routine: backups and faults, one after the other, with a random subset of the features ("Swarm
-testing", Groce et al., 2012). In every fifth life the routine is short, and concurrent acts follow it, amid which
-computers are lost.
+A run begins with a sequential phase (the routine) of backups and faults, with a random subset of the features ("Swarm
+testing", Groce et al., 2012). In every fifth run this phase is short, and is followed by concurrent actions during
+which computers are lost.
 
-Acts do not depend on each other: one that cannot be done is left out. So a plan can be shrunk.
+An impossible action is skipped. Any subset of a plan is therefore valid, which allows shrinking.
 """
 
 from __future__ import annotations
@@ -21,26 +21,26 @@ from msgspec.structs import replace
 from capsa.testing.world.sources import dice
 
 DESKS: Final = ("home", "work")
-"""Where the owner has a computer: first `home1`, after its loss `home2`."""
+"""The slots for the owner's computers. The slot `home` holds the computer `home1`, and after its loss `home2`."""
 FRIENDS: Final = ("ben", "cat", "dan", "eve", "fay", "gus", "hal", "ida", "joe")
 SECONDS: Final = 70.0
-"""Within which acts begin, but for losses and what follows them."""
+"""The simulated time during which concurrent actions start. Losses of computers and recoveries may come later."""
 _DEEDS: Final = (2, 5)
 _TROUBLES_MAX: Final = 3
 _SEEDS_PER_THEFT: Final = 6
 _SEEDS_PER_TARGET: Final = 4
 _REMOTE_CYCLE: Final = 17
 _WITH_REMOTE: Final = frozenset({2, 5, 7, 16})
-"""The remainders of the seeds, divided by `_REMOTE_CYCLE`, in whose lives a target is a remote."""
+"""The values of `seed % _REMOTE_CYCLE` for which one target is an eventually consistent remote."""
 _CONCURRENT_SHARE: Final = 0.2
 _ROUTINE_STEPS_MAX: Final = 150
 _STEPS_MAX: Final = 60
 _RECOVERY_SECONDS: Final = 6.0
-"""How long a command waits that asks all members, the lost computer among them."""
+"""The time that a plan allows for a command that queries all members, and so waits for the lost computer."""
 
 
 class Does(StrEnum):
-    """A kind of act."""
+    """The kinds of actions and faults in the years workload."""
 
     PUT = "store files"
     MIRROR = "change a folder, and mirror it"
@@ -114,7 +114,7 @@ class Does(StrEnum):
 
 
 class Seen(StrEnum):
-    """Rare events."""
+    """The rare events that a long campaign of the years workload must reach."""
 
     SHORT_PUT = "a put ended short of copies"
     GREEN = "a verdict was green"
@@ -156,7 +156,7 @@ class Seen(StrEnum):
 
 
 class Feature(StrEnum):
-    """A setting that holds for a whole life."""
+    """An option that is enabled or disabled for a whole simulation run."""
 
     KEEP_LAST = "--keep-last 2"
     KEEP_DAILY = "--keep-daily 2"
@@ -201,7 +201,7 @@ _EPISODES: Final = (
     (Does.S3, Does.SNAPSHOT, Does.S3),
     (Does.PUT, Does.OFFLOAD, Does.WIPE, Does.BACKUP_AGAIN),
 )
-"""Acts that take effect in this order. A routine interleaves a few episodes, and leaves some of their acts out."""
+"""Short scenarios, each a sequence of related actions. A plan interleaves a few of them, and omits some actions."""
 _TARGET_EPISODES: Final = (
     (Does.PLUG, Does.SYNC),
     (Does.PLUG,),
@@ -211,9 +211,9 @@ _TARGET_EPISODES: Final = (
     (),
     (),
 )
-"""One of them follows each other act."""
+"""Sequences of actions with the backup drive. A random sequence is inserted after each ordinary action."""
 _COLLECTION: Final = (Does.PLUG, Does.APPLY_RULES, *(Does.DAYS, Does.SYNC) * 3)
-"""Long enough for the bin of a target to expire."""
+"""A sequence of actions that lets a target's bin expire, so that its garbage is collected."""
 _LOSSES: Final = (
     (Does.BACKUP_AGAIN, Does.RESTORE_ELSEWHERE, Does.REPLACE, Does.RESTORE),
     (Does.LOSE, Does.REUNITE, Does.RECOVER, Does.REPLACE, Does.RESTORE, Does.BACKUP),
@@ -221,59 +221,63 @@ _LOSSES: Final = (
 
 
 class Act(Struct, frozen=True):
-    """Something that happens `at` seconds after the beginning, at a desk or a friend's; `chance` seeds the details.
-
-    A command with `steps` is killed at that message to or from its node; if it is `fatal`, its computer is lost then.
-    An act of the `routine` begins when the one before it has ended; the times of other acts count from the last one.
-    """
+    """One planned action or fault of the years workload."""
 
     at: float
+    """The start time of a concurrent action, in seconds after the sequential phase has ended."""
     does: Does
     place: str
+    """Where the action happens: the slot of one of the owner's computers, or a friend's name."""
     chance: int
+    """The random seed for the action's details."""
     steps: int = 0
+    """The number of messages to or from its node at which the command is killed; 0 to let it finish."""
     fatal: bool = False
+    """Whether the whole computer is lost at the moment at which the command is killed."""
     routine: bool = False
+    """Whether the action is in the sequential phase, where it starts when the previous action has ended."""
     medium: str = ""
-    """The disk or bucket that the act concerns, in a plan with `media`."""
+    """The name of the disk or bucket that the action concerns, if the plan has backup media."""
 
 
 class YearsPlan(Struct, frozen=True):
-    """A whole run; `copies` exclude the home's. With `one_folder`, all desks store their folders under one key."""
+    """The computers, options and actions of one run of the years workload."""
 
     seed: int
     copies: int
+    """The number of remote copies of each file."""
     desks: tuple[str, ...]
     friends: tuple[str, ...]
     one_folder: bool
+    """Whether all of the owner's computers back up their folders under the same stored path."""
     acts: tuple[Act, ...]
     features: tuple[Feature, ...] = ()
     media: tuple[str, ...] = ()
-    """The names of the owner's disks and buckets. A plan that has any is lived by `capsa.testing.swarm.targets`."""
+    """The names of the owner's disks and buckets. A plan that has any is run by `capsa.testing.swarm.targets`."""
 
     @property
     def is_concurrent(self) -> bool:
-        """Whether concurrent acts follow the routine."""
+        """Whether concurrent actions follow the sequential phase."""
         return not all(act.routine for act in self.acts)
 
     def has(self, *kinds: Does) -> bool:
-        """Whether all of these kinds of acts are planned."""
+        """Whether the plan includes all of the given kinds of actions."""
         return set(kinds) <= {act.does for act in self.acts}
 
 
 def draw_years(seed: int) -> YearsPlan:
-    """Return the plan of a seed for a life among friends. Every fourth one has a drive that is carried around."""
+    """Generate a plan in which other members hold the copies. Every fourth seed also gets a backup drive."""
     plan = draw_without_target(seed)
     return _with_target(plan) if seed % _SEEDS_PER_TARGET == _SEEDS_PER_TARGET - 1 else plan
 
 
 def has_remote(seed: int) -> bool:
-    """Whether one target of a seed's life is a remote, if that life has any target."""
+    """Whether a seed's run uses an eventually consistent remote, if it has any target."""
     return seed % _REMOTE_CYCLE in _WITH_REMOTE
 
 
 def _with_target(plan: YearsPlan) -> YearsPlan:
-    """Add acts with a target. They have a random stream of their own, so that the other acts stay as they are."""
+    """Add actions with a backup drive to a plan. A separate random stream keeps the other actions unchanged."""
     chance, acts = dice(plan.seed, "target of years"), list[Act]()
     for number, act in enumerate(plan.acts):
         acts.append(act)
@@ -291,13 +295,13 @@ def _with_target(plan: YearsPlan) -> YearsPlan:
 
 
 def draw_without_target(seed: int) -> YearsPlan:
-    """Return the plan of a seed, without the acts of a target."""
+    """Generate a seed's plan, without any actions that use a backup target."""
     chance, plan = dice(seed, "routine of years"), draw_concurrent(seed)
     features = tuple(feature for feature, share in _FEATURE_SHARES.items() if chance.random() < share)
     if dice(seed, "allowance of years").random() < _NO_ALLOWANCE_SHARE:
         features += (Feature.NO_ALLOWANCE,)
     if chance.random() < _CONCURRENT_SHARE:
-        # The way back from a theft goes by the holders' clocks.
+        # Recovery from a theft depends on the holders' clocks.
         episode = chance.choice([one for one in _EPISODES if Does.WRONG_CLOCK not in one or not plan.has(Does.STEAL)])
         routine = _routine(chance, plan, [episode]) if chance.random() < 0.2 else []
         kinds = chance.sample(_UPKEEP, chance.randint(0, 2))
@@ -316,7 +320,7 @@ def draw_without_target(seed: int) -> YearsPlan:
 
 
 def _routine(chance: random.Random, plan: YearsPlan, episodes: Sequence[Sequence[Does]]) -> list[Act]:
-    """Return a first backup at each desk, and the acts of some episodes, each of which overlaps the one before."""
+    """Return a plan's sequential actions: each computer's first backup, and then the interleaved episodes."""
     steps = [(-1.0, Does.BACKUP, desk) for desk in plan.desks]
     begin, scheduled_share, friends = 0.0, chance.choice((0, 0, 0.5, 1)), cycle(plan.friends)
     for episode in episodes:
@@ -338,7 +342,7 @@ def _routine(chance: random.Random, plan: YearsPlan, episodes: Sequence[Sequence
 
 
 def draw_concurrent(seed: int) -> YearsPlan:
-    """Return a plan with concurrent acts alone, and without features."""
+    """Generate a plan that has only concurrent actions, and no optional features."""
     chance = dice(seed, "plan of years")
     copies, desks = chance.choice((1, 1, 1, 2)), DESKS[: chance.choice((1, 1, 2))]
     friends = FRIENDS[: copies + chance.choice((0, 1, 1))]
@@ -399,7 +403,7 @@ def _theft(chance: random.Random, at: float, desk: str, backup: Does) -> Iterato
 
 
 def describe_years(plan: YearsPlan) -> Iterator[str]:
-    """Yield a line for the network, and one for each act."""
+    """Yield lines that describe a plan's computers and options, and a line for each action."""
     friends = ", ".join(plan.friends) or "no members and no daemon"
     yield f"{', '.join(plan.desks)}; {friends}; {plan.copies} copies besides the home's"
     if plan.media:

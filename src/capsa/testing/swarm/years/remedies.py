@@ -1,7 +1,7 @@
 """The simulated owner follows the remedies that capsa recommends, with exactly the arguments that they name.
 
-Nothing else in a life ends the warnings that these remedies are for. So if a remedy is missing, has wrong arguments or
-does not help, the status never becomes green, and the life fails.
+Nothing else in a run clears the warnings that these remedies are for. So if a remedy is missing, has wrong arguments or
+does not help, the status never becomes green, and the run fails.
 """
 
 from __future__ import annotations

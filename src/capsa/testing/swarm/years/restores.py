@@ -26,7 +26,7 @@ from capsa.testing.swarm.years.upkeep import Upkeep
 
 
 class Restores:
-    """Checks that listed snapshots restore. Each act returns whether it restored any."""
+    """Checks that listed snapshots can be restored. Each action returns whether it restored any."""
 
     def __init__(
         self,

@@ -15,7 +15,7 @@ from capsa.testing.swarm.years.plans import Seen
 
 
 class Retention:
-    """Watches the commands that apply keep rules."""
+    """Checks that keep rules forget neither the latest backup nor the last replicated snapshot."""
 
     def __init__(self, cast: Cast, book: Book) -> None:
         self._cast = cast

@@ -1,9 +1,9 @@
-"""A drive that the owner carries between the computers, and recovers from in the end.
+"""A backup drive that the owner carries between the computers, and recovers from at the end of the run.
 
-In some lives, the drive is the storage of an eventually consistent remote, which one computer at a time can reach.
+In some runs, the drive is the storage of an eventually consistent remote, which one computer at a time can reach.
 
-The other rules compare with the members' disks alone. So the computers give up the target when the faults end, and take
-it again only once these rules were checked.
+The other invariants consider only the members' disks. The computers therefore remove the target when the faults end,
+and add it again after those invariants were checked.
 """
 
 from __future__ import annotations
@@ -54,7 +54,7 @@ class _Promise(Struct, frozen=True):
 
 
 class Targets:
-    """Plugs in, pulls and updates the drive. Each act returns whether it took effect."""
+    """Plugs in, unplugs and updates the backup drive. Each action returns whether it took effect."""
 
     def __init__(self, cast: Cast, book: Book, restores: Restores) -> None:
         self._cast = cast
@@ -208,7 +208,7 @@ def _wear(drive: SimDrive, chance: random.Random) -> None:
 
 
 async def _digests(connection: CommandContext) -> dict[str, bytes]:
-    """Read all current files; return the digests of their bytes, by key."""
+    """Read all current files, and return the digests of their contents by path."""
     digests, reader = {}, connection.reader(listed=True)
     async for view in (await connection.contents()).scan(""):
         if view.current is not None:

@@ -1,7 +1,7 @@
-"""A thief with the open keys destroys all that commands can, and the owner goes back to the time before.
+"""A thief with unlocked keys destroys as much as commands allow, and the owner restores the state before the theft.
 
-All versions and snapshots must come back that some friends alone had then, if these kept their stores and answer.
-Nothing is promised once the bins may have expired, or if the catalog changes while it is restored.
+Every version and snapshot that the friends had then must be restorable, if these friends have kept their stores and are
+online. Nothing is required once the bins may have expired, or if the catalog changes during the restore.
 """
 
 from __future__ import annotations
@@ -34,18 +34,22 @@ from capsa.testing.swarm.years.troubles import Troubles
 
 
 class _Past(Struct, frozen=True):
-    """A Unix `time`, which is `at` by the world's: what each of the `friends` had just before, and `all` just after."""
+    """The state of the cluster just before a theft, which the owner must be able to restore."""
 
     time: float
+    """The Unix time of the restore point."""
     at: float
+    """The event loop time at which this state was recorded."""
     friends: dict[str, Knowledge]
+    """The data that each friend had just before the restore point."""
     all: Look
+    """The files that all computers together had just after the restore point."""
     is_overtaken: bool
-    """Whether a head of the `friends` was followed by two more at once. Holders keep two heads of each second."""
+    """Whether a catalog head of that time was quickly followed by two more. Holders keep only two heads per second."""
 
 
 class Thief:
-    """Steals, and undoes that. Each act returns whether it came to its end."""
+    """Simulates a destructive theft of a computer, and the recovery from it. Each action returns if it completed."""
 
     def __init__(self, cast: Cast, book: Book, backups: Backups, troubles: Troubles) -> None:
         self._cast = cast
@@ -111,7 +115,7 @@ class Thief:
         return {head for head in self._cast.knowledge(home).heads if head.device != self._cast.node(home)}
 
     def _witnessed(self, past: _Past, begun: float) -> Look:
-        """Return what those friends had who were spared all losses since, and answered a command that has `begun`."""
+        """Return the pre-theft data of the friends who have lost nothing since, and were online during the restore."""
         cast, troubles = self._cast, self._troubles
         hit = {loss.home for loss in self._book.losses if loss.at >= past.at} | troubles.leaving | troubles.evicting
         spared = (one for one in past.friends if one not in hit and cast.answers(one, since=begun - HEARD_SECONDS))
@@ -124,7 +128,7 @@ class Thief:
         return self._cast.oracle.root(one).mode == self._cast.oracle.root(other).mode
 
     def _check(self, home: str, past: _Past, then: Look, outcome: object) -> None:
-        """Check that a computer has all of `then` again; from now on, what it restored must stay."""
+        """Check that a computer has restored everything in the view `then`, and add the restored files to the model."""
         cast, book = self._cast, self._book
         today = cast.oracle.look(map(cast.knowledge, cast.members), cast.knowledge(home).heads)
         for path, view in then.views.items():

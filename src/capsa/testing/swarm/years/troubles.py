@@ -1,4 +1,4 @@
-"""What happens to computers and to friends, and what the owner does about it. Each act returns whether it happened."""
+"""Faults of computers and friends, and the owner's responses to them. Each action returns whether it took effect."""
 
 from __future__ import annotations
 
@@ -38,7 +38,9 @@ class Troubles:
         """Friends who began to leave."""
         self.evicting = set[str]()
         self._overlooked = False
-        """Whether a revocation did not know of a friend: if the revoked computer admitted that one, it is out, too."""
+        """Whether a revoking computer was unaware of a friend, who is excluded too if the revoked computer admitted
+        it.
+        """
 
     # --- the owner's computers
 
@@ -56,7 +58,7 @@ class Troubles:
             self._cast.power_off(home)
 
     async def recover(self, desk: str) -> str | None:
-        """Put a new computer on a desk, if a member answers; return it, if it has recovered."""
+        """Set up a new computer in a slot, and recover from the members. Return its name, or None on failure."""
         cast = self._cast
         if not any(cast.answers(home, since=now() - 1) for home in cast.members):
             return None
@@ -74,7 +76,8 @@ class Troubles:
         if await cast.command(Command(home), work) is True:
             cast.recovering.discard(home)
             return home
-        self.lose_now(home)  # no home is left
+        # A failed recovery leaves no data directory behind.
+        self.lose_now(home)
         return None
 
     async def replace(self, how: Command, chance: random.Random) -> bool:
@@ -97,7 +100,7 @@ class Troubles:
         return any([await self.revoke_one(how, home) for home in sorted(cast.lost - cast.revoked)])
 
     async def find(self, desk: str) -> str | None:
-        """Switch on the computer that was lost last at a desk, and return it."""
+        """Switch on the computer that was most recently lost from a slot. Return its name, or None if none was lost."""
         cast = self._cast
         lost = [home for home in cast.computers if home in cast.lost - cast.recovering and home.startswith(desk)]
         if not lost:
@@ -152,7 +155,7 @@ class Troubles:
         return True
 
     async def leave(self, how: Command, chance: random.Random) -> bool:
-        """Have a friend leave the network, with care or at once."""
+        """Have a friend leave the network, either after handing over its copies or immediately."""
         cast, home, at_once = self._cast, how.home, chance.random() < 0.3
 
         async def work(connection: CommandContext) -> bool:
@@ -168,7 +171,7 @@ class Troubles:
         return True
 
     async def evict(self, how: Command, chance: random.Random, *, undo: bool = False) -> bool:
-        """Have a friend keep nothing more for the owner, or keep something again."""
+        """Have a friend stop storing the owner's data; with `undo`, have it accept that data again."""
 
         async def work(connection: CommandContext) -> bool:
             await evict(connection, [format_id(self._cast.keys.owner)], undo=undo)

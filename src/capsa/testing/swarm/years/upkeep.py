@@ -1,4 +1,4 @@
-"""The owner's commands that look after stored data. Each act returns whether it took effect."""
+"""The owner's maintenance commands, such as repair and compaction. Each action returns whether it took effect."""
 
 from __future__ import annotations
 

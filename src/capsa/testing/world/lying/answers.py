@@ -1,4 +1,4 @@
-"""A liar's answers to requests for blocks and claims, and to requests to keep them."""
+"""A Byzantine node's false answers to requests that store, query or fetch blocks and claims."""
 
 from __future__ import annotations
 
@@ -49,7 +49,7 @@ _ABOUT_ALL: Final = (Lie.SLOW_DRIP, Lie.GARBAGE, Lie.OVERSIZED)
 
 
 class Answers:
-    """Answers before a node's own handler, if a lie fits."""
+    """Intercepts the requests to a Byzantine node, and answers falsely where an enabled lie applies."""
 
     def __init__(self, liar: Liar) -> None:
         self._liar = liar
@@ -76,7 +76,7 @@ class Answers:
         }
 
     async def answer(self, honest: Handler, session: Session, message: Message, payload: memoryview) -> Answer:
-        """Answer a request, somehow."""
+        """Answer a request with a random applicable lie, or with the honest handler if none applies."""
         if not isinstance(message, _ABOUT_STORES):
             return await honest(session, message, payload)
         self._remember(message, payload)
@@ -104,7 +104,7 @@ class Answers:
             self._passed.append((blake3(message.part).digest(), message.part))
 
     def _others(self, message: Message) -> list[bytes]:
-        """Return something else than was asked for."""
+        """Return remembered blocks and claim parts other than the requested one, for use as wrong answers."""
         if isinstance(message, Get | GetPart | GetSeveral):
             asked = _asked(message)
             return [content for name, content in self._passed if name != asked]
@@ -137,7 +137,7 @@ class Answers:
 
 
 def _asked(message: Get | GetPart | GetSeveral) -> bytes:
-    """Return the first thing that a request names."""
+    """Return the id of the first block or claim part that a request asks for."""
     match message:
         case Get():
             return message.id

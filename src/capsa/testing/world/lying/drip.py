@@ -9,7 +9,7 @@ from capsa.net.base import Connection, Listener, Receiver, ReceiverFactory, Tran
 from capsa.testing.world.lying.lies import Liar, Lie
 
 _SHORT: Final = 512
-"""Writes of up to so many bytes pass: pings, small answers. Blocks are longer."""
+"""The largest write in bytes that is not slowed down. Pings and small answers fit, but blocks do not."""
 _DROP_BYTES: Final = (16, 64, 512)
 _DROP_SECONDS: Final = (0.1, 10.0)
 
@@ -35,7 +35,7 @@ class DrippingTransport:
 
 
 class _Dripping:
-    """Stands between a receiver and its connection, and is either to the other."""
+    """A proxy between a receiver and its connection, which sends long writes a few bytes at a time."""
 
     def __init__(self, receiver: Receiver, liar: Liar) -> None:
         self._receiver = receiver
@@ -99,7 +99,7 @@ class _Dripping:
         self._timer = asyncio.get_running_loop().call_later(seconds, self._drop)
 
     def _drop(self) -> None:
-        """Let a little more go; all that is left once the liar has been healed."""
+        """Send the next few delayed bytes, or all of them if the node no longer misbehaves."""
         self._timer = None
         size = self._liar.chance.choice(_DROP_BYTES) if Lie.SLOW_DRIP in self._liar.lies else len(self._left)
         data, self._left = self._left[:size], self._left[size:]

@@ -1,4 +1,4 @@
-"""Excess of everything: messages beyond the limits, and floods within them."""
+"""The oversized messages and request floods that a Byzantine node sends."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ _NOISE_SIZE: Final = 2048
 
 
 def _announced(type_: Type, code: int, body: int, payload: int) -> bytes:
-    """Return an envelope that announces so many bytes (docs/specifications/protocol.md), and as many zeros."""
+    """Return a message with a zero-filled body and payload of the given sizes (docs/specifications/protocol.md)."""
     head = bytes((type_, 0)) + code.to_bytes(2, "big") + bytes(4) + body.to_bytes(4, "big") + payload.to_bytes(4, "big")
     assert len(head) == ENVELOPE_SIZE
     return head + bytes(body + payload)
@@ -69,7 +69,7 @@ def oversized_request(chance: random.Random) -> Message:
 
 
 async def flood(session: Session, liar: Liar) -> None:
-    """Give the other side, at once, as much as a member may."""
+    """Send a peer a burst of statements, node records or requests, within the protocol's limits."""
     patience = liar.config.timing.ask
     match liar.chance.randrange(3):
         case 0:

@@ -1,4 +1,4 @@
-"""A liar's lists of catalogs: old heads in place of new ones, and two heads of one number."""
+"""A Byzantine node's false gossip about catalog heads: stale heads, and two heads with one sequence number."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ _DEVICES_MAX: Final = 256
 
 
 class Heads:
-    """Reads every list that passes, either way, and changes outgoing ones."""
+    """Observes the catalog heads in gossip messages, and falsifies the outgoing ones."""
 
     def __init__(self, liar: Liar) -> None:
         self._liar = liar
@@ -37,7 +37,7 @@ class Heads:
                     self._own = max(self._own or head, head, key=_number)
 
     def distort(self, sync: Sync) -> Sync:
-        """Return a false list in place of the node's own."""
+        """Return a gossip message with stale or forked catalog heads, if such a lie is enabled."""
         self.hear(sync)
         keys = self._liar.keys
         lie = self._liar.choose(*([Lie.OLD_HEAD] if self._oldest else []), *([Lie.FORKED_HEAD] if keys else []))
@@ -67,7 +67,7 @@ class Heads:
         )
 
     def _fork(self, head: Head, keys: OwnerKeys) -> Head:
-        """Return another head of the same number, as two copies of one home sign them; always the same one."""
+        """Return a conflicting catalog head with the same sequence number. The result is deterministic."""
         return make_head(
             keys,
             self._liar.config.network,

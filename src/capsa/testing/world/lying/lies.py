@@ -12,7 +12,7 @@ from capsa.node.settings import NodeConfig
 
 
 class Lie(StrEnum):
-    """A way to lie, used for every request that it fits, unless another lie fits, too."""
+    """A misbehaviour of a Byzantine node. If several apply to a request, one is chosen randomly."""
 
     FALSE_ACKNOWLEDGEMENT = "false acknowledgement"
     """Throws blocks away, and gives a valid receipt for them."""
@@ -38,16 +38,15 @@ class Lie(StrEnum):
 
 @dataclass(slots=True)
 class Liar:
-    """The state of a lying node. `on_lie` is called for each lie.
-
-    `keys` are its own owner's, which it needs to fork heads.
-    """
+    """The state of a Byzantine node."""
 
     config: NodeConfig
     keys: OwnerKeys | None
+    """The keys of the node's owner, which are needed to sign forked catalog heads."""
     lies: Container[Lie]
     chance: random.Random
     on_lie: Callable[[Lie], None]
+    """A callback for each lie that the node sends."""
     kept_waiting: set[str] = field(default_factory=set)
     """Addresses that get longer messages very slowly, until their session ends."""
 

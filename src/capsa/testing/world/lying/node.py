@@ -27,8 +27,10 @@ from capsa.testing.world.lying.heads import Heads
 from capsa.testing.world.lying.lies import Liar, Lie
 from capsa.testing.world.members import Member
 
-_DEAF_SECONDS: Final = (10.0, 60.0)  # for which a list is left unanswered
-_PEACE_SECONDS: Final = (2.0, 30.0)  # between two things that a session is pestered with
+# The range of times for which a gossip message is left unanswered.
+_DEAF_SECONDS: Final = (10.0, 60.0)
+# The range of pauses between floods or oversized requests.
+_PEACE_SECONDS: Final = (2.0, 30.0)
 
 
 def _nothing(lie: Lie) -> None: ...
@@ -126,7 +128,7 @@ class _LyingSession(Session):
         return self._heads.distort(body) if isinstance(body, Sync) else body, content
 
     async def _pester(self) -> None:
-        """Send what nobody asked for, for as long as the session is open."""
+        """Periodically send floods or oversized requests, for as long as the session is open."""
         while True:
             await asyncio.sleep(self._liar.chance.uniform(*_PEACE_SECONDS))
             lie = self._liar.choose(Lie.FLOOD, Lie.OVERSIZED)
