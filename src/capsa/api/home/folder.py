@@ -329,7 +329,7 @@ class DataDirectory(Struct, frozen=True):
 
 
 def expand_tilde(path: str) -> Path:
-    """Return a path with `~` or `~user` replaced by that home folder; `UsageError` if there is no such user."""
+    """Expand `~` or `~user` at the start of a path. Raises `UsageError` if there is no such user."""
     try:
         return Path(path).expanduser()
     except RuntimeError:
@@ -348,7 +348,10 @@ def home_folder(home: str | os.PathLike[str] | None) -> Path:
 
 
 def default_home() -> Path:
-    """Return the platform's default data directory. May raise `RuntimeError` for a user without a home folder."""
+    """Return the platform's default data directory.
+
+    May raise `RuntimeError` if the user's home directory is unknown.
+    """
     from capsa.platform.machine.app_data import lasting_data_folder
 
     return lasting_data_folder("capsa", mark="keys")

@@ -67,7 +67,7 @@ class ChosenBackup(Struct):
     left_out: tuple[str, ...] = ()
     """The files that a watched folder stored after its last checkpoint. They are not included."""
     is_truncated: bool = False
-    """Whether a part of the snapshot's list of files is lost."""
+    """Whether a part of the snapshot's file list is lost."""
 
     async def add_later_files(self, connection: CommandContext, stored_path: str, checkpoint: int) -> None:
         """Include the files under a path that a watched folder stored between the snapshot and a checkpoint."""

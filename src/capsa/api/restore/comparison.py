@@ -333,7 +333,7 @@ class DiskComparison:
         return False
 
     async def _is_left_out(self, stored_path: str, spared: set[str], *, is_folder: bool) -> bool:
-        """Whether the restore's patterns leave something out, or the backup's rules would have, as they were then."""
+        """Whether a path is excluded by the restore's patterns, or by the exclusion rules that the backup used."""
         if not (
             spared.isdisjoint((stored_path, shorten(stored_path), *folders_of(stored_path)))
             and self._plan.filter.admits(stored_path, is_folder=is_folder)
@@ -347,7 +347,10 @@ class DiskComparison:
         return rules is None or rules.exclude(self._within(stored_path), is_folder=is_folder)
 
     async def _rules_in(self, folder: str, rules: Rules) -> Rules | None:
-        """Return the rules that held in a folder, given those of the one above; None if all of it is spared."""
+        """Return the exclusion rules that the backup applied in a folder, given the rules of its parent.
+
+        Returns None if nothing in the folder may be deleted, because the folder was excluded or its rules are unknown.
+        """
         within, run = self._within(folder), self._run
         if folder == self._top and run:
             rules = Rules.of(decode_texts(run.exclude))

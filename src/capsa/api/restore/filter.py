@@ -39,11 +39,14 @@ class RestoreFilter:
         self.name = ascii((self._include, self._exclude)) if self._include or self._exclude else ""
         """A text that identifies the patterns in the record of an unfinished restore; empty without patterns."""
         self.entries = self.files = self.size = 0
-        """How many entries are wanted; how many of these are not folders with files; and their bytes."""
+        """The number of selected entries.
+
+        `files` omits the non-empty folders among them, and `size` is their total bytes.
+        """
         self.is_estimate = False
         """Whether `files` may be too high: a snapshot's record also counts folders with very long paths."""
         self._folders = set[str]()
-        """The keys of the folders above the wanted files."""
+        """The stored paths of the parent folders of the selected files."""
         self._unwanted_files = HashSet()
         self._starts: list[str] = []
         self._destination = Path()
@@ -53,7 +56,10 @@ class RestoreFilter:
         self._including = self._excluding = NO_RULES
 
     async def locate(self, contents: CatalogView, path: Path, origin: str) -> None:
-        """Parse the patterns, which may begin with the `path` or with the backup's `origin`; raises `UsageError`."""
+        """Parse the patterns relative to the restored folder. Raises `UsageError`.
+
+        A pattern may begin with the destination (`path`) or with the folder's original location (`origin`).
+        """
         folder, self._origin = str(absolute(path)), origin
         self._destination = without_links(path)
         self._readings = {given: await self._read(contents, given) for given in (*self._include, *self._exclude)}
@@ -65,7 +71,7 @@ class RestoreFilter:
         self._starts = [_fixed_start(one) for one in self._patterns[0].patterns_of(folder) if not one.startswith("!")]
 
     async def survey(self, contents: CatalogView) -> None:
-        """Count what is wanted."""
+        """Walk the backup, and count the files and bytes that the patterns select."""
         self.entries = self.files = self.size = 0
         async for version in selected(contents, Selection(self.stored_path)):
             if not self.name or self.admits(full_path(version), is_folder=version.kind is Kind.FOLDER):
@@ -77,7 +83,9 @@ class RestoreFilter:
                 self._unwanted_files.add(version.key)
 
     def take_totals(self, record: SnapshotRecord) -> None:
-        """Take the numbers of a snapshot that is wanted as a whole, in place of a `survey`."""
+        """Take the file count and size from a snapshot's record, which avoids a walk when the whole snapshot is
+        restored.
+        """
         self.entries, self.files, self.size, self.is_estimate = record.files, record.files, record.size, True
 
     @property
@@ -87,7 +95,7 @@ class RestoreFilter:
         return tuple(one for given, parsed in pairs for one in given if {*self._readings[one]} <= {*parsed.idle})
 
     def wants(self, version: VersionEntry) -> bool:
-        """Whether a version is restored."""
+        """Whether a file version is restored, because the patterns select it or something inside it."""
         if not self.name:
             return True
         return (stored_path := full_path(version)) in self._folders or self.admits(
@@ -95,7 +103,7 @@ class RestoreFilter:
         )
 
     def admits(self, stored_path: str, *, is_folder: bool) -> bool:
-        """Whether the patterns leave a key in."""
+        """Whether a stored path passes the include and exclude patterns."""
         is_excluded = self._is_excluded(stored_path, is_folder=is_folder)
         if not self._include:
             return not is_excluded
@@ -118,7 +126,9 @@ class RestoreFilter:
         return not self._include or any(path.startswith(start) or start.startswith(path) for start in self._starts)
 
     def _path_of(self, stored_path: str, *, is_folder: bool) -> str:
-        """Return what the patterns are compared with; nothing for the restored folder itself, which none matches."""
+        """Return the relative path against which patterns are matched; an empty string for the restored folder
+        itself.
+        """
         return plain(stored_path[len(self.stored_path) + 1 :] or ("" if is_folder else last_part(stored_path)))
 
     def _is_excluded(self, stored_path: str, *, is_folder: bool) -> bool:
@@ -128,9 +138,11 @@ class RestoreFilter:
         return self._excluding.exclude(path, is_folder=is_folder) or any(found)
 
     async def _read(self, contents: CatalogView, given: str) -> list[str]:
-        """Return a pattern, and what it means if it begins with the restored key, the origin or the destination.
+        """Return the possible interpretations of a pattern: as typed, and without a leading name of the restored
+        folder.
 
-        As in a backup, a subfolder of that name takes precedence: in `shop`, `shop/x` means `shop/shop/x` if it can.
+        That name may be the folder's stored path, original location or destination. As in a backup, a subfolder of the
+        same name takes precedence: in `shop`, `shop/x` means `shop/shop/x` if `shop/shop` exists.
         """
         readings = [given]
         sign, pattern = "!" * given.startswith("!"), with_slashes(given.removeprefix("!"))
@@ -147,7 +159,10 @@ class RestoreFilter:
 
 
 def _fixed_start(pattern: str) -> str:
-    """Return what every path begins with that a pattern matches, from the slash before the restored folder's files."""
+    """Return the literal prefix of all paths that a pattern can match.
+
+    A leading slash stands for the restored folder.
+    """
     if SEPARATOR not in pattern.rstrip(SEPARATOR):
         return SEPARATOR
     return SEPARATOR + re.split(r"[*?\[\\ ]", unicodedata.normalize("NFC", pattern).lstrip(SEPARATOR))[0]

@@ -25,18 +25,21 @@ class EnclosingFolder(NamedTuple):
 
 
 class KeptFolders(Struct):
-    """The enclosing folders of a restore, sorted by whether they existed before it first began."""
+    """The parent folders of restored files, divided into existing folders and folders that the restore creates."""
 
     paths: dict[str, str] = {}
-    """The paths of the folders that existed, by their keys."""
+    """The local paths of the folders that existed before the restore, by stored path."""
     created: list[str] = []
-    """The keys of the folders that the restore creates. They get the attributes of the backup."""
+    """The stored paths of the folders that the restore creates. They get the attributes from the backup."""
     more_open: list[str] = []
-    """The paths of the existing folders that admit a group or other users whom the backup's mode kept out."""
+    """The paths of the existing folders whose permissions give more users access than in the backup."""
 
 
 def find_kept_folders(folders: Iterable[EnclosingFolder], created: Container[str]) -> KeptFolders:
-    """Look for the folders on the disk. `created` has the keys of those that an interrupted run has made."""
+    """Check which parent folders existed before the restore, and so keep their own permissions.
+
+    `created` contains the stored paths of the folders that an interrupted attempt has created.
+    """
     kept = KeptFolders()
     for stored_path, path, stored in folders:
         status = status_of(path, follow=False)

@@ -29,7 +29,11 @@ from capsa.shell import quote
 async def find_stored_path(
     connection: CommandContext, what: str, snapshots: Sequence[StoredSnapshot], *, in_place: bool, at: object = None
 ) -> tuple[str, Path | None]:
-    """Return the key that a text means, and the path if it is one. A bare name is a key, if anything has that key."""
+    """Resolve a command-line argument, which is a backup's name or a local path, to a stored path.
+
+    Also returns the local path if the argument was taken as one, and otherwise None. A bare name means a stored path if
+    anything is stored under it.
+    """
     contents = await connection.contents()
     is_path = what in (".", "..") or is_typed_path(what)
     try:
@@ -63,7 +67,7 @@ async def find_stored_path(
 
 
 def _names_at(root: Path, path: Path, snapshots: Sequence[StoredSnapshot]) -> list[str]:
-    """Return the names of a path in the backups of all folders around it: this computer's, or else another's."""
+    """Return the stored paths of a local path in all backups that contain it, preferring this computer's backups."""
     paths = (path, without_links(path.parent) / path.name)
     around = [(there, folder) for there in paths for folder in (there, *there.parents)]
     folders = dict(filter(None, (find_place(root, folder) for _, folder in around)))
@@ -75,7 +79,10 @@ def _names_at(root: Path, path: Path, snapshots: Sequence[StoredSnapshot]) -> li
 async def _with_newest_backup(
     connection: CommandContext, stored_paths: Sequence[str], snapshots: Sequence[StoredSnapshot], at: object
 ) -> str:
-    """Return that key of one path which the snapshot with the id `at` shows, or else the newest backup."""
+    """Choose among several stored paths of the same local path, by which of them the newest snapshot contains.
+
+    If `at` is the id of a snapshot, that snapshot decides instead.
+    """
     named = [one for one in snapshots if at and one.id.startswith(str(getattr(at, "id", at)))]
     for snapshot in newest_first(named or snapshots) if stored_paths[1:] else ():
         for stored_path in (one for one in stored_paths if shows(snapshot, one)):
@@ -94,13 +101,16 @@ async def _spelled(contents: CatalogView, name: str) -> str:
 
 
 def folder_of(snapshot: StoredSnapshot | None) -> Path | None:
-    """Return the path that a backup was made of; that of an import was only a temporary one."""
+    """Return the local folder from which a snapshot was made; None if it is unknown or the snapshot was imported.
+
+    An import reads from a temporary folder.
+    """
     run = snapshot.run if snapshot else None
     return local(run.folder) if run and run.folder and not run.imported else None
 
 
 def made_from(typed: Path | None, showing: Sequence[StoredSnapshot]) -> Sequence[StoredSnapshot]:
-    """Return the snapshots without those of other folders that had the same key, if any is of the `typed` path."""
+    """Narrow snapshots to those of the typed local path, if another folder has since taken over its stored path."""
     folders = {folder for folder in map(folder_of, showing) if folder}
     real = without_links(typed.parent) / typed.name if typed else None
     matching = {
@@ -113,7 +123,7 @@ def made_from(typed: Path | None, showing: Sequence[StoredSnapshot]) -> Sequence
 
 
 async def names_on_disk(contents: CatalogView, stored_path: str) -> list[str]:
-    """Return the exact name of each part of a key."""
+    """Return the original file name of each component of a stored path, exactly as it was spelled on the disk."""
     stored_paths, names = (
         [*map(shorten, (*folders_of(stored_path), stored_path))],
         [*map(name_of, stored_path.split(SEPARATOR))],
@@ -135,9 +145,10 @@ def find_origin(
     snapshot: StoredSnapshot | None,
     showing: Sequence[StoredSnapshot],
 ) -> Path:
-    """Return where a key with these exact `names` is restored in place: to the `typed` path, or to its backup's.
+    """Return the destination of an in-place restore: the local path that the user typed, or the backup's source.
 
-    A snapshot alone chooses no delicate place: a thief may have made it.
+    `names` contains the exact names of the stored path's components. A sensitive location is refused if only a snapshot
+    names it, because a thief may have made that snapshot.
     """
     source = snapshot if folder_of(snapshot) else last_backup(showing)
     if typed is not None:

@@ -1,4 +1,4 @@
-"""Decide what a restore brings back, from which backup, and to which path. Nothing here writes."""
+"""Plan a restore: choose the backup, the files and the destination. Nothing here writes to the disk."""
 
 from __future__ import annotations
 
@@ -37,33 +37,36 @@ from capsa.runtime import Lane
 
 
 class ArchiveArguments(TypedDict, total=False):
-    """What is restored."""
+    """The keyword arguments that select what to restore, either to a folder or to a tar stream."""
 
     at: When | None
-    """As it was then; by default as the newest backup has it."""
+    """The snapshot or point in time to restore. The default is the newest backup."""
     include: Sequence[str]
-    """Only what matches one of these patterns, which are written as in a `.gitignore` in the restored folder."""
+    """Restore only files that match one of these patterns, written as in a `.gitignore` in the restored folder."""
     exclude: Sequence[str]
-    """Nothing that matches one of these."""
+    """Skip the files that match one of these patterns."""
     privileged: bool
     """Also restore setuid and setgid of files, devices, and attributes in `security.` and `trusted.`."""
 
 
 class RestoreArguments(ArchiveArguments, total=False):
-    """How a folder is restored."""
+    """The keyword arguments of a restore to the disk."""
 
     into: str | os.PathLike[str] | None
-    """The folder that gets the content of the restored one, in place of a target."""
+    """The folder that directly receives the restored folder's contents, as an alternative to a parent folder."""
     overwrite: bool
-    """Replace files that differ, but not by a version that is `unread` or `changing`; else they fail."""
+    """Replace existing files that differ from the backup. Otherwise such files are reported as failures.
+
+    A file is still kept if the backup could not read it, or if it changed while the backup read it.
+    """
     overwrite_all: bool
-    """Replace them by such versions, too."""
+    """Replace all existing files that differ, even if the backup has only an outdated or inconsistent version."""
     delete: bool
-    """Delete what is extra, but nothing that the backup or the patterns leave out."""
+    """Delete files that are not in the backup, except those that the backup or the patterns exclude."""
     allow_unmatched: bool
     """Delete even if a pattern matches nothing. By default that is refused, since the pattern may be mistyped."""
     backup: bool
-    """Store what is replaced or deleted first, which is the default."""
+    """Back up files before the restore replaces or deletes them. This is the default."""
     dry_run: bool
     """Change nothing, but report the files that would fail because of what is on the disk."""
     wait: bool
@@ -73,38 +76,40 @@ class RestoreArguments(ArchiveArguments, total=False):
 
 
 class RestoreSummary(Struct):
-    """What a restore of `key` to a `path` will do, or has done."""
+    """The expected or actual outcome of a restore."""
 
     key: str
+    """The stored path of the restored file or folder."""
     path: str
+    """The destination on the disk."""
     snapshot: Snapshot | None = None
-    """None if the files are those that are stored now, or come from several snapshots."""
+    """The restored snapshot; None if the files come from the current catalog or from several snapshots."""
     files: int = 0
     size: int = 0
-    """The bytes of all `files`."""
+    """The total size of the selected files, in bytes."""
     unchanged: int = 0
     """How many files were on the disk already."""
     different: tuple[str, ...] = ()
-    """The keys of the files that differ on the disk."""
+    """The stored paths of the existing files that differ from the backup."""
     extra: tuple[str, ...] = ()
-    """The paths of the files that the backup does not have."""
+    """The local paths of the files at the destination that are not in the backup."""
     covered: tuple[str, ...] = ()
-    """The folders that have a snapshot of that time, if the rest has none."""
+    """The subfolders that have a snapshot from the requested time; empty if snapshots cover the whole folder."""
     pinned: tuple[Snapshot, ...] = ()
     """Other snapshots, which were pinned before a mass change."""
     newer: Snapshot | None = None
-    """A newer snapshot that was passed over: it lacks the key, or cannot be read."""
+    """A newer snapshot that was skipped because it lacks the requested path or cannot be read."""
     restored: int = 0
     deleted: int = 0
     failed: int = 0
     failure: str = ""
     """Why the first file failed."""
     saved: str = ""
-    """The key under which the replaced and deleted files were stored."""
+    """The stored path under which the replaced and deleted files were backed up."""
     lacking: dict[str, int] = {}
     """Counts files by the attribute that could not be restored, such as `owner ann`."""
     continued: bool = False
-    """Whether this continues an unfinished restore, and so passes over the `newer` backups that were made since."""
+    """Whether this resumes an unfinished restore, and therefore ignores backups that were made since that began."""
     unasked: tuple[str, ...] = ()
     """The members that may have a later backup: this computer has never reached them."""
     unread: tuple[str, ...] = ()
@@ -118,16 +123,16 @@ class RestoreSummary(Struct):
     unmatched: tuple[str, ...] = ()
     """The patterns that match nothing in the backup, and no extra file."""
     left_out: tuple[str, ...] = ()
-    """The first files of a watched folder that have a newer version, which no finished run is known to have stored."""
+    """The first few paths in a watched folder whose newest version is skipped, since no finished backup stored it."""
     left_out_count: int = 0
     renamed: int = 0
     """How many files have another path, because Windows cannot hold their name or that of a folder above them."""
     diverged: tuple[Snapshot, ...] = ()
     """Backups of the same folder by other computers that may have newer files, such as a late backup."""
     keeps_destination: bool = False
-    """Whether the folder at the `path` existed already, and keeps its own owner, mode and ACLs."""
+    """Whether the destination folder existed already, and keeps its own owner, mode and ACLs."""
     more_open: tuple[str, ...] = ()
-    """The existing folders that keep their own modes, and admit users whom they kept out in the backup."""
+    """The existing folders that keep their permissions, although these give more users access than in the backup."""
     would_restore: int = 0
     """The number of files that a dry run expects to be written. `failed` counts those that it expects to fail."""
     warnings: tuple[str, ...] = ()
@@ -140,16 +145,16 @@ class RestoreSummary(Struct):
 
 
 class RestorePlan(Struct):
-    """The `backup` to restore, the `path` that its key goes to, and the beginning of the `summary`."""
+    """A prepared restore: the chosen backup, the destination, the file filter and the summary to fill in."""
 
     backup: ChosenBackup
     path: Path
     filter: RestoreFilter
     summary: RestoreSummary
     record: UnfinishedRestore
-    """What the data directory remembers until the restore is finished."""
+    """The record that stays in the data directory until the restore finishes, so that the restore can be resumed."""
     restores_top: bool
-    """Whether an existing folder at the `path` gets the attributes of the backup."""
+    """Whether an existing destination folder gets its attributes from the backup."""
     merges: bool
     """Whether the restore adds its files to a folder other than their original one, and deletes nothing there."""
 
@@ -160,7 +165,7 @@ class RestorePlan(Struct):
 
     @property
     def order(self) -> RestoreOptions:
-        """Return the order that selects and places the files."""
+        """Return the low-level options that select this restore's files and map them to destination paths."""
         stored_path, path = self.summary.key, self.path
         return RestoreOptions(
             Selection(stored_path), path.parent, False, lambda _: None, name=path.name, wanted=self.filter.wants
@@ -170,7 +175,11 @@ class RestorePlan(Struct):
 async def plan_restore(
     connection: CommandContext, what: str, target: Path | None, options: RestoreArguments
 ) -> RestorePlan:
-    """Plan the restore of a key or path into the folder `target`; without that or `into`, to where it came from."""
+    """Plan the restore of a stored or local path, resuming an unfinished restore if one matches.
+
+    `target` is the destination's parent folder. If it is None and `into` is not set, the files go to their original
+    location.
+    """
     root, into, at = connection.home.root, options.get("into"), options.get("at")
     snapshots, in_place = await find_snapshots(connection), target is None and into is None
     stored_path, typed = await find_stored_path(connection, what, snapshots, in_place=in_place, at=at)
@@ -254,7 +263,10 @@ async def plan_restore(
 async def _backup_of(
     connection: CommandContext, begun: UnfinishedRestore, showing: Sequence[StoredSnapshot]
 ) -> ChosenBackup | None:
-    """Return the backup that a restore began with; from the bin if another computer's keep rules have forgotten it."""
+    """Reopen the backup that an unfinished restore was using; return None if it is gone.
+
+    If another computer's keep rules have forgotten the snapshot, it is read from the bin.
+    """
     link, ranked = connection.link, newest_first(showing)
     snapshot = next((one for one in ranked if one.id == begun.snapshot), None)
     if not (snapshot := snapshot or await read_forgotten(link, await connection.contents(), begun.snapshot)):
@@ -280,7 +292,10 @@ async def _look_back(
 async def _survey(
     connection: CommandContext, backup: ChosenBackup, chosen: RestoreFilter, whole: SnapshotRecord | None
 ) -> None:
-    """Count the files, and have the node fetch every page of their list. Of a damaged list, take what is left."""
+    """Count the files to restore, and have the node fetch the whole file list.
+
+    If the list is damaged, continue with its readable remainder.
+    """
     try:
         if whole and await fetch_all_pages(connection.link, whole.listing):
             chosen.take_totals(whole)
@@ -318,7 +333,9 @@ def _describe(backup: ChosenBackup, chosen: RestoreFilter, done: RestoreSummary)
 
 
 async def _path_in(folder: Path, contents: CatalogView, stored_path: str, name: str) -> Path:
-    """Return the folder itself for a restored folder, and a path in it for a single file."""
+    """Return the destination for `--into`: the given folder itself, or a path inside it if a single file is
+    restored.
+    """
     first = await anext(selected(contents, Selection(stored_path)), None)
     if first is not None and first.kind is not Kind.FOLDER and full_path(first) == stored_path:
         return folder / name

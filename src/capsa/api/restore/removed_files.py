@@ -35,7 +35,11 @@ class BackupFolders(Struct, frozen=True):
 
     @classmethod
     async def find(cls, connection: CommandContext) -> BackupFolders:
-        """Return them. A snapshot's path counts only if this computer has noted it: a thief may have made that."""
+        """Find the folders that this computer backs up, from its settings and snapshots.
+
+        A snapshot's source path counts only if this computer has also recorded it, because a thief may have made the
+        snapshot.
+        """
         root, snapshots = connection.home.root, await find_recorded_snapshots(connection)
         made = {(folder, one.prefix) for one in snapshots if one.run and one.run.owns and (folder := folder_of(one))}
         paths = {
@@ -47,17 +51,17 @@ class BackupFolders(Struct, frozen=True):
         return cls(paths | {job.key: Path(job.folder) for job in jobs if not job.stdin_from})
 
     def backup_of(self, stored_path: str) -> str | None:
-        """Return the name of the innermost backup that contains a key."""
+        """Return the name of the innermost backup that contains a stored path; None if there is none."""
         return next((folder for folder in sorted(folders_of(stored_path), reverse=True) if folder in self.paths), None)
 
     def path_of(self, stored_path: str) -> Path | None:
-        """Return where a key is on the disk; None if no backup contains it."""
+        """Return the local path for a stored path; None if no backup contains it."""
         if (backup := self.backup_of(stored_path)) is None:
             return None
         return self.paths[backup].joinpath(*map(name_of, stored_path.removeprefix(backup + SEPARATOR).split(SEPARATOR)))
 
     def has_other(self, stored_path: str, version: VersionEntry | None) -> bool:
-        """Whether something is on the disk at a key that is not this version, judging by its size and time."""
+        """Whether the disk has a file at a stored path's location that differs from a version in size or time."""
         if (path := self.path_of(stored_path)) is None or (found := status_of(path, follow=False)) is None:
             return False
         if version is None or version.kind is Kind.FOLDER:
@@ -65,7 +69,11 @@ class BackupFolders(Struct, frozen=True):
         return found.st_size != version.size or found.st_mtime_ns != version.mtime_ns
 
     def find_lacking(self, asked: Collection[str], restored: Mapping[str, VersionEntry]) -> list[str]:
-        """Return what is to be written: the restored files that the disk lacks, or the `asked` folders that it does."""
+        """Return the stored paths that must be written to the disk after files were restored from the bin.
+
+        These are the files that are missing or differ there. A requested folder that is missing entirely is returned
+        instead of its files.
+        """
         lacking = set[str]()
         for stored_path, version in restored.items():
             named = [
@@ -81,9 +89,10 @@ class BackupFolders(Struct, frozen=True):
 async def write_to_disk(
     connection: CommandContext, asked: Collection[str], restored: Collection[str]
 ) -> AsyncIterator[Path | FailedFile]:
-    """Write those `restored` keys to the disk that belong to a backup of this computer; yield the paths, or failures.
+    """Write files that were restored from the bin into their backed-up folders; yield each local path or failure.
 
-    `asked` are the files and folders that were named. Nothing on the disk is replaced.
+    `asked` lists the files and folders that the user named, and `restored` the stored paths that came back. Files
+    outside this computer's backups are skipped, and nothing on the disk is replaced.
     """
     folders = await BackupFolders.find(connection)
     views = await (await connection.contents()).look_up_all(filter(folders.backup_of, restored))
@@ -104,7 +113,7 @@ async def write_to_disk(
 
 
 async def _check_mounted(connection: CommandContext, backup: str, folder: Path, restored: Collection[str]) -> None:
-    """Raise if a backup's folder is absent, or is empty although the backup has files besides the `restored` ones."""
+    """Raise `NotFoundError` if a backup's folder seems to be unmounted, because it is missing or unexpectedly empty."""
     if status_of(folder) is None:
         raise NotFoundError(f"The folder {folder} is not there; its disk may not be mounted.")
     if await connection.workers.run(Lane.DISK, _is_empty, folder):

@@ -1,4 +1,4 @@
-"""Bring a folder or a file back as it was: plan, compare, ask, save what is replaced, then write."""
+"""Run a restore: plan it, compare with the disk, confirm, back up the files to be replaced, and write."""
 
 from __future__ import annotations
 
@@ -54,7 +54,7 @@ from capsa.errors import CapsaError, IntegrityError, NotFoundError, RefusedError
 from capsa.runtime import Lane
 
 _TICK_NS: Final = 2 * 10**9
-"""Some file systems keep times only to two seconds."""
+"""The safety margin for comparing file times. Some file systems have a resolution of only two seconds."""
 _MOVE_AWAY: Final = "Move it away, or restore to another place."
 
 
@@ -70,12 +70,15 @@ async def restore_folder(
     on_wait: OnWait = ignore_waiting,
     on_prefetch: OnPrefetch = ignore_prefetch,
 ) -> RestoreSummary:
-    """Restore a key, or what a path stands for, into the folder `target`; without that or `into`, in place.
+    """Restore a file or folder, named by its stored or local path, from a backup.
 
-    `confirm` sees what will be done, before anything is written, and may raise; it is called again if closed folders
-    hid more. A file that fails does not stop the rest. No backup of that place runs while files are written. Without
-    `wait`, raises `UnreachableError` if holders that are offline are needed, after fetching all that the others have.
-    A repeat continues.
+    `target` is the destination's parent folder. If it is None and `into` is not set, the restore is in place. `confirm`
+    receives the expected outcome before anything is written, and may raise an error to cancel. It is called again if
+    unreadable folders turn out to hide further changes.
+
+    A failed file does not stop the others, and no backup of the destination runs while files are written. If offline
+    holders are needed and `wait` is not set, `UnreachableError` is raised after everything reachable has been fetched.
+    Calling the function again resumes the restore.
     """
     check_keywords(options, RestoreArguments.__annotations__)
     root, folder = connection.home.root, options.get("into") if target is None else target
@@ -131,7 +134,7 @@ async def restore_folder(
 
 
 async def dismiss_restore(connection: CommandContext, what: str) -> list[str]:
-    """Give up the unfinished restores of a key or path, and return where they went; `NotFoundError` without any."""
+    """Abandon the unfinished restores of a path, and return their destinations; `NotFoundError` if there are none."""
     stored_path, _ = await find_stored_path(connection, what, await find_snapshots(connection), in_place=False)
     if not (dismissed := dismiss_unfinished(connection.home.root, stored_path)):
         raise NotFoundError(
@@ -165,7 +168,11 @@ def _lock_names(root: Path, plan: RestorePlan) -> list[str]:
 
 
 async def _note_begun(connection: CommandContext, plan: RestorePlan) -> None:
-    """Note the restore. If that fails, it may only go where no backup would take missing files for deleted."""
+    """Record that a restore has begun.
+
+    If the record cannot be written, the restore may continue only to a place where no backup would mistake missing
+    files for deleted files.
+    """
     root = connection.home.root
     try:
         note_begun(root, plan.record)
@@ -182,7 +189,7 @@ async def _note_begun(connection: CommandContext, plan: RestorePlan) -> None:
 
 
 async def _note_restored(connection: CommandContext, plan: RestorePlan, *, is_newest: bool) -> None:
-    """Note where a whole backup is now, and that this computer continues from it."""
+    """After a whole backup is restored, record its location and that this computer's backups continue from it."""
     root, snapshot, done = connection.home.root, plan.backup.snapshot, plan.summary
     if snapshot is None or snapshot.prefix != done.key:
         return
@@ -196,7 +203,10 @@ async def _note_restored(connection: CommandContext, plan: RestorePlan, *, is_ne
 
 
 class _Writer:
-    """Carries out a plan: `compare`, `make_way`, then `write` once for each visit of holders."""
+    """Applies a restore plan to the disk.
+
+    Call `compare`, then `make_way`, and then `write`, which is repeated whenever further holders have come online.
+    """
 
     def __init__(
         self, connection: CommandContext, plan: RestorePlan, options: RestoreArguments, tally: RestoreTally
@@ -211,17 +221,20 @@ class _Writer:
         self._compared_ns = 0
         self._saved = SavedFiles(self._connection, plan)
         self._replaceable: dict[str, Path] = {}
-        """The files that may be overwritten unless they are edited, by their keys."""
+        """The local files that may be overwritten unless they are edited meanwhile, by stored path."""
         self.has_work_left = False
-        """Whether a file is missing that a repeat may bring."""
+        """Whether a file is still missing that another attempt might restore."""
 
     @property
     def created_folders(self) -> tuple[str, ...]:
-        """Return the keys of the destination and parent folders that did not exist before the restore first began."""
+        """Return the stored paths of the destination and parent folders that did not exist before the restore began."""
         return tuple(self._found.kept.created)
 
     async def compare(self, opened: OpenedFolders, confirm: Callable[[RestoreSummary], Awaitable[None]] | None) -> None:
-        """Compare the disk with the backup. Closed folders are opened only once the restore is confirmed."""
+        """Compare the disk with the backup, and ask for confirmation.
+
+        The permissions of unreadable folders are relaxed only after the restore has been confirmed.
+        """
         done, self._compared_ns = self._done, int(self._connection.clock.now() * 1e9) - _TICK_NS
         await self._found.run()
         if confirm is not None:
@@ -256,7 +269,9 @@ class _Writer:
         done.would_restore = done.files - done.unchanged - unwritten
 
     async def make_folders_above(self) -> None:
-        """Make the missing folders around what is restored in place as they were: they may keep others out."""
+        """Create the missing parent folders of an in-place restore with their stored permissions, which may be
+        restrictive.
+        """
         connection, options, path = self._connection, self._options, self._plan.path
         rules = AttributeRules(options.get("numeric_ids", False), options.get("privileged", False))
         above = zip(sorted(folders_of(self._done.key), reverse=True), path.parents, strict=False)
@@ -269,7 +284,9 @@ class _Writer:
                     await connection.workers.run(Lane.DISK, tree.make_folder, RestorePath((), folder.name, 0), outfit)
 
     async def make_way(self, opened: OpenedFolders) -> None:
-        """Save what is to be replaced or deleted. Delete the extra files, and those that no rename can replace."""
+        """Back up the files to be replaced or deleted, then delete extra files and those that a rename cannot
+        replace.
+        """
         found, workers = self._found, self._connection.workers
         replaced = {
             stored_path: path for stored_path, path in found.different.items() if self._is_to_be_replaced(stored_path)
@@ -283,7 +300,8 @@ class _Writer:
         self._replaceable = replaced
         await workers.run(Lane.DISK, opened.open_all, found.read_only)
         with closing(TargetTree(self._plan.path.parent)) as tree:
-            for job in sorted(deleted, key=lambda job: -len(job.local_path)):  # what is in a folder before the folder
+            # Longer paths come first, so that a folder is emptied before it is removed.
+            for job in sorted(deleted, key=lambda job: -len(job.local_path)):
                 if not (job.folder_metadata or Path(job.local_path) in self._saved):
                     self._tally.fail(job.path, self._saved.refusal(Path(job.local_path)))
                 elif await self._remove(tree, opened, job.path, Path(job.local_path)):
@@ -348,7 +366,7 @@ class _Writer:
         )
 
     def _may_replace(self, stored_path: str) -> bool:
-        """Whether the file of a key is saved, and has not been edited since. This runs on a lane."""
+        """Whether an existing file was backed up and has not been edited since. This runs in a worker thread."""
         return stored_path in self._replaceable and not self._saved.is_edited(self._replaceable[stored_path])
 
     async def _remove(self, tree: TargetTree, opened: OpenedFolders, stored_path: str, path: Path) -> bool:
@@ -414,7 +432,7 @@ def _edited(path: Path) -> RefusedError:
 
 
 def _may_pass(error: CapsaError) -> bool:
-    """Whether a repeat may succeed as it is: the file is not lost, and nothing is in its way."""
+    """Whether an error may be temporary, so that repeating the restore could succeed."""
     if isinstance(error, RefusedError):
         return isinstance(error.__cause__, PermissionError)
     is_unsupported = getattr(error.__cause__, "errno", None) == errno.ENOTSUP  # as a link on Windows

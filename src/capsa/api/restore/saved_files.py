@@ -1,4 +1,4 @@
-"""Store the files that a restore is to replace or delete, and tell which of them may go."""
+"""Back up the files that a restore will replace or delete, and track which of them are safe to remove."""
 
 from __future__ import annotations
 
@@ -41,13 +41,16 @@ class SavedFiles:
         self._statuses: dict[Path, Status | None] = {}
         """The status that each file had before it was stored."""
         self._unreadable: dict[Path, CapsaError] = {}
-        """Why the stored copies of other files could not be read back."""
+        """The error for each file whose safety copy could not be read back."""
 
     def __contains__(self, path: Path) -> bool:
         return path in self._statuses
 
     async def save(self, paths: Collection[Path], *, store: bool) -> None:
-        """Add the files that can be stored and read back; without `store`, add all of them as they are now."""
+        """Back up files, and mark each as replaceable once its copy has been read back.
+
+        If `store` is false, mark all the files as replaceable without a backup.
+        """
         statuses = await self._connection.workers.run(Lane.DISK, _read_statuses, paths)
         if not (paths and store):
             self._statuses = statuses
@@ -73,7 +76,7 @@ class SavedFiles:
         return before.st_nlink == now.st_nlink and before.st_ctime_ns != now.st_ctime_ns
 
     def refusal(self, path: Path) -> RefusedError:
-        """Return the error for a file that is not saved."""
+        """Return the error for a file that is left unchanged because it could not be backed up first."""
         message = f"{shown(str(path))} could not be backed up first, so it was left unchanged."
         if (cause := self._unreadable.get(path)) is None:
             return RefusedError(message, at_terminal("Add --no-backup if it may be lost."))
@@ -82,7 +85,7 @@ class SavedFiles:
         return RefusedError(f"{message} {cause.message}", cause.advice)
 
     async def _store(self, paths: Collection[Path], top: str) -> dict[Path, Cap]:
-        """Store files below the key `top`; return the caps of those that are stored."""
+        """Store local files under the stored folder `top`, and return the cap of each file that succeeded."""
         connection, reader, jobs = self._connection, AttributeReader(), dict[str, Job]()
         for path in sorted(paths):
             with suppress(OSError):  # then it is not replaced
@@ -127,5 +130,8 @@ async def _new_saved_folder(connection: CommandContext) -> str:
 
 
 def _exact_part(name: str) -> str:
-    """Return a part of a key that stands for this very name: the folders of saved files have no entries."""
+    """Encode a file name as a component of a stored path from which the exact name can be recovered.
+
+    The folders of safety copies have no catalog entries that could record their exact names.
+    """
     return part if name_of(part := part_of(name)) == name else spell_exactly(encode_name(name))

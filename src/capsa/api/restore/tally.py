@@ -1,4 +1,4 @@
-"""Count what a restore has done, and name the newest readable backup if its own cannot be read in full."""
+"""Count a restore's results, and suggest the newest readable backup if the chosen backup cannot be read in full."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ UNREADABLE = (IntegrityError, NotFoundError, UnreachableError)
 
 
 class RestoreTally:
-    """Fills in the summary of a plan, while it is used as a context manager."""
+    """A context manager that counts restored and failed files in the restore's summary."""
 
     def __init__(self, connection: CommandContext, plan: RestorePlan, report: Report) -> None:
         self._connection = connection
@@ -28,7 +28,7 @@ class RestoreTally:
         self._done = plan.summary
         self._report = report
         self.unreadable = set[str]()
-        """The keys of the files whose content could not be fetched."""
+        """The stored paths of the files whose content could not be fetched."""
 
     async def __aenter__(self) -> Self:
         return self
@@ -57,7 +57,7 @@ class RestoreTally:
         self._report(file)
 
     def fail(self, stored_path: str, error: CapsaError) -> None:
-        """Count a file that is not as in the backup."""
+        """Count and report a file that could not be restored."""
         if isinstance(error, UNREADABLE):
             self.unreadable.add(stored_path)
         self._done.failed += 1

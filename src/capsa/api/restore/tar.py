@@ -33,7 +33,10 @@ async def restore_as_tar(
     report: Report = lambda file: None,
     progress: Progress = ignore_progress,
 ) -> RestoreSummary:
-    """Write what `restore_folder` would to `out`. A file that is lost is left out; an error within one is raised."""
+    """Write the files of a backup to a stream as a tar archive.
+
+    A file that cannot be opened because it is lost is reported and skipped. An error in the middle of a file is raised.
+    """
     from capsa.client.gets.tar_stream import TarStream  # here, since every client loads this module
 
     check_keywords(options, ArchiveArguments.__annotations__)

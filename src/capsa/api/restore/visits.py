@@ -1,4 +1,8 @@
-"""Lead a restore through the visits of holders who are not online together: restore, prefetch, wait, and repeat."""
+"""Restore from holders (storage peers) that are not all online at the same time.
+
+The restore writes the files that are available, prefetches the reachable blocks of the other files, waits for another
+holder, and repeats. A holder counts as visited once its blocks have been prefetched.
+"""
 
 from __future__ import annotations
 
@@ -47,7 +51,10 @@ OnPrefetch: TypeAlias = Callable[[Path, bool], None]
 
 _POLL_SECONDS: Final = 2.0
 _POLLS_MAX: Final = 300
-"""After so many polls a restore tries again although no node came: a transfer may have failed, or space be free."""
+"""The number of polls after which a waiting restore retries even though no further node has come online.
+
+A transfer may have failed, or disk space may have been freed.
+"""
 _T = TypeVar("_T")
 
 
@@ -56,17 +63,17 @@ class Choice(Enum):
 
     NAMED = auto()
     NEWEST = auto()
-    """The newest, or the newest at some time, in the part of the catalog that can be read."""
+    """The snapshot is the newest, overall or at a given time, in the readable part of the catalog."""
     FALLBACK = auto()
-    """A newer one has files that cannot be read now."""
+    """An older snapshot was chosen because a newer snapshot has files that cannot be read now."""
 
 
 def ignore_waiting(names: Sequence[str]) -> None:
-    """Do nothing."""
+    """Ignore the notice that a restore is waiting for computers. This is the default callback."""
 
 
 def ignore_prefetch(folder: Path, everything: bool) -> None:
-    """Do nothing."""
+    """Ignore the notice that blocks are being prefetched. This is the default callback."""
 
 
 async def ask_presence(connection: CommandContext) -> Presence:
@@ -77,7 +84,10 @@ async def ask_presence(connection: CommandContext) -> Presence:
 
 
 class HolderVisits:
-    """One restore. Unless it is to `wait`, it raises `UnreachableError` where it would, and a later run continues."""
+    """Runs one restore in rounds, collecting blocks from each holder (storage peer) as it comes online.
+
+    If waiting is turned off, `UnreachableError` is raised instead of a wait, and a later run resumes the restore.
+    """
 
     def __init__(
         self,
@@ -88,7 +98,10 @@ class HolderVisits:
         on_wait: OnWait,
         on_prefetch: OnPrefetch = ignore_prefetch,
     ) -> None:
-        """`name` is the key or path that is restored: it tells the spools of different restores apart."""
+        """Prepare the rounds.
+
+        `name` is the restored path, which gives each restore its own folder for prefetched blocks.
+        """
         self._connection = connection
         self._wait = wait
         self._on_wait = on_wait
@@ -98,7 +111,7 @@ class HolderVisits:
         self._spool = self.blocks.spool
         self._gaps: list[Gap] = []
         self._is_uncertain = False
-        """Whether a holder who is offline may have a newer list of files than the one that is restored."""
+        """Whether an offline holder may have a newer catalog than the catalog that is being restored."""
 
     async def spool_in(self, folder: Path) -> None:
         """Keep prefetched blocks in this folder from now on."""
@@ -109,7 +122,8 @@ class HolderVisits:
         await self.spool_in(await self._connection.workers.run(Lane.SEAL, _writable_beside, path))
 
     async def plan(self, read: Callable[[], Awaitable[tuple[_T, Choice]]]) -> _T:
-        """Return what `read` finds in the catalog and the snapshots, once their pages have been fetched.
+        """Call the planning function `read` until the catalog and snapshots that it needs are available; return its
+        result.
 
         A restore that does not wait goes on with an incomplete catalog, as all readers do.
         """
@@ -141,7 +155,11 @@ class HolderVisits:
         write_round: Callable[[], Awaitable[None]],
         wanted: Wanted = lambda version: True,
     ) -> None:
-        """Call `write_round`, which restores the `wanted` files of a key through `blocks`, until none is postponed."""
+        """Restore the files under a stored path in rounds, until no file is postponed for lack of blocks.
+
+        `write_round` writes the files that are available now, reading through `blocks`. `wanted` selects the files
+        whose blocks are prefetched between rounds.
+        """
         is_snapshot = not isinstance(contents, CurrentContents)
         if is_snapshot and not self._gaps:
             self._is_uncertain = False  # only an interrupted backup of a revoked computer can be hidden
@@ -181,7 +199,10 @@ class HolderVisits:
         return sorted(one.name or format_id(one.node)[:ID_SHOWN] for one in awaited) or ["the other nodes"]
 
     async def _may_learn_more(self, mark: int, choice: Choice = Choice.NEWEST) -> bool:
-        """Whether a holder may still bring something newer. The computers that wrote it may be lost for good."""
+        """Whether an offline holder that has not been asked yet may have a newer catalog or snapshot.
+
+        The computers that wrote the missing data are not waited for, since they may be lost for good.
+        """
         writers = {gap.device for gap in self._connection.link.gaps.since(mark)}
         writers |= (await self._connection.contents()).awaited
         if choice is Choice.NAMED or (choice is Choice.NEWEST and not writers):
@@ -205,7 +226,9 @@ class HolderVisits:
             await self._connection.link.ask(Gather(tuple(roots)), Gathered)
 
     async def _await_visit(self, before: Presence, problem: str) -> None:
-        """Return when a node is online that was not `before`."""
+        """Wait until another node comes online or it is time to retry; raise `UnreachableError` if waiting is turned
+        off.
+        """
         presence = await ask_presence(self._connection)
         if set(before.online).issuperset(presence.online):
             names = self._awaited(presence)

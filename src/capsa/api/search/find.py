@@ -40,7 +40,9 @@ class FindArguments(TypedDict, total=False):
     """Conditions on the files to find, besides their names."""
 
     type: str
-    """`file`, `link`, `folder`, a media type such as `image/jpeg`, or a half of one: `image`, `pdf`."""
+    """The type of entry to find: `file`, `link`, `folder`, a media type such as `image/jpeg`, or half of one
+    (`pdf`).
+    """
     newer: str | datetime
     """Only files that were modified at or after this: a day, a time, or an age such as `7d`."""
     older: str | datetime
@@ -48,45 +50,46 @@ class FindArguments(TypedDict, total=False):
     """Only files that have more bytes than this, such as `10MB`."""
     smaller: str | int
     prefix: str
-    """The beginning of the keys."""
+    """Only files whose stored path begins with this text."""
     after: str
-    """Only keys behind this one."""
+    """Only files whose stored path sorts after this path, for pagination."""
     deleted: bool
-    """Only keys that hold nothing now."""
+    """Only files that have been removed."""
     all_versions: bool
-    """All versions of each key, rather than the newest."""
+    """Find all versions of each file, rather than only the newest."""
     at: str
-    """Only what a snapshot shows: its name, or a day or time."""
+    """Search in a snapshot, selected by its name or by a day or time."""
 
 
 class FoundFile(Struct, frozen=True):
-    """A version that was found: `state` is current, older (the key has a newer one), snapshot, bin or gone.
-
-    It is unknown instead of gone if a computer that may have it did not answer.
-
-    What is in the bin stays there `until` then; None if that depends on other computers. `snapshot` is the name of the
-    newest one that shows a removed version, or its time if it has none: `at` takes either. A key that ends with `/` is
-    a folder that has files. `file` has the rest, but for what is gone or such a folder.
-    """
+    """A file version or folder that matches a search."""
 
     key: str
+    """The stored path. It ends with `/` for a folder that contains files."""
     kind: str
     size: int
     media_type: str
     mtime: datetime | None
     state: str
+    """Where the version is now: `current`, `older` (superseded), `snapshot`, `bin` or `gone`.
+
+    It is `unknown` instead of `gone` if a computer that may have the version did not answer.
+    """
     until: datetime | None = None
+    """When a version in the bin expires; None if that depends on other computers."""
     snapshot: str | None = None
+    """The name, or else the time, of the newest snapshot that contains a removed version. It can be passed as `at`."""
     file: File | None = None
+    """The full details of the version; None for a version that is gone, and for a folder that contains files."""
 
 
 async def find_files(
     connection: CommandContext, pattern: str, options: FindArguments, *, details: bool = True, of_gone: bool = False
 ) -> AsyncIterator[FoundFile]:
-    """Yield the files that fit a pattern and `options`, in the order of their keys.
+    """Yield the stored files that match a name pattern and further conditions, sorted by stored path.
 
-    Without `details`, a `file` may be None, which spares looking it up; with `of_gone`, one that is gone has it, too.
-    Raises `UsageError`, and `NotFoundError` if there is no such snapshot.
+    If `details` is false, the results omit their `file` field, which saves a lookup. If `of_gone` is true, that field
+    is also filled in for versions that are gone. Raises `UsageError`, and `NotFoundError` for an unknown snapshot.
     """
     async for found in _find(connection, pattern, options, details=details):
         hit = found.hit
@@ -132,7 +135,7 @@ async def _find(
 async def _find_published(
     connection: CommandContext, path: str, query: Query, *, details: bool
 ) -> AsyncIterator[ResolvedHit]:
-    """Yield what fits below a path such as `@Ann/films`, `@Ann` (all that she publishes), or `@` (all members)."""
+    """Search published folders under a path such as `@Ann/films`, `@Ann` (all of Ann's) or `@` (all members')."""
     if query.scope is not Scope.NEWEST:
         raise UsageError(
             "Published folders contain only current files.", at_terminal("Leave out --deleted, --all and --at.")
@@ -175,7 +178,11 @@ def _query(prefix: str, options: FindArguments, now: float) -> Query:
 async def _each_hits(
     connection: CommandContext, contents: CatalogView, query: Query
 ) -> AsyncGenerator[list[Hit], None]:
-    """Yield the lines that fit a query. The index has only the catalog: snapshots and publications are read."""
+    """Yield batches of the entries that match a query.
+
+    The current catalog is searched through the name index. Snapshots and published folders have no index, and are
+    scanned.
+    """
     if not isinstance(contents, CurrentContents):
         parts = read_names(contents, query.paths)
     else:
@@ -192,9 +199,10 @@ def _resolver(connection: CommandContext, contents: CatalogView) -> Resolver:
 
 
 async def search(connection: CommandContext, text: str, *, after: str, limit: int) -> Listing:
-    """List files and folders behind `after` whose keys have all words of a text, at least one of them in the name.
+    """Return one page of the files and folders whose stored paths contain all the words of a search text.
 
-    Neither capitals nor accents matter.
+    At least one word must be in the last path component. Case and accents are ignored. `after` is the last path of the
+    previous result.
     """
     check_limit(limit)
     stored_paths = PathRange().after(after) if after else PathRange()

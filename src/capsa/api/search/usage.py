@@ -1,4 +1,6 @@
-"""How much is stored, by folder; what that costs on this computer and on others, and what could be freed."""
+"""Report storage use by folder, like `du`, with the space taken locally and remotely and the space that can be
+freed.
+"""
 
 from __future__ import annotations
 
@@ -35,18 +37,17 @@ DEPTH_MAX: Final = 100
 
 
 class UsedFolder(Struct, frozen=True):
-    """What is stored in a folder, with all below: files, their versions, and bytes.
-
-    `size` is that of the files as they are now, `older` of their older versions, and `snapshots` of what was removed
-    and only snapshots show. Equal files are counted each.
-    """
+    """The storage use of a stored folder and its subfolders. Identical files are counted separately."""
 
     key: str
     files: int
     versions: int
     size: int
+    """The total size of the current files, in bytes."""
     older: int
+    """The total size of the files' older versions, in bytes."""
     snapshots: int
+    """The total size of the removed files that only snapshots still contain, in bytes."""
 
     @classmethod
     def of(cls, key: str, found: FolderUsage) -> UsedFolder:
@@ -54,34 +55,40 @@ class UsedFolder(Struct, frozen=True):
 
 
 class DiskUsage(Struct, frozen=True):
-    """What is stored under a prefix, and the `folders` in it, the largest first.
+    """The storage use of the files under a path prefix. All sizes are in bytes.
 
-    That takes `here` bytes on this computer and `elsewhere` on all others, as `Balance` has them: `kept_by` of these
-    at other members. Of a prefix that is not known, and `kept_by` is None: the other two are what its files and older
-    versions should take, equal ones once. `missing` is still to be sent, and `binned` is in this computer's bin, of
-    all owners: both are for all that this computer does. `removed` bytes of that are this owner's, and the last of
-    them go at `removed_until`; the others count their copies against this owner's limit for `bin_days` at least.
-    Without a prefix, `compactable` is what `compact` would free in each copy.
+    For a non-empty prefix, the space actually taken is unknown. It is estimated from the files and their older
+    versions, counting identical content once.
     """
 
     total: UsedFolder
     folders: tuple[UsedFolder, ...]
+    """The storage use of each subfolder, the largest first."""
     here: int
+    """The bytes that the files take on this computer."""
     elsewhere: int
+    """The bytes that the files' copies take on all other computers."""
     missing: int
+    """The bytes that this computer still has to send to other nodes, regardless of the prefix."""
     binned: int
+    """The bytes in this computer's bin, of all owners and regardless of the prefix."""
     kept_by: int | None = None
+    """The bytes that other members store for this owner; None if that is unknown, as it is for a prefix."""
     estimated: bool = True
     removed: int = 0
+    """The bytes in this computer's bin that belong to this owner."""
     removed_until: datetime | None = None
+    """When the last of this owner's files expires from this computer's bin."""
     bin_days: int | None = None
+    """The minimum number of days for which other nodes count removed files against this owner's quota."""
     compactable: int = 0
+    """The bytes that `compact` would free in each copy. It is computed only without a prefix."""
     targets: dict[str, int] = {}
     """The bytes that this computer has on each target, by its name, whatever the prefix."""
 
 
 async def measure(connection: CommandContext, prefix: str = "", depth: int = 1) -> DiskUsage:
-    """Add up what is stored; `NotFoundError` if there is and was nothing under the prefix."""
+    """Compute the storage use under a path prefix; `NotFoundError` if nothing was ever stored there."""
     if not 0 <= depth <= DEPTH_MAX:
         raise UsageError(f"Folders cannot be listed {depth} levels deep.", f"Give 0 to {DEPTH_MAX}.")
     contents = await connection.contents()
@@ -130,7 +137,7 @@ async def measure(connection: CommandContext, prefix: str = "", depth: int = 1) 
 
 
 async def _add_imported(connection: CommandContext, usage: Usage, selection: Selection) -> None:
-    """Add the content that only imported snapshots have under its name: the catalog does not list it."""
+    """Add the size of the files that exist only in imported snapshots, and are therefore not in the catalog."""
     link, contents, seen = connection.link, await connection.contents(), HashSet()
     needed = await NeededData.open(
         link, contents, [one for one in await read_snapshots(link, contents) if one.imported]

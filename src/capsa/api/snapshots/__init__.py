@@ -1,7 +1,8 @@
-"""Snapshots: `create` them, get a `listing`, `forget` them, and read or compare files as of a `point_in_time`.
+"""Create, list and forget snapshots, and read or compare files as of a point in time.
 
-Keep rules spare those that unfinished `restores` need, and the `late` backups of replaced computers. Files that the
-owner has `given_up` by forgetting their snapshots get no new one. A new snapshot gets its own copy of `borrowed` data.
+Keep rules spare the snapshots that unfinished restores need (`restores`), and the backups of replaced computers that
+were never restored (`late`). `given_up` prevents new snapshots of files whose snapshots the owner has forgotten on
+purpose. `borrowed` makes a new snapshot independent of other computers' data on a shared target.
 
 May use, of the packages beside it: `home`, `targets`.
 """

@@ -14,7 +14,10 @@ from capsa.errors import DiskError
 
 
 async def is_borrowing(connection: CommandContext, folder: str, snapshot: str | None = None) -> bool:
-    """Whether the `snapshot` with an id needs borrowed data; by default, this computer's last one of a folder."""
+    """Whether a snapshot depends on data in another computer's store on a shared target.
+
+    `snapshot` is the snapshot's id, and defaults to this computer's newest snapshot of the folder.
+    """
     if not (claims := await ask_borrowing_claims(connection.link)):
         return False
     needed, snapshot_bits = await NeededData.open(connection.link, await connection.contents()), 0
@@ -27,7 +30,10 @@ async def is_borrowing(connection: CommandContext, folder: str, snapshot: str | 
 
 
 async def require_separate_copy(connection: CommandContext, folder: str, snapshot: str) -> None:
-    """Copy the borrowed data of a new snapshot. Raises `DiskError` if that is impossible; the snapshot stays."""
+    """Give a new snapshot its own copy of any data that it uses from another computer's store on a shared target.
+
+    Raises `DiskError` if that is impossible. The snapshot is kept in that case.
+    """
     if not await end_borrowing(
         connection.link, connection.entropy, partial(is_borrowing, connection, folder, snapshot)
     ):

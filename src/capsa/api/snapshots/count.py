@@ -1,4 +1,6 @@
-"""Count the needed data while the keys are unlocked, so that the health status knows the result without them."""
+"""Check the replication of files and snapshots while the keys are unlocked, so that later health checks need no
+keys.
+"""
 
 from __future__ import annotations
 
@@ -12,7 +14,10 @@ from capsa.errors import UnknownKindError
 
 
 async def count_needed(connection: CommandContext) -> None:
-    """Grade all needed data: the node remembers the result, and the next backup stores lost files again."""
+    """Check how many copies all files and snapshots have, and have the node remember the result.
+
+    The next backup then stores lost files again.
+    """
     await refresh_late_backups(connection)
     with suppress(UnknownKindError):
         summary = await ask_summary(connection.link)

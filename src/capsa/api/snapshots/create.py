@@ -1,4 +1,4 @@
-"""Make snapshots, one command at a time: to keep a folder, or to share it."""
+"""Create, unpin and share snapshots, under a lock that admits one command at a time."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ from capsa.core.snapshots.selector import check_snapshot_name, means_now, select
 
 @asynccontextmanager
 async def snapshot_service(connection: CommandContext) -> AsyncIterator[SnapshotService]:
-    """Wait until no other command of this home makes or forgets snapshots; yield what does so."""
+    """Take the data directory's snapshot lock, and yield the service that creates and forgets snapshots."""
     async with named_lock(connection.home.root):
         revoked = (await connection.roster()).revoked_devices(connection.home.owner)
         yield SnapshotService(connection.files(), StateFiles(connection.home.root), is_gone=revoked.__contains__)
@@ -31,9 +31,10 @@ async def snapshot_service(connection: CommandContext) -> AsyncIterator[Snapshot
 async def make_snapshot(
     connection: CommandContext, prefix: str = "", name: str = "", *, maybe_empty: bool = False
 ) -> Snapshot:
-    """Make a snapshot of all that is stored under a key, or of everything; return once it is whole.
+    """Create a snapshot of a stored folder, or of all files if the prefix is empty.
 
-    Raises `NotFoundError` if nothing is stored there, unless it is `maybe_empty`: the key may be mistyped.
+    Raises `NotFoundError` if nothing is stored there, since the path may be mistyped. `maybe_empty` turns that check
+    off.
     """
     contents = await connection.contents()
     path = await contents.spelling(Selection.spellings(prefix or "."))
@@ -48,7 +49,7 @@ async def make_snapshot(
 
 
 async def find_own_pins(connection: CommandContext, path: str) -> list[StoredSnapshot]:
-    """Return the snapshots that this computer has pinned of a folder and of those in it; without a key, all."""
+    """Return this computer's pinned snapshots of a folder and its subfolders. An empty path means all folders."""
     pinned = [
         one for one in await find_snapshots(connection) if (one.name, one.device) == (PINNED, connection.home.node)
     ]
@@ -56,16 +57,17 @@ async def find_own_pins(connection: CommandContext, path: str) -> list[StoredSna
 
 
 async def unpin(connection: CommandContext, path: str) -> None:
-    """Let the keep rules forget the snapshots that `find_own_pins` returns."""
+    """Unpin this computer's snapshots of a folder and its subfolders, so that the keep rules may forget them."""
     if pinned := await find_own_pins(connection, path):
         async with snapshot_service(connection) as service:
             await service.rename(pinned, "")
 
 
 async def share_folder(connection: CommandContext, path: str, when: str | None = None) -> str:
-    """Return a cap of all that is stored under a key, or was at some time: for as long as its snapshot is kept.
+    """Return a cap (read capability) for a stored folder, as it is now or as it was at a given time.
 
-    That snapshot shows only this folder, and has a name, so that rules do not forget it.
+    The cap refers to a snapshot of only this folder, and works as long as that snapshot exists. The snapshot has a
+    name, so keep rules do not forget it.
     """
     async with snapshot_service(connection) as service:
         earlier = None

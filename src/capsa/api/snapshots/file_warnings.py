@@ -39,13 +39,13 @@ class FileWarnings(Struct, frozen=True, array_like=True):
     failed: frozenset[str] = frozenset()
     """The files that could not be stored."""
     acknowledged: frozenset[str] = frozenset()
-    """The files of which the owner has said that they may change."""
+    """The files for which the owner has accepted that they change during backups."""
     snapshot: str = ""
-    """The id of the snapshot that the files were taken from, if another computer made the backup."""
+    """The id of the snapshot from which these warnings were read, if another computer made the backup."""
     in_cloud: frozenset[str] = frozenset()
-    """The cloud placeholders that are not backed up; only the folder's key, if another computer made the backup."""
+    """The cloud placeholders that are not backed up. For another computer's backup, it has only the folder's path."""
     acknowledged_in_cloud: frozenset[str] = frozenset()
-    """The cloud placeholders that the owner does without."""
+    """The cloud placeholders for which the owner has accepted that they are not backed up."""
 
     def findings(self) -> list[Finding]:
         """Report the files that were not acknowledged."""
@@ -86,14 +86,16 @@ FILE_WARNINGS: Final = RecordKind("the files that a backup missed", "snapshots/w
 def note_file_warnings(
     root: Path, path: str, changing: Iterable[str], failed: Iterable[str], in_cloud: Iterable[str] = ()
 ) -> None:
-    """Note the marked, the failed and the cloud-only files of this computer's last run over a folder."""
+    """Record which files changed while being read, failed, or were cloud-only in this computer's last backup of a
+    folder.
+    """
     found = FileWarnings(path, frozenset(changing), frozenset(failed), in_cloud=frozenset(in_cloud))
     _update(root, _name_of(path, elsewhere=False), partial(_next_record, found))
     _update(root, _name_of(path, elsewhere=True), lambda _: None)
 
 
 def note_warnings_elsewhere(root: Path, snapshots: Iterable[StoredSnapshot], here: NodeId) -> None:
-    """Note the same for the folders whose last backup another computer made, given all snapshots."""
+    """Record the file warnings of folders that another computer backed up last, taking them from the snapshots."""
     last = {one.prefix: one for one in reversed(newest_first(snapshots)) if one.run and one.run.owns}
     others = {path: one for path, one in last.items() if one.maker != here}
     for name, note in FILE_WARNINGS.read(root).records.items():
@@ -118,7 +120,7 @@ def read_acknowledged_placeholders(root: Path, path: str) -> frozenset[str]:
 
 
 def _next_record(found: FileWarnings, before: FileWarnings | None) -> FileWarnings | None:
-    """Return the record of what a backup has `found`, with the acknowledgements from `before` that still apply."""
+    """Combine a backup's new warnings with the earlier acknowledgements that still apply."""
     if before is None:
         return found if found.changing or found.failed or found.in_cloud else None
     if found.snapshot and found.snapshot == before.snapshot:

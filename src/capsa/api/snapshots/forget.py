@@ -1,4 +1,4 @@
-"""Forget snapshots, by their names or by rules; or only some files that they show."""
+"""Forget (delete) snapshots by name or by keep rules, and remove single files from snapshots."""
 
 from __future__ import annotations
 
@@ -44,25 +44,26 @@ UNREPLACED: Final = "newer data cannot be read"
 
 
 class SnapshotChoice(Struct, frozen=True):
-    """The snapshots with some `ids`, or with some `names` or times; by default all.
-
-    Only those count that are of one `folder`, if it is given, and with `own` only those of this computer and of the
-    computers that it replaces.
-    """
+    """The selection of snapshots that a forget operation considers. By default it includes all snapshots."""
 
     ids: Sequence[str] = ()
     names: Sequence[str] = ()
+    """The names or times of snapshots to select."""
     folder: Spellings = ()
+    """The possible spellings of a stored folder to which the selection is limited; empty for all folders."""
     own: bool = False
+    """Whether to select only snapshots from this computer and from the computers that it replaces."""
     forgettable: Set[str] | None = None
     """If given, keep rules judge all chosen snapshots, but forget only those with these ids."""
 
 
 class ForgetResult(Struct, frozen=True):
-    """Each chosen snapshot with the rules that keep it, and at most how many bytes the others free in each copy."""
+    """The outcome of forgetting snapshots, or of a preview."""
 
     judged: list[tuple[Snapshot, tuple[str, ...]]]
+    """Each selected snapshot with the reasons for keeping it. A snapshot without reasons is forgotten."""
     freed: int
+    """An upper bound on the bytes that are freed in each copy."""
 
     @property
     def forgotten(self) -> list[Snapshot]:
@@ -79,10 +80,10 @@ async def forget_snapshots(
     measure: bool = False,
     with_versions: bool = True,
 ) -> ForgetResult:
-    """Forget the chosen snapshots, except those that the rules `keep`; with `preview`, only judge them.
+    """Forget the selected snapshots, except those that the keep rules retain.
 
-    `with_versions`, the earlier versions that only they show go into the bin. What that frees is counted only with
-    `measure`. Raises `NotFoundError` if an id or a name fits no snapshot.
+    `preview` makes this a dry run. `with_versions` also moves to the bin the old file versions that only the forgotten
+    snapshots contain. `measure` computes the freed space. Raises `NotFoundError` for an unknown id or name.
     """
     if not choice.ids and not choice.names and keep is None:
         raise UsageError("No snapshots were chosen.", "Name some, or give rules that say which to keep.")
@@ -112,7 +113,7 @@ async def forget_snapshots(
 async def predict_forgotten(
     connection: CommandContext, path: str, keep: KeepRules, run: RunRecord
 ) -> list[StoredSnapshot]:
-    """Return the snapshots of a folder that the keep rules would forget once a `run` has added its snapshot.
+    """Predict which snapshots of a folder the keep rules would forget after the next backup has added its snapshot.
 
     The backup itself forgets fewer if its snapshot lacks copies, if it pins the previous one, or during a restore.
     """
@@ -132,11 +133,11 @@ async def predict_forgotten(
 def _bind_rules(
     keep: KeepRules, snapshots: Sequence[StoredSnapshot], now: float, computer: Callable[[StoredSnapshot], bytes]
 ) -> Callable[..., Sequence[KeptSnapshot[StoredSnapshot]]]:
-    """Return `apply_rules` for these snapshots, with all its arguments but the optional `copies`."""
+    """Return a function that applies the keep rules to the snapshots, optionally given their numbers of copies."""
     by_run = run_order(snapshots)
 
     def order(snapshot: StoredSnapshot) -> tuple[float, ...]:
-        """Sort runs in their order, and other snapshots by their numbers, a replacement's last."""
+        """Return the sort key of a snapshot: by backup order, then a replacement computer's last, then by number."""
         return *by_run(snapshot), snapshot.maker == computer(snapshot), snapshot.number
 
     return partial(apply_rules, keep, snapshots, now, computer=computer, run_order=order, run_of=lambda one: one.run)
@@ -149,7 +150,10 @@ async def _judge(
     found: Sequence[StoredSnapshot],
     computer: Callable[[StoredSnapshot], bytes],
 ) -> list[KeptSnapshot[StoredSnapshot]]:
-    """Return the `chosen` ones of all snapshots that were `found`, each with the reasons to keep it."""
+    """Apply the keep rules and safeguards to the selected snapshots; return each with the reasons for keeping it.
+
+    `found` lists all existing snapshots.
+    """
     late = {one.id for one in await find_all_late_backups(connection, found)}
     counted = [one for one in chosen if one.id not in late]  # a late backup must not displace the folder's own ones
     judge = _bind_rules(keep, counted, connection.clock.now(), computer)
@@ -188,7 +192,9 @@ async def _find_unreplaced(
 async def _estimate_copies(
     connection: CommandContext, judged: Sequence[KeptSnapshot[StoredSnapshot]]
 ) -> list[Mapping[str, int]]:
-    """Return the copies of snapshots as the node counts them; where it cannot be sure, also as their makers did.
+    """Return several estimates of each snapshot's number of copies; an empty list if all are fully replicated.
+
+    The estimates come from the node's count and, if that is uncertain, also from the snapshots' own records.
 
     Like the release check, this ignores a lowered goal, and therefore does not rely on the summary after a lowering.
     """
@@ -210,7 +216,10 @@ async def _estimate_copies(
 
 
 async def _can_list_newest(link: ControlClient, kept: Sequence[StoredSnapshot]) -> bool:
-    """Whether the newest kept snapshots of each folder have whole listings: rot may be unnoticed so far."""
+    """Whether the file lists of each folder's newest kept snapshots can be read in full.
+
+    This detects unnoticed bit rot.
+    """
     newest = {(one.prefix, one.displaces): one for one in kept}
     return all([await fetch_all_pages(link, one.record.listing) for one in newest.values()])
 
@@ -226,13 +235,17 @@ def _choose(choice: SnapshotChoice, found: list[StoredSnapshot], now: float) -> 
 
 
 async def _forget(connection: CommandContext, ids: Set[str], *, by_rules: bool, with_versions: bool) -> None:
-    """Look the snapshots up again with the lock: a compaction or a repair may have rewritten them meanwhile."""
+    """Delete the snapshots with the given ids, under the snapshot lock.
+
+    The snapshots are looked up again, because a compaction or a repair may have rewritten them meanwhile.
+    """
     async with snapshot_service(connection) as service:
         contents = await connection.contents()
         found = await read_snapshots(connection.link, contents, with_unreadable=True)
         contents.check_whole(NOT_FORGOTTEN)
         going = [one for one in found if one.id in ids]
-        if with_versions:  # first, so that a repeat goes on
+        # The versions are removed before the snapshots, so that an interrupted command can be repeated.
+        if with_versions:
             staying = await NeededData.open(connection.link, contents, [one for one in found if one.id not in ids])
             earlier = EarlierVersions(connection.files().recorder, StateFiles(connection.home.root), staying)
             versions = await find_shown_only_by(going, staying)
@@ -264,14 +277,16 @@ async def _size_to_free(
 
 
 class ShownPaths(Struct, frozen=True):
-    """The snapshots that show some keys, the oldest first: those of this computer or of revoked ones, and others."""
+    """The snapshots that contain certain paths, divided by whether this computer may rewrite them."""
 
     own: list[StoredSnapshot]
+    """The snapshots of this computer and of revoked computers, the oldest first."""
     others: list[StoredSnapshot]
+    """The snapshots of the owner's other computers, the oldest first."""
 
 
 async def find_showing(connection: CommandContext, ranges: Sequence[PathRange]) -> ShownPaths:
-    """Return the snapshots that show any file in these ranges."""
+    """Return the snapshots that contain any file in the given path ranges."""
     pages: dict[BlockId, Page] = {}
     found, snapshots = ShownPaths([], []), await find_snapshots(connection)
     revoked = (await connection.roster()).revoked_devices(connection.home.owner) if snapshots else ()
@@ -287,14 +302,16 @@ async def find_showing(connection: CommandContext, ranges: Sequence[PathRange]) 
 
 
 async def _remains_may_show(connection: CommandContext, snapshot: StoredSnapshot, ranges: Sequence[PathRange]) -> bool:
-    """Whether the pages that are left of a damaged snapshot may show a file in these ranges."""
+    """Whether the surviving part of a damaged snapshot may contain a file in the given path ranges."""
     pages = await ListingPages.read(connection.link, [snapshot.record.listing])
     async with aclosing(pages.versions(ranges)) as versions:
         return await anext(versions, None) is not None or pages.is_awaited
 
 
 async def check_all_searched(connection: CommandContext) -> None:
-    """Raise `UnreachableError` if `find_showing` passes over a snapshot of this computer that is only out of reach."""
+    """Raise `UnreachableError` if one of this computer's snapshots is temporarily unreadable, and so cannot be
+    searched.
+    """
     for one in await find_unreadable(connection):
         if isinstance(one, UnreadableSnapshot) and not one.lost:
             raise UnreachableError(
@@ -304,7 +321,7 @@ async def check_all_searched(connection: CommandContext) -> None:
 
 
 async def take_out(connection: CommandContext, ranges: Sequence[PathRange]) -> ShownPaths:
-    """Remove files from the snapshots of this computer and of revoked ones, and return what showed them."""
+    """Remove files from the snapshots of this computer and of revoked computers; return all snapshots that had them."""
     async with snapshot_service(connection) as service:
         showing = await find_showing(connection, ranges)
         if showing.own:

@@ -23,7 +23,7 @@ _SIZE: Final = 8
 
 
 def note_given_up(root: Path, folder: str, versions: Sequence[VersionEntry]) -> None:
-    """Note that the owner forgets snapshots of a folder by name, and that no other snapshot shows these versions.
+    """Record that the owner has deliberately forgotten the only snapshots that contained certain file versions.
 
     One Lamport time stands for all of them, so the note does not grow: an older version that is still current was
     current when those snapshots were made.
@@ -35,7 +35,10 @@ def note_given_up(root: Path, folder: str, versions: Sequence[VersionEntry]) -> 
 
 
 def given_up_until(root: Path, folder: str) -> int:
-    """Return the Lamport time up to which the versions in a folder need no further snapshot; 0 if there is none."""
+    """Return the Lamport time up to which the owner has deliberately forgotten a folder's file versions, or 0.
+
+    A backup need not preserve these versions in a snapshot before it removes them.
+    """
     notes = (StateFiles(root).read(_name_of(one)) for one in ("", *folders_of(folder), folder))
     return max((int.from_bytes(note, "big") for note in notes if len(note) == _SIZE), default=0)
 

@@ -1,4 +1,4 @@
-"""Keep track of the backups that this computer's folders continue, and report the late ones.
+"""Detect late backups: backups by a replaced computer that are newer than the backup which was restored here.
 
 `capsa.core.snapshots.lineage` defines a late backup. The folder lacks its changes, so keep rules spare it, and the
 health status names it, until the owner acknowledges it. The data directory has a note of each folder's version vector
@@ -44,14 +44,14 @@ _NAMED_MAX: Final = 10
 
 
 class _Folder(Struct, frozen=True, array_like=True):
-    """What this computer knows of the backups that the computers which it replaces made of one folder."""
+    """The saved record of which backups by replaced computers a local folder includes, and which it lacks."""
 
     lamport: int = 0
     """The highest Lamport time in `continues`. capsa 0.4.0 notes only this time, for all computers together."""
     late: str = ""
-    """The id of the newest late backup."""
+    """The id of the newest backup by a replaced computer whose changes the folder lacks."""
     continues: tuple[RunMark, ...] = ()
-    """The folder's version vector."""
+    """The folder's version vector: for each computer, the last backup whose changes the folder includes."""
     further_late: tuple[str, ...] = ()
     """The ids of the other late backups, the newest first."""
     is_in_use: bool = True
@@ -73,11 +73,13 @@ class _Series(Struct, frozen=True):
     backups: Sequence[StoredSnapshot]
 
     def vector(self, roster: Roster, note: _Folder | None = None) -> dict[NodeId, int]:
-        """Return the folder's version vector, given the computer's own note of it."""
+        """Compute the folder's version vector from its backups and from the computer's saved record, if there is
+        one.
+        """
         return find_vector(self.computer, self.backups, roster.predecessors, self.noted(note))
 
     def noted(self, note: _Folder | None) -> Vector:
-        """Return the part of the vector that a note determines."""
+        """Return the part of the folder's version vector that follows from a saved record."""
         if note is None or not note.is_in_use:
             return {}
         if note.continues:
@@ -90,9 +92,9 @@ class _Series(Struct, frozen=True):
 async def find_late_backups(
     connection: CommandContext, snapshots: Sequence[StoredSnapshot], *, must_note: bool = False
 ) -> list[StoredSnapshot]:
-    """Return this computer's late backups among all `snapshots`, and note them for `check_late_backups`.
+    """Find the backups by replaced computers whose changes this computer's folders lack, newest first per folder.
 
-    Those of one folder come the newest first. With `must_note`, raises `CapsaError` if the disk refuses the note.
+    The result is saved for `check_late_backups`. A failure to save it raises `CapsaError` only if `must_note` is true.
     """
     root, here, roster = connection.home.root, connection.home.node, await connection.roster()
     if not roster.predecessors(here):
@@ -118,7 +120,7 @@ async def find_late_backups(
 
 
 async def refresh_late_backups(connection: CommandContext) -> None:
-    """Note the late backups while the keys are unlocked, if the catalog can be read."""
+    """Update the saved list of replaced computers' unrestored backups. This needs unlocked keys, and ignores errors."""
     with suppress(CapsaError):
         if (await connection.roster()).predecessors(connection.home.node):
             await find_late_backups(connection, await find_recorded_snapshots(connection))
@@ -127,7 +129,7 @@ async def refresh_late_backups(connection: CommandContext) -> None:
 async def find_all_late_backups(
     connection: CommandContext, snapshots: Sequence[StoredSnapshot]
 ) -> list[StoredSnapshot]:
-    """Return what `find_late_backups` does, and the late backups of the owner's other computers.
+    """Find the backups by replaced computers whose changes their replacements lack, for all of the owner's computers.
 
     An acknowledgement on another computer is known here only after that computer's next backup of the folder.
     """
@@ -140,17 +142,18 @@ async def find_all_late_backups(
 async def find_continued(
     connection: CommandContext, path: str, snapshots: Sequence[StoredSnapshot]
 ) -> tuple[RunMark, ...]:
-    """Return the version vector that a run over a folder records in its snapshot."""
+    """Return the version vector for a folder's next snapshot, which says on which earlier backups the folder builds."""
     roster = await connection.roster()
     series = _own_series(connection, path, snapshots, roster)
     return marks_of(series.vector(roster, _notes_in(LINEAGE.read(connection.home.root), snapshots).get(_name_of(path))))
 
 
 async def note_continued_from(connection: CommandContext, snapshot: StoredSnapshot, *, is_restored: bool) -> None:
-    """Note that a folder on this computer continues from another computer's snapshot, so that later ones are late.
+    """Record that a local folder is based on another computer's snapshot, so that newer snapshots count as unrestored.
 
-    If the snapshot is late itself, that acknowledges it only if it `is_restored` completely, and if this computer has
-    no backups of the folder yet: these would show that the folder has changed in other ways.
+    If the snapshot is itself a late backup, it is acknowledged only if it was restored completely (`is_restored`), and
+    if this computer has no backups of the folder yet. Such backups would show that the folder has changed in other
+    ways.
     """
     root, here, path = connection.home.root, connection.home.node, snapshot.prefix
     if snapshot.run is None or snapshot.imported or snapshot.maker == here:
@@ -167,7 +170,7 @@ async def note_continued_from(connection: CommandContext, snapshot: StoredSnapsh
 
 
 async def acknowledge_late_backups(connection: CommandContext, path: str, snapshots: Sequence[StoredSnapshot]) -> None:
-    """Let a folder count as continuing its late backups. Raises `CapsaError` if the disk does not take that."""
+    """Mark a folder's unrestored backups by replaced computers as dealt with; `CapsaError` if that cannot be saved."""
     root, roster = connection.home.root, await connection.roster()
     folders, series = _notes_in(LINEAGE.read(root), snapshots), _own_series(connection, path, snapshots, roster)
     vector = series.vector(roster, folders.get(name := _name_of(path)))
@@ -176,7 +179,7 @@ async def acknowledge_late_backups(connection: CommandContext, path: str, snapsh
 
 
 def check_late_backups(root: Path) -> list[Finding]:
-    """Return a finding for each folder whose late backups were noted. That takes no keys."""
+    """Return a warning for each folder of which a replaced computer has an unrestored backup. This needs no keys."""
     return [
         Finding(
             "backup",
@@ -227,10 +230,10 @@ def _name_of(prefix: str) -> bytes:
 
 
 def _notes_in(reading: Reading[dict[bytes, _Folder]], snapshots: Sequence[StoredSnapshot]) -> dict[bytes, _Folder]:
-    """Return the notes of all folders.
+    """Return the saved backup lineage of each folder, with cautious defaults if the file is unreadable.
 
-    Without a note, a folder continues its newest backup, which may be a late one. So in place of unreadable notes,
-    the folders of the `snapshots` continue only what this computer's own backups have recorded.
+    A folder without a record is assumed to include its newest backup, which may be a late backup. So if the records are
+    unreadable, each folder is assumed to include only what this computer's own backups have recorded.
     """
     assumed = {_name_of(one.prefix): _Folder() for one in snapshots if one.run} if reading.unreadable else {}
     return assumed | reading.records.get("", {})

@@ -29,44 +29,52 @@ from capsa.errors import UnknownKindError
 
 
 class Snapshot(Struct, frozen=True):
-    """What was in a folder (`prefix`; empty: in everything) at one time.
-
-    `files` and `size` (bytes) are those that it shows. `lacking` files and folders have too few copies, or had when
-    another computer made it. `device` is the id of the computer that made it; `id` names the snapshot for good.
-    One that a run made has the path of its `folder`. It is `partial` if the run could not store everything; the first
-    keys of what it did not read are in `unread`, and these are shown as they were before. It is `damaged`
-    if this computer knows that no node has a part of it. If not even its file can be read, it is `unreadable`, and only
-    its id, time and device are known.
-    """
+    """The description of a snapshot, which preserves a stored folder as it was at one time."""
 
     name: str
     created: datetime
     prefix: str
+    """The stored path of the folder; empty for a snapshot of all files."""
     files: int
     size: int
+    """The total size of the snapshot's files, in bytes."""
     device: str
+    """The id of the computer that made the snapshot."""
     lacking: int = 0
+    """The number of files and folders with too few copies.
+
+    For another computer's snapshot, it is the number at creation.
+    """
     id: str = ""
+    """The snapshot's permanent identifier."""
     folder: str = ""
+    """The local path that was backed up; empty if the snapshot was not made from a local folder."""
     partial: bool = False
+    """Whether the backup failed to store some files."""
     unread: tuple[str, ...] = ()
+    """The first few stored paths that the backup could not read. The snapshot has their previous versions."""
     damaged: bool = False
+    """Whether some of the snapshot's data is known to be missing from every node."""
     unreadable: bool = False
+    """Whether the snapshot's own record cannot be read, so that only its id, time and device are known."""
     changing: tuple[str, ...] = ()
     """The files that changed while they were read: their stored content may be inconsistent."""
     imported: bool = False
-    """Whether it was made with `time`, from an older state of the folder."""
+    """Whether the snapshot was imported from an older state of the folder, by a backup with the `time` option."""
     unchecked: tuple[str, ...] = ()
-    """The names of the targets that may have a part of it which no node has. Then it is not called `damaged`."""
+    """The names of the targets that may have snapshot data which no node has.
+
+    Such a snapshot does not count as damaged.
+    """
 
     @property
     def complete(self) -> bool:
-        """Whether it is neither partial nor damaged, and all that it shows had its copies."""
+        """Whether the snapshot is readable, neither partial nor damaged, and fully replicated."""
         return not (self.lacking or self.partial or self.damaged or self.unreadable or self.unchecked)
 
     @property
     def pinned(self) -> bool:
-        """Whether no rule forgets it, since much went or changed after it."""
+        """Whether the snapshot is protected from the keep rules because a mass change followed it."""
         return self.name == PINNED
 
     @classmethod
@@ -92,7 +100,7 @@ class Snapshot(Struct, frozen=True):
 
 
 async def find_snapshots(connection: CommandContext) -> list[StoredSnapshot]:
-    """Return all snapshots whose files this home can read, the oldest first, with the copies that they lack now."""
+    """Return all snapshots whose records are readable, the oldest first, with up-to-date counts of missing copies."""
     return await recount(connection.link, await find_recorded_snapshots(connection), connection.home.node)
 
 
@@ -102,13 +110,19 @@ async def find_recorded_snapshots(connection: CommandContext) -> list[StoredSnap
 
 
 async def find_unreadable(connection: CommandContext) -> list[StoredSnapshot]:
-    """Return the other snapshots, but for those of other computers that are out of reach: these are gaps."""
+    """Return the snapshots whose records cannot be read.
+
+    Other computers' snapshots that are merely unreachable are left out, because they are reported as gaps in the
+    catalog.
+    """
     unreadable = [one for one in await _read_all(connection) if isinstance(one, UnreadableSnapshot)]
     return [one for one in unreadable if one.lost or one.device == connection.home.node]
 
 
 async def find_backed_up(connection: CommandContext) -> frozenset[str]:
-    """Return the folders that have a schedule on this computer and, if the keys are unlocked, a backup's snapshot."""
+    """Return the stored folders that are backups: scheduled here or, if the keys are unlocked, known from a
+    snapshot.
+    """
     scheduled = frozenset(job.key for job in settings_or_defaults(connection.home.root).keep or ())
     return scheduled | backed_up_by(await _read_all(connection)) if connection.opened else scheduled
 
@@ -169,7 +183,7 @@ async def list_snapshots(connection: CommandContext, folder: Spellings = ()) -> 
 async def _apply_grades(
     connection: CommandContext, snapshots: Sequence[Snapshot], grading: Grading, coverage: TargetCoverage
 ) -> list[Snapshot]:
-    """Return these snapshots with what a grading has found.
+    """Update snapshot descriptions with the results of a replication check, such as damage and missing copies.
 
     A snapshot's record counts only copies at members, so the grading corrects that where targets take their place.
     """
@@ -191,9 +205,10 @@ async def _apply_grades(
 async def allow_for_targets(
     connection: CommandContext, snapshots: Sequence[Snapshot], without_listing: Collection[str] = ()
 ) -> list[Snapshot]:
-    """Return these snapshots; a damaged one is `unchecked` instead while a target may have what it lacks.
+    """Mark damaged snapshots as unchecked instead, if a target may still have their missing data.
 
-    The targets that can be read were already searched for an unreadable record, and for the ids `without_listing`.
+    The readable targets have already been searched for unreadable snapshot records, and for the file lists of the
+    snapshots whose ids are in `without_listing`.
     """
     lines = await ask_targets(connection, look=True) if any(one.damaged for one in snapshots) else ()
 
@@ -207,7 +222,9 @@ async def allow_for_targets(
 
 
 async def check_snapshot(connection: CommandContext, made: Snapshot) -> Snapshot:
-    """Return a snapshot that was just made with what the node knows of the claims that it took over from others."""
+    """Check the replication of a new snapshot, including data reused from earlier backups; return its updated
+    description.
+    """
     summary = await cached_summary(connection.link)
     if summary.is_all_replicated or (made.lacking and not summary.suspects_loss):
         return made
@@ -219,7 +236,10 @@ async def check_snapshot(connection: CommandContext, made: Snapshot) -> Snapshot
 
 
 async def is_on_enough_targets(connection: CommandContext, made: Snapshot | None, coverage: TargetCoverage) -> bool:
-    """Whether the targets, which take the place of members, are enough for a snapshot; without one, for everything."""
+    """Whether enough targets have a snapshot, in a setup where targets take the place of other members.
+
+    If `made` is None, all stored data is checked.
+    """
     if coverage.has_enough or not coverage.has_catalog or made is None:
         return coverage.has_enough
     stored = [one for one in await _read_all(connection) if one.id == made.id]
@@ -231,6 +251,9 @@ async def is_on_enough_targets(connection: CommandContext, made: Snapshot | None
 
 
 def last_backup(snapshots: Iterable[StoredSnapshot]) -> StoredSnapshot | None:
-    """Return the snapshot whose folder has the key now, whatever the clocks say: that of a backup, else of a put."""
+    """Return the newest snapshot made by a backup, or else by a put, ordered independently of the computers' clocks.
+
+    Its source folder is the folder that currently owns the stored path.
+    """
     runs = newest_first(one for one in snapshots if one.run and not one.imported)
     return next((one for one in runs if one.run and one.run.owns), next(iter(runs), None))

@@ -1,4 +1,4 @@
-"""The home's folder `snapshots`: locks that let one command at a time write, and notes that make the next one quick."""
+"""The lock files and small state files in the data directory's `snapshots` folder."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ _PACKS_LOCK: Final = "packs"
 
 
 class StateFiles:
-    """Notes in files of the data directory. A missing note reads as empty."""
+    """Small named files in the data directory that keep state between commands. A missing file reads as empty."""
 
     def __init__(self, root: Path) -> None:
         self._folder = root / _FOLDER
@@ -42,7 +42,7 @@ class StateFiles:
             return b""
 
     def read_all(self, prefix: str, kind: type[T]) -> list[T]:
-        """Return the notes in MessagePack whose names begin with a prefix, without damaged ones."""
+        """Decode all MessagePack state files whose names begin with a prefix, skipping damaged files."""
         found = []
         for path in sorted(self._folder.glob(f"{prefix}*")):
             with suppress(ValueError, msgspec.DecodeError):
@@ -54,7 +54,7 @@ class StateFiles:
             remove_file(self._folder / name)
 
     def write_durably(self, name: str, data: bytes) -> None:
-        """Write a note that protects data, so that it survives power loss. Raises `CapsaError` if the disk refuses."""
+        """Write a state file so that it survives power loss, as needed when it protects data. Raises `CapsaError`."""
         try:
             make_folder(self._folder)
             write_file(self._folder / name, data)
@@ -62,7 +62,7 @@ class StateFiles:
             raise from_os_error(error, f"{self._folder / name} cannot be written") from None
 
     def write(self, name: str, data: bytes) -> None:
-        """Write a note that only saves work, if the disk takes it."""
+        """Write a state file that is only a cache, without syncing it and ignoring disk errors."""
         new = self._folder / f"{name}.new"
         with suppress(OSError):
             make_folder(self._folder, parents=False)
@@ -71,7 +71,7 @@ class StateFiles:
 
 
 def last_reconciled(root: Path) -> int | None:
-    """Return the Unix time at which the home's claims were last reconciled with its needed data."""
+    """Return the Unix time at which the claims (pins) were last reconciled with the files and snapshots, or None."""
     return int.from_bytes(StateFiles(root).read(_RECONCILED), "big") or None
 
 
@@ -80,15 +80,15 @@ def note_reconciled(root: Path, now: float) -> None:
 
 
 def is_reconciliation_due(root: Path, now: float) -> bool:
-    """Whether a week has passed since then, or the clock was set back by as much."""
+    """Whether a week has passed since the claims (pins) were last reconciled, or the clock was set back by a week."""
     return abs(now - (last_reconciled(root) or 0)) >= WEEK_SECONDS
 
 
 @asynccontextmanager
 async def named_lock(root: Path, name: str = "lock", *, shared: bool = False, wait: bool = True) -> AsyncIterator[None]:
-    """Wait for the data directory's lock `name`, and hold it. The default lock guards changes to snapshots.
+    """Hold a named inter-process lock in the data directory. The default lock guards changes to snapshots.
 
-    Several commands can have a `shared` lock at once. Without `wait`, a lock that is taken raises `BlockingIOError`.
+    Several commands can hold a shared lock at once. If `wait` is false, a busy lock raises `BlockingIOError`.
     """
     folder = root / _FOLDER
     try:
@@ -146,13 +146,16 @@ def is_taken(root: Path, name: str) -> bool:
 
 
 def note_in_lock(root: Path, name: str, note: bytes) -> None:
-    """Leave a note of one line in a lock that this command has, if the disk takes it. It ends with the lock."""
+    """Write a line for other processes into a lock file that this command holds, ignoring disk errors.
+
+    The line is valid only while the lock is held.
+    """
     with suppress(OSError), (root / _FOLDER / name).open("r+b") as lock:
         lock.write(note + b"\n")
 
 
 def read_lock_notes(root: Path) -> list[bytes]:
-    """Return the notes in the folders' locks that are taken just now."""
+    """Return the line that the holder of each currently locked folder has written into the lock file."""
     notes = []
     for path in (root / _FOLDER).glob("*.lock"):
         with suppress(OSError), path.open("rb") as lock:

@@ -1,4 +1,4 @@
-"""Files as a snapshot shows them: read, compared with those of another day, and brought back."""
+"""Read files as of a snapshot, compare two points in time, and revert stored files to an earlier state."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ _What: TypeAlias = Literal["added", "removed", "changed"]
 
 
 class FileThen(Struct, frozen=True):
-    """What a file was at one time; `size` in bytes."""
+    """A file's kind, size in bytes and modification time at one of two compared points in time."""
 
     kind: str
     size: int
@@ -46,16 +46,14 @@ class FileThen(Struct, frozen=True):
 
 
 class Change(Struct, frozen=True):
-    """A file that was added, removed or changed between two times; a file that moved is removed and added.
-
-    `metadata_only`: it has the same content, but another time, owner, permissions or attributes.
-    """
+    """A file that was added, removed or changed between two times. A moved file appears as removed and added."""
 
     key: str
     what: _What
     before: FileThen | None
     after: FileThen | None
     metadata_only: bool = False
+    """Whether only the file's time, owner, permissions or attributes changed, and not its content."""
 
 
 async def catalog_at(
@@ -64,9 +62,9 @@ async def catalog_at(
     stored_path: str | Spellings,
     on_found: Callable[[Sequence[Snapshot]], None] = lambda snapshots: None,
 ) -> CommandContext:
-    """Return a connection that shows files as they were at a time, by the snapshots that cover `stored_path`.
+    """Return a connection that reads files as they were at a given time, from the snapshots that cover a path.
 
-    `on_found` gets these, the oldest first. Raises `NotFoundError` if there is none.
+    `on_found` receives those snapshots, the oldest first. Raises `NotFoundError` if there are none.
     """
     if at is None or (isinstance(at, str) and means_now(at)):
         return connection
@@ -120,7 +118,7 @@ async def _check_readable(connection: CommandContext, text: str) -> None:
 
 
 def check_alone(at: When | None, what: str, version: object) -> None:
-    """Raise `UsageError` if a time is given together with a version, or with a cap, which is one."""
+    """Raise `UsageError` if a time is given together with a version or a cap, since each of them selects a version."""
     if at is not None and (version is not None or looks_like_cap(what)):
         raise UsageError(
             "Both a time and a version number, an id or a cap were given, but each selects a version.",
@@ -131,9 +129,9 @@ def check_alone(at: When | None, what: str, version: object) -> None:
 async def list_changes(
     before: CommandContext, after: CommandContext, prefix: str, start_after: str = ""
 ) -> AsyncIterator[Change]:
-    """Yield the files below a prefix, behind `start_after`, that differ between what two connections show.
+    """Yield the files under a prefix that differ between two points in time, each given as a result of `catalog_at`.
 
-    What the snapshots of either do not cover is not compared.
+    `start_after` is the path after which to resume. Paths that either side's snapshots do not cover are skipped.
     """
     old, new = await before.shown(), await after.shown()
     stored_paths = PathRange.under(await new.spelling(prefix_spellings(prefix), prefix=True))
@@ -160,9 +158,9 @@ def _look_alike(one: VersionEntry, other: VersionEntry) -> bool:
 
 
 async def bring_back(connection: CommandContext, stored_path: str, at: When) -> list[StoredFile]:
-    """Store a file, or all that was in a folder, as it was at a time: as new versions, where they differ from today's.
+    """Revert a stored file or folder to an earlier time, by storing its old contents as new versions where they differ.
 
-    What came later stays. Raises the first error after the rest is done.
+    Files that were added later are kept. If a file fails, the first error is raised after the other files are done.
     """
     past = await (await catalog_at(connection, at, stored_path)).shown()
     selection = Selection(await past.spelling(Selection.spellings(stored_path)))
@@ -185,7 +183,7 @@ async def _compare(
     stored_paths: PathRange,
     look: Callable[[VersionEntry], object] = content_of,
 ) -> AsyncIterator[Difference]:
-    """Yield the keys in a range that differ, in order; pages that both sides share are not read."""
+    """Yield the differences between two catalog views in a path range, in order. Shared subtrees are not read."""
     differences = Differences([*before.roots.values()], [*after.roots.values()], stored_paths, look=look)
     while (found := await after.drive(differences.next_one())) is not None:
         yield found

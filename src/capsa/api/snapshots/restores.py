@@ -25,29 +25,29 @@ from capsa.stores.health_records import RecordKind, as_msgpack, name_for
 
 
 class UnfinishedRestore(Struct, frozen=True, array_like=True):
-    """A restore of a `key`."""
+    """The saved record of a restore that has begun but not finished, which allows it to be resumed."""
 
     key: str
     target: bytes
-    """The path that the key is restored to, without links."""
+    """The destination path, with symbolic links resolved."""
     snapshot: str
-    """The id of its snapshot; empty if it has none."""
+    """The id of the snapshot being restored; empty if the restore does not use a single snapshot."""
     in_place: bool
     checkpoint: int = 0
-    """The Lamport time up to which it includes what a watched folder stored after the snapshot; else 0."""
+    """The Lamport time up to which files that a watched folder stored after the snapshot are restored too, or 0."""
     patterns: str = ""
-    """Stands for its `include` and `exclude` patterns; empty without any."""
+    """A text that identifies the restore's include and exclude patterns; empty if there are none."""
     mount_point: bytes = b"/"
-    """Where the disk of the target was mounted when the restore began."""
+    """The mount point of the destination's disk when the restore began."""
     created: tuple[str, ...] | None = None
-    """The keys of the destination and parent folders that the restore creates; None stands for all of them."""
+    """The stored paths of the destination and parent folders that the restore creates; None means all of them."""
 
     @property
     def path(self) -> Path:
         return Path(os.fsdecode(self.target))
 
     def affects(self, stored_path: str, folder: str) -> bool:
-        """Whether it writes files that the backup of a folder under this key expects."""
+        """Whether this restore writes files that belong to the backup with the given stored path and local folder."""
         return overlap(self.key, stored_path) and overlap(str(self.path), str(without_links(Path(folder))).rstrip("/"))
 
 
@@ -76,7 +76,7 @@ def _is_unfinished(restore: UnfinishedRestore) -> bool:
 
 
 def read_created_folders(root: Path, restore: UnfinishedRestore) -> set[str]:
-    """Return the keys of the folders that unfinished restores of the same key to the same path have created."""
+    """Return the stored paths of the folders that earlier, unfinished attempts at the same restore have created."""
     same = (one for one in read_unfinished(root) if (one.key, one.target) == (restore.key, restore.target))
     return {stored_path for one in same for stored_path in ((one.key,) if one.created is None else one.created)}
 
@@ -99,7 +99,7 @@ def note_begun(root: Path, restore: UnfinishedRestore) -> None:
 
 
 def note_finished(root: Path, restore: UnfinishedRestore) -> None:
-    """Forget a restore, and those whose work it has done."""
+    """Delete the record of a finished restore, and the records of unfinished restores whose files it included."""
     with suppress(CapsaError):  # the files are restored, and the health status names a record that is left
         RESTORES.put(root, None, _name_of(restore))
         for one in () if restore.patterns else read_unfinished(root):
@@ -108,7 +108,7 @@ def note_finished(root: Path, restore: UnfinishedRestore) -> None:
 
 
 def dismiss_unfinished(root: Path, stored_path: str) -> list[UnfinishedRestore]:
-    """Forget the restores of a key and of all in it, and return them. What they have written stays."""
+    """Delete and return the records of unfinished restores at or below a stored path. The restored files are kept."""
     dismissed = {name: one for name, one in RESTORES.read(root).records.items() if is_under(one.key, stored_path)}
     for name in dismissed:
         RESTORES.put(root, None, name)
@@ -116,7 +116,7 @@ def dismiss_unfinished(root: Path, stored_path: str) -> list[UnfinishedRestore]:
 
 
 def check_restores(root: Path) -> list[Finding]:
-    """Return a finding for each unfinished restore. That takes no keys."""
+    """Return a health warning for each unfinished restore. This works while the keys are locked."""
     return [
         Finding(
             "restore",

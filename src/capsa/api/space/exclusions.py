@@ -23,7 +23,7 @@ class SourceFolder:
     """A folder that this computer backs up, with its exclusions. Its methods take stored paths relative to it."""
 
     def __init__(self, path: Path, rules: Rules | None, borders: ScanLimits) -> None:
-        """Without `rules`, the exclusions are unknown, and nothing counts as excluded."""
+        """Describe a source folder. If `rules` is None, its exclusions are unknown, and nothing counts as excluded."""
         self._path = path
         self._rules = rules
         self._borders = borders
@@ -31,7 +31,9 @@ class SourceFolder:
 
     @classmethod
     def of(cls, root: Path, stored_path: str, last_run: RunRecord) -> SourceFolder:
-        """Take the exclusions of a backup's schedule, or of its last run if it has no schedule."""
+        """Describe a backup's source folder, with the exclusions of its schedule, or of its last run if it has no
+        schedule.
+        """
         path, filters = local(last_run.folder), last_run.filters
         try:
             for job in read_settings(root).keep or ():

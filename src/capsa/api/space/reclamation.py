@@ -28,26 +28,31 @@ from capsa.errors import ChangedError, NotFoundError, RefusedError
 
 
 class Reclamation(Struct, frozen=True):
-    """What freeing one kind of data in a folder would remove."""
+    """A plan for freeing space by removing one kind of data, such as old versions, from a stored folder."""
 
     use: Use
     """The kind of data that is freed: `EXCLUDED`, `DELETED` or `OLDER`."""
     path: str
     """The stored folder."""
     versions: tuple[VersionEntry, ...]
-    """The versions that go, the largest first."""
+    """The file versions to remove, the largest first."""
     size: int
     """The most bytes that this frees in each copy."""
     not_on_disk: int
     """How many of the files have no current version afterwards, and are not in the folder on the disk either."""
     snapshots: tuple[str, ...]
-    """The ids of the snapshots that show the versions."""
+    """The ids of the snapshots that contain the file versions to remove."""
     forgets: bool
-    """Whether the `snapshots` are forgotten instead of rewritten. If so, `versions` includes all that only they had."""
+    """Whether the affected snapshots are forgotten instead of rewritten.
+
+    If so, the plan also lists every version that only these snapshots contain.
+    """
 
 
 async def find_folder(connection: CommandContext, typed: str) -> SurveyedFolder:
-    """Return the folder with a typed name; `NotFoundError` unless it is a backup or a top-level folder."""
+    """Return the space use of the stored folder that the user named; `NotFoundError` unless it is a backup or
+    top-level.
+    """
     return (await _survey(connection, typed))[1]
 
 
@@ -102,7 +107,9 @@ async def _plan(survey: SpaceSurvey, folder: SurveyedFolder, use: Use, *, forget
 
 
 async def reclaim(connection: CommandContext, plan: Reclamation) -> int:
-    """Carry out a plan, and return how many of its versions had to stay. A repeat continues an interrupted run.
+    """Remove the file versions in a plan, and return how many had to stay.
+
+    Repeating the call resumes after an interruption.
 
     Raises `ChangedError`, with nothing removed, if the plan is out of date.
     """

@@ -1,4 +1,4 @@
-"""Find the places that are short of space, and rank what takes it."""
+"""Find out whether this computer, holders or targets are short of space, and rank the data that takes that space."""
 
 from __future__ import annotations
 
@@ -26,11 +26,11 @@ from capsa.errors import CapsaError, UnknownKindError
 from capsa.platform.space import available_space
 
 _IN_CATALOG: Final = (Use.CURRENT, Use.OLDER, Use.EXCLUDED)
-"""The versions that leave this computer when a backup drops its local copy."""
+"""The kinds of file versions that are deleted from this computer when a backup drops its local copy."""
 
 
 async def rank_space(connection: CommandContext, *, is_disk_full: bool = False) -> list[Ranking]:
-    """Return a ranking for each place that is short of space; if none is, one ranking of all that can be freed.
+    """Rank the largest uses of space for each full computer or target. If none is full, rank all that can be freed.
 
     `is_disk_full` says that this computer has just refused some data, whatever its free space. Needs unlocked keys.
     """
@@ -97,7 +97,7 @@ def _uses_of_members(balance: Balance) -> Iterator[SpaceUse]:
 
 
 async def _measure_bins(connection: CommandContext, targets: Sequence[TargetLine]) -> list[SpaceUse]:
-    """Return the bins of those targets that can be read now."""
+    """Return the size of the bin on each target that can be read now."""
     uses = []
     for line in targets:
         with suppress(CapsaError):

@@ -44,22 +44,22 @@ class VersionGroup(Struct):
     largest: tuple[int, str] = (0, "")
     """The size and the stored path of the largest version."""
     versions: list[VersionEntry] = []
-    """The versions themselves. Current ones are not listed, because they are many."""
+    """The file versions in the group. The list stays empty for current versions, because there are too many."""
     snapshots: int = 0
-    """The snapshots that show any of the `versions`, as in `Need.snapshots`."""
+    """A bit mask of the snapshots that contain any of the group's versions, as in `Need.snapshots`."""
 
 
 class SurveyedFolder(Struct):
-    """A stored folder that has snapshots of its own, or else a top-level folder or file."""
+    """The space use of a stored folder that has its own snapshots, or else of a top-level folder or file."""
 
     path: str
     groups: dict[Use, VersionGroup] = {}
     newest: StoredSnapshot | None = None
     """The folder's newest snapshot by this computer, or by one that this computer replaces."""
     changeable: int = 0
-    """The folder's snapshots that may be rewritten or forgotten, as in `Need.snapshots`."""
+    """A bit mask of the folder's snapshots that may be rewritten or forgotten, as in `Need.snapshots`."""
     source: SourceFolder | None = None
-    """The folder on the disk, if this computer has made the `newest` snapshot from one."""
+    """The source folder on the disk, if this computer made the newest snapshot from a local folder."""
     excluded_size: int = 0
     """The bytes of its excluded files, including those that are pinned or protected."""
 
@@ -87,7 +87,7 @@ class _History(Struct):
     versions: dict[bytes, VersionEntry] = {}
     """One version for each content, by its digest."""
     snapshots: dict[bytes, int] = {}
-    """The snapshots that show each content, as in `Need.snapshots`."""
+    """For each content digest, a bit mask of the snapshots that contain it, as in `Need.snapshots`."""
 
     def add(self, version: VersionEntry, snapshots: int = 0) -> None:
         self.versions.setdefault(version.digest, version)
@@ -95,7 +95,7 @@ class _History(Struct):
 
 
 class SpaceSurvey:
-    """The stored folders, with their versions in groups. Begin with `take`."""
+    """An analysis of all stored file versions, grouped by folder and by why they are kept. Create it with `take`."""
 
     def __init__(self, connection: CommandContext, needed: NeededData, own: Collection[NodeId]) -> None:
         """Create an empty survey. `own` has the ids of this computer and of the computers that it replaces."""
@@ -112,7 +112,7 @@ class SpaceSurvey:
 
     @classmethod
     async def take(cls, connection: CommandContext) -> SpaceSurvey:
-        """Read the catalog and the snapshots. Needs unlocked keys, and changes nothing."""
+        """Analyse the space use of the catalog and all snapshots. This needs unlocked keys, and changes nothing."""
         needed, here = await NeededData.open(connection.link, await connection.contents()), connection.home.node
         survey = cls(connection, needed, (await connection.roster()).predecessors(here) | {here})
         await survey._find_series()
@@ -122,7 +122,7 @@ class SpaceSurvey:
         return survey
 
     def find_shown_only_by(self, snapshots: int) -> list[VersionEntry]:
-        """Return the versions that would go if some snapshots were forgotten."""
+        """Return the file versions that would be removed if the snapshots in a bit mask were forgotten."""
         found = []
         for history in self._histories.values():
             view = history.view
@@ -161,7 +161,7 @@ class SpaceSurvey:
         return self.folders.setdefault(top, SurveyedFolder(top))
 
     async def _read_catalog(self) -> None:
-        """Count the files that are simply current, and note the histories of all others."""
+        """Count the files that have only a current version, and collect the version histories of all other files."""
         roots = [one.newest.record.listing for one in self.folders.values() if one.newest and one.source]
         backed_up = HashSet()
         async for version, _ in (await ListingPages.read(self.needed.link, roots)).versions():
@@ -176,7 +176,7 @@ class SpaceSurvey:
                 self._note_history(view)
 
     async def _read_snapshots(self) -> None:
-        """Add what the snapshots show to the histories. Content that a current file has takes no further space."""
+        """Add the snapshots' file versions to the version histories, except content that a current file also has."""
         shown = (
             version.key
             async for version, _ in self.needed.pages.versions()
@@ -250,7 +250,9 @@ class SpaceSurvey:
         return self._unless_protected(use, folder, snapshots)
 
     def _unless_protected(self, use: Use, folder: SurveyedFolder, snapshots: int) -> Use:
-        """Return `use`, unless a snapshot that must stay shows the version, or one that cannot be read may show it."""
+        """Return a version's category unchanged, or pinned or protected if a snapshot that must be kept may contain
+        it.
+        """
         if snapshots & self._pinned:
             return Use.PINNED
         is_unsure = any(one.prefix in ("", folder.path) for one in self.needed.unreadable)

@@ -1,8 +1,11 @@
-"""Targets: folders and buckets with a complete copy of this computer's files. `addresses` reads what people type,
-`listing` says how the targets are, and `tasks` adds, updates, imports and removes them; `space` makes room on a
-full one. `recovery` recovers from a target, and `other_stores` from the data directory or the bucket of a node
-that is gone. `records` lists the targets of the owner's other computers. `inheritance` finds out what a target needs
-of revoked computers. `disks` has what concerns only disks: the choice of parity, bad sectors, and FAT32.
+"""Manage targets: the disks, servers and buckets that hold a complete copy of this computer's files.
+
+- `addresses` parses the locations that users type.
+- `listing` reports the state of this computer's targets, and `records` lists those of the owner's other computers.
+- `tasks` adds, updates, imports and removes targets, and `space` frees space on a full target.
+- `recovery` recovers from a target, and `other_stores` from the data directory or bucket of a node that is gone.
+- `inheritance` determines which data of revoked computers a target needs.
+- `disks` handles parity, bad sectors and FAT32.
 
 May use, of the packages beside it: `home`.
 """

@@ -1,4 +1,4 @@
-"""Read the place of a target as people type it: a folder, or a location of another kind."""
+"""Parse the location of a target as the user typed it: a folder, a bucket or a server."""
 
 from __future__ import annotations
 
@@ -32,10 +32,10 @@ _PREFIX_PART: Final = 3
 
 
 class BucketArguments(TypedDict, total=False):
-    """How the service of a target in a bucket is reached."""
+    """The keyword arguments for connecting to the S3 service of a target in a bucket."""
 
     endpoint: str
-    """Its URL; by default Amazon's."""
+    """The URL of the S3 service. The default is Amazon S3."""
     region: str
     credentials: str | os.PathLike[str]
     """A file with the access key. Without one, the node reads `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`."""
@@ -93,14 +93,20 @@ def _has_descriptor(folder: Path) -> bool:
 
 
 def _enclosing_location(location: str) -> str:
-    """Do as `_enclosing_folder` for a location on a server, by its names alone. The result may end with a slash."""
+    """Shorten a server location that points inside a target to the target's root, judging by the path alone.
+
+    The result may end with a slash.
+    """
     outer, found, inner = f"{location}/".rpartition(f"{FOLDER}/")
     is_folder = bool(found) and outer.endswith(("/", ":")) and not outer.endswith("//")  # else it may be the host
     return outer if is_folder and (not inner or is_target_id(inner.partition("/")[0])) else location
 
 
 def _enclosing_prefix(store: str) -> str:
-    """Do as `_enclosing_folder` for a bucket, by the id alone: `capsa-target` is also a valid prefix of a target."""
+    """Shorten an S3 location that points inside a target to the target's root.
+
+    Only `capsa-target` followed by a target id counts, since `capsa-target` alone is also a valid prefix for a target.
+    """
     parts = store.split("/")
     inside = [at for at in range(_PREFIX_PART, len(parts) - 1) if parts[at] == FOLDER and is_target_id(parts[at + 1])]
     return "/".join(parts[: inside[-1]]) if inside else store

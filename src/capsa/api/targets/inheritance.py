@@ -1,4 +1,4 @@
-"""Tell the node what the catalogs of other computers need, if it copies their data to its targets."""
+"""Tell the node which data the catalogs of other computers refer to, so that it can copy that data to its targets."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ _SEARCH_SECONDS: Final = 60.0
 
 
 async def count_inherited(connection: CommandContext) -> bool:
-    """Count the needed data if the node's last count leaves doubts.
+    """Determine which data of revoked computers is still needed, if the node's last count is missing or inconclusive.
 
     Returns False, and does nothing, if the keys are locked, or if no computer is revoked.
     """
@@ -38,7 +38,7 @@ async def count_inherited(connection: CommandContext) -> bool:
 
 
 async def count_carried(connection: CommandContext) -> None:
-    """Count the needed data if a shared target has brought a catalog that no other node can vouch for.
+    """Check that the files are available after a shared target has supplied a catalog that no other node can confirm.
 
     Without that count, a status with locked keys could not tell whether the files of that catalog are all there.
     """

@@ -38,42 +38,42 @@ class Target(Struct, frozen=True):
     id: str
     name: str
     location: str
-    """Where it was seen last."""
+    """The path or URL at which the target was last seen."""
     updated: datetime | None
-    """When it last had everything."""
+    """When the target was last completely up to date; None if it never was."""
     current: bool
-    """Whether it has all of this computer's files and snapshots now."""
+    """Whether the target has all of this computer's files and snapshots now."""
     present: bool
-    """Whether it was there when the node looked last."""
+    """Whether the target was connected at the node's last check."""
     busy: bool
-    """Whether it is being written, and must not be unplugged."""
+    """Whether the target is being written to, and must not be unplugged."""
     overdue: bool
     same_disk: bool
-    """Whether it is on the same disk as the files."""
+    """Whether the target is on the same disk as the files that it protects."""
     size: int
-    """The bytes that this computer has on it."""
+    """The bytes that this computer stores on the target."""
     only_there: int
     """The bytes that are neither in this computer's store nor on another target."""
     bin_days: int
     failure: str
     sentence: str
-    """All that in words."""
+    """A summary of the target's state, for display."""
     lacks: tuple[str, ...] | None = None
-    """The short ids of this computer's snapshots that it does not have; None while the keys are locked."""
+    """The short ids of this computer's snapshots that the target lacks; None while the keys are locked."""
     may_lack_inherited: bool = False
     """Whether revoked computers may have stored files that are unknown here, which `current` does not count."""
     files: int | None = None
-    """How many of the owner's current files it has; None if they were not counted since the last change."""
+    """How many of the owner's current files the target has; None if they were not counted since the last change."""
     condition: str = Condition.ABSENT.value
-    """How it was found last: `present`, `absent`, `unreadable`, `damaged` or `emptied`."""
+    """The target's state at the last check: `present`, `absent`, `unreadable`, `damaged` or `emptied`."""
     kind: str = FOLDER_KIND.name
-    """`folder`, `s3`, `sftp` or `rclone`; `unknown` if only a later version of capsa can use it."""
+    """The type of target: `folder`, `s3`, `sftp` or `rclone`; `unknown` if it needs a later version of capsa."""
     parity: bool = False
-    """Whether this computer writes parity to it, with which reads correct bad sectors."""
+    """Whether this computer writes parity data to the target, so that bad sectors can be corrected."""
     corrected_sectors: int = 0
-    """How many bad sectors of 4 KiB this computer has corrected on it, including the acknowledged ones."""
+    """How many bad sectors of 4 KiB this computer has corrected on the target, including acknowledged sectors."""
     objects_without_parity: int = 0
-    """How many of this computer's objects on it lacked parity after its last update; 0 if parity is off."""
+    """How many of this computer's objects on the target lacked parity after the last update; 0 if parity is off."""
     parity_advice: str = ""
     """How to add the missing parity; empty if none is missing."""
 
@@ -119,7 +119,7 @@ async def check_node_knows(connection: CommandContext, kind: TargetKind) -> None
 
 
 async def ask_coverage(connection: CommandContext) -> TargetCoverage:
-    """Return what the targets have of the owner's claims, and whether they take the place of members."""
+    """Return how completely the targets cover the owner's data, and whether they take the place of other members."""
     return (await cached_summary(connection.link)).targets if await ask_targets(connection) else TargetCoverage()
 
 
@@ -136,7 +136,7 @@ async def list_targets(connection: CommandContext) -> list[Target]:
 async def describe_targets(
     connection: CommandContext, lines: Sequence[TargetLine], summary: GradeSummary | None = None
 ) -> list[Target]:
-    """Return what the node says of targets as programs see it. A caller who has the node's `summary` may pass it."""
+    """Convert the node's target records to public `Target` results. Passing `summary` avoids asking the node for it."""
     places = find_places(lines, summary or await cached_summary(connection.link)) if lines else ()
     snapshots: Sequence[StoredSnapshot] | None = None
     if connection.opened is not None and not all(line.is_current for line in lines):
@@ -222,7 +222,7 @@ def overdue_days(connection: CommandContext) -> int:
 
 
 def find_target(lines: Sequence[_Named], word: str) -> _Named | None:
-    """Return the target with this name, or with an id that begins so."""
+    """Find a target by its name or by a unique prefix of its id; return None if there is no match."""
     typed = word.strip().casefold()
     by_id = [line for line in lines if len(typed) >= _ID_SIZE_MIN and line.id.startswith(typed)]
     return next((line for line in lines if line.name.casefold() == typed), by_id[0] if len(by_id) == 1 else None)

@@ -39,7 +39,7 @@ _NEEDS_CARD: Final = at_terminal("Give your recovery kit with --kit, or any memb
 
 @dataclass(frozen=True, slots=True)
 class OtherStore:
-    """A `RecoverySource`, and the card that was given with it."""
+    """A recovery source that reads a former node's data directory or bucket, with the network's contact card."""
 
     address: TargetAddress
     card: ContactCard
@@ -63,9 +63,10 @@ class OtherStore:
 
 
 async def _count_missing_beginnings(connection: CommandContext) -> int:
-    """Count the needed files and pages whose first block is not here: a holder has no claims for most of these.
+    """Estimate the missing data by counting the needed files and tree pages whose first block is not stored locally.
 
-    It is a lower bound, so once some were found, it does not wait long for members that are off.
+    A holder's store has no claims for most of this data. The result is only a lower bound, so once anything is missing,
+    the count does not wait long for offline members.
     """
     missing, batch, give_up = 0, set[BlockId](), loop_time() + _COUNT_SECONDS
 
