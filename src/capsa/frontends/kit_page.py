@@ -1,4 +1,4 @@
-"""The recovery kit as one HTML page: without scripts, links or pictures from elsewhere, made to be printed."""
+"""Rendering of the recovery kit as a printable, self-contained HTML page without scripts or links."""
 
 from __future__ import annotations
 
@@ -41,20 +41,20 @@ ol { margin: .3em 0; padding-left: 1.4em; }
 _COLUMNS: Final = 6
 
 _ERROR_LEVEL: Final = "l"
-"""A sheet of paper that is kept loses little, and a picture of fewer dots is read more surely."""
+"""The lowest error correction level of QR codes. Filed paper suffers little damage, and a smaller code scans better."""
 _CASELESS: Final = (SCHEME_CARD, SCHEME_INVITE)
 
 
 def draw_kit(kit: Kit) -> str:
-    """Return the page, with the card as a QR code."""
+    """Render the recovery kit as an HTML page, with the contact card as a QR code."""
     code = text_code(format_card(kit.printed))
     return kit_page(kit, code.svg_inline(border=4, omitsize=True, dark="#000", light="#fff"))
 
 
 def text_code(text: str) -> segno.QRCode:
-    """Return a text as a QR code; a card or an invite in upper case, which needs fewer dots and is accepted as well.
+    """Encode a text as a QR code; raise `ValueError` if the text is too long.
 
-    Raises `ValueError` if it is too long.
+    Contact cards and invites are case-insensitive, and are encoded in upper case, which gives a smaller code.
     """
     import segno
 
@@ -64,9 +64,10 @@ def text_code(text: str) -> segno.QRCode:
 
 
 def kit_page(kit: Kit, code: str) -> str:
-    """Return the page; `code` is a picture of the card as an `svg` element.
+    """Return the HTML of the recovery kit. `code` is the contact card's QR code as an `svg` element.
 
-    The words come first, because nothing can replace them. The code comes last, so that its photo does not show them.
+    The recovery words come first, because nothing can replace them. The QR code comes last, so that a photo of it does
+    not show the words.
     """
     facts = "".join(
         f"<tr><th>{noun}</th><td>{escape(' '.join(filter(None, fact)))}</td></tr>" for noun, *fact in kit.facts

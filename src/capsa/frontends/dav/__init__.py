@@ -1,11 +1,9 @@
-"""WebDAV (RFC 4918): the drive of `capsa.api.view` for file managers and phones.
+"""The WebDAV server (RFC 4918), which offers the stored files of `capsa.api.view` to file managers and phones.
 
-| to do this | look into |
-|---|---|
-| change what a method does | `methods` |
-| answer at a socket; log in; report an error | `app`, which `http.server` loads at the first connection |
-| find what a request is about, and check its conditions and locks | `call`, with the `if_header` and the `locks` |
-| read paths, times and checksums; read XML | `requests`; `documents` |
-| write the properties of files in an answer | `properties` |
-| keep Finder's `.DS_Store` for a while | `scratch` |
+- `app` authenticates requests and reports errors. `http.server` imports it at the first connection.
+- `methods` has a handler for each WebDAV method.
+- `call` resolves a request's paths, and checks its preconditions (`if_header`) and its `locks`.
+- `requests` parses paths, times and checksums, and `documents` parses XML bodies.
+- `properties` writes the XML of responses.
+- `scratch` keeps Finder's `.DS_Store` files in memory.
 """

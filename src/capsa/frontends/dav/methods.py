@@ -1,4 +1,4 @@
-"""The methods of WebDAV: each checks the program's rights, the request, its conditions and the locks, then acts."""
+"""The handlers of the WebDAV methods. Each checks permissions, the request, preconditions and locks before it acts."""
 
 from __future__ import annotations
 
@@ -150,7 +150,7 @@ async def make_folder(call: Call) -> Response:
 
 
 async def _check_storing(call: Call) -> None:
-    """Raise why a request cannot create or overwrite its resource."""
+    """Check that a request may create or overwrite its resource: the parent folder, the preconditions and the locks."""
     if call.facts is None:
         await call.check_folder_of(call.stored_path)
     await call.check_conditions()
@@ -171,7 +171,7 @@ async def delete(call: Call) -> Response:
 
 
 async def carry(call: Call) -> Response:
-    """Copy or move."""
+    """Handle a WebDAV `COPY` or `MOVE` request."""
     drive, move = call.drive, call.request.method == "MOVE"
     destination = destination_of(call.request, call.share.hosts)
     target, found = await call.look_up(destination)
@@ -250,7 +250,7 @@ def _lock_answer(call: Call, held: Lock, status: int) -> Response:
 
 
 async def unlock(call: Call) -> Response:
-    """End a lock, also one whose file was removed in another way."""
+    """Handle `UNLOCK`: release a lock, even if its file has been removed by other means."""
     if not (token := call.request.headers.get("lock-token", "").strip("<> ")):
         raise DavError(400, "This request has no Lock-Token.")
     if (held := next((one for one in call.share.locks.covering(call.stored_path) if one.token == token), None)) is None:
@@ -278,7 +278,10 @@ METHODS: Final[dict[str, Callable[[Call], Awaitable[Response]]]] = {
 
 @asynccontextmanager
 async def _unless_gone(call: Call) -> AsyncIterator[None]:
-    """Answer 404 if another request was faster to remove its item; else a block is lost."""
+    """Turn a failure in the block into 404 if a concurrent request has removed the resource.
+
+    Otherwise the error is raised unchanged, since it may mean that a block is lost.
+    """
     try:
         yield
     except (NotFoundError, ChangedError):
@@ -288,7 +291,7 @@ async def _unless_gone(call: Call) -> AsyncIterator[None]:
 
 
 def _forget(share: Share, path: str) -> None:
-    """End what was kept in memory for a key that is gone."""
+    """Discard the locks and in-memory files at and below a path that was deleted or moved."""
     share.locks.release_under(path)
     for one in [one for one in share.scratch.files if f"{one}/".startswith(f"{path}/")]:
         del share.scratch.files[one]

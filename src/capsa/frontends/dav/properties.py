@@ -1,4 +1,4 @@
-"""The properties of a file or a folder, and their XML."""
+"""The WebDAV properties of files and folders, and the XML responses that report them."""
 
 from __future__ import annotations
 
@@ -34,28 +34,35 @@ _LOCKABLE: Final = "".join(
 
 
 class Facts(Struct, frozen=True, gc=False):
-    """A file or a folder; `modified` in Unix seconds, and `etag` with its quotes."""
+    """The metadata that WebDAV reports for a file or a folder."""
 
     item: Item
     is_folder: bool
     modified: int
+    """The modification time, in Unix seconds."""
     size: int = 0
     media_type: str = "application/octet-stream"
     etag: str | None = None
+    """The ETag, including its quotes; None for a folder."""
 
     @classmethod
     def of(cls, item: Item, otherwise: int) -> Self:
-        """Return those of an item; a folder without a time of its own gets the one given `otherwise`."""
+        """Return the metadata of a stored item.
+
+        `otherwise` is the Unix time to report for a folder that has no time.
+        """
         if (version := item.version) is None or version.kind is Kind.FOLDER:
             return cls(item, True, otherwise if version is None else version.mtime_ns // 10**9)
         return cls(item, False, version.mtime_ns // 10**9, version.size, version.media_type, etag_of(version.digest))
 
 
 class Wanted(Struct, frozen=True):
-    """The properties that are asked for: those with these `names`, else all; maybe `only_names`."""
+    """The selection of properties that a `PROPFIND` request asks for."""
 
     names: Sequence[str] | None = None
+    """The names of the requested properties, or None for all properties."""
     only_names: bool = False
+    """Whether to return the properties' names without their values (`propname`)."""
 
 
 def etag_of(digest: bytes) -> str:
@@ -64,12 +71,12 @@ def etag_of(digest: bytes) -> str:
 
 
 def document(name: str, content: str) -> bytes:
-    """Return a whole answer."""
+    """Return a complete XML response body, with a root element of the given name in the `DAV:` namespace."""
     return f'{_DECLARATION}<D:{name} xmlns:D="DAV:">{content}</D:{name}>'.encode()
 
 
 def describe(facts: Facts, href: str, wanted: Wanted, locks: str) -> str:
-    """Return the `response` for a resource; `locks` is its `lockdiscovery`."""
+    """Return the XML `response` element with a resource's requested properties. `locks` is its `lockdiscovery` XML."""
     known = _properties(facts, locks)
     names = known if wanted.names is None else wanted.names
     found = "".join([_empty(name) if wanted.only_names else known[name] for name in names if name in known])
@@ -79,13 +86,13 @@ def describe(facts: Facts, href: str, wanted: Wanted, locks: str) -> str:
 
 
 def describe_patch(facts: Facts, href: str, names: Sequence[str], refused: Mapping[str, int]) -> str:
-    """Return the `response` to a `PROPPATCH`. If one property was `refused`, the others failed because of it."""
+    """Return the XML `response` element for a `PROPPATCH`. If any property is refused, all others get status 424."""
     parts = (_part(_empty(name), refused.get(name, 424 if refused else 200)) for name in dict.fromkeys(names))
     return _response(facts, href, "".join(parts) or _part("", 200))
 
 
 def describe_locks(locks: Sequence[Lock], now: float) -> str:
-    """Return the `lockdiscovery` of a resource."""
+    """Return the XML `lockdiscovery` element, which lists a resource's active locks."""
     return f"<D:lockdiscovery>{''.join([_active(lock, now) for lock in locks])}</D:lockdiscovery>"
 
 

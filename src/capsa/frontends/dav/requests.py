@@ -1,4 +1,4 @@
-"""Read a request of WebDAV: its paths, its times and its checksums."""
+"""Parsing of the paths, times and checksums in a WebDAV request's URL and headers."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ _UNIX_TIME: Final = re.compile(r"(-?[0-9]{1,12})(?:\.([0-9]{0,9})[0-9]*)?")
 
 
 class DavError(CapsaError):
-    """A refusal with its status, and maybe the name of the `condition` of RFC 4918 that failed."""
+    """An error that becomes a WebDAV response with an HTTP status. `condition` may name a precondition of RFC 4918."""
 
     def __init__(self, status: int, message: str, hint: str = "", *, condition: str = "") -> None:
         super().__init__(message, hint)
@@ -32,12 +32,12 @@ class DavError(CapsaError):
 
 
 def cut_off() -> DavError:
-    """Return the error for a request whose client left."""
+    """Return the error for a client that disconnected before it had sent the whole request."""
     return DavError(400, "The request was cut off, and nothing was stored.")
 
 
 def path_of(raw: bytes) -> bytes:
-    """Return the path in a URL without slashes at its ends: a folder is found with one, and without."""
+    """Percent-decode and validate a URL path, and return it without leading or trailing slashes."""
     parts = [unquote_to_bytes(part) for part in raw.split(b"/") if part]
     if any(part in (b".", b"..") or b"/" in part or b"\0" in part for part in parts):
         raise DavError(400, "This path has a part that no file can be called.")
@@ -47,12 +47,15 @@ def path_of(raw: bytes) -> bytes:
 
 
 def href_of(path: bytes) -> str:
-    """Return a path as it stands in an answer, without a folder's slash."""
+    """Percent-encode a path for the `href` element of a response, without a trailing slash."""
     return "/" + quote(path) if path else ""
 
 
 def destination_of(request: Request, hosts: Collection[str]) -> bytes:
-    """Return the path that a copy or a move is to go to. Scheme and port do not count: a proxy may have others."""
+    """Return the path in the `Destination` header of a copy or move; raise a 502 error if it names another host.
+
+    The scheme and the port are ignored, because a reverse proxy may use different ones.
+    """
     headers = request.headers
     try:
         url = urlsplit(headers["destination"], allow_fragments=False)
@@ -65,31 +68,37 @@ def destination_of(request: Request, hosts: Collection[str]) -> bytes:
 
 
 def path_in(url: str) -> bytes:
-    """Return the path of a URL in a header. Programs leave `?` and `#` in names as they are."""
+    """Return the decoded path of a URL in a header.
+
+    `?` and `#` count as part of it, since clients do not escape them.
+    """
     return path_of(_ORIGIN.sub("", url, count=1).encode("latin-1"))
 
 
 def seconds_of(request: Request) -> int:
-    """Return how long a lock is to last; 0 if the request leaves that open."""
+    """Return the lock duration in seconds that the `Timeout` header requests, or 0 if it gives none."""
     return int(found[1]) if (found := _TIMEOUT.match(request.headers.get("timeout", ""))) else 0
 
 
 def choice_of(request: Request, header: str, *allowed: str) -> str:
-    """Return a header in lower case, which must be one of those `allowed`; the first is its default."""
+    """Return a header's value in lower case, or raise a 400 error if it is not allowed.
+
+    The first allowed value is the default.
+    """
     if (value := request.headers.get(header, allowed[0]).strip().lower()) not in allowed:
         raise DavError(400, f"The header {header} can be {' or '.join(allowed)} here.")
     return value
 
 
 def parse_time(text: str) -> int | None:
-    """Return the nanoseconds since 1970 that seconds or a date of HTTP stand for; None if it is neither."""
+    """Parse Unix seconds or an HTTP date into Unix nanoseconds; return None if the text is neither."""
     if found := _UNIX_TIME.fullmatch(text.strip()):
         return nearest_mtime(int(found[1] + (found[2] or "").ljust(9, "0")))
     return None if (date := parse_date(text)) is None else nearest_mtime(date * 10**9)
 
 
 def mtime_of(request: Request) -> int | None:
-    """Return the time that a new file is to keep, as ownCloud's clients send it."""
+    """Return the modification time in ownCloud's `X-OC-Mtime` header, in Unix nanoseconds; None without that header."""
     if (text := request.headers.get("x-oc-mtime")) is None:
         return None
     if (mtime_ns := parse_time(text)) is None:
@@ -98,7 +107,7 @@ def mtime_of(request: Request) -> int | None:
 
 
 class Promise:
-    """What the headers of an upload say of its bytes: Finder's length, and the checksums of others."""
+    """Verifies an upload's content against the length and the checksums that its headers announce."""
 
     def __init__(self, request: Request) -> None:
         headers, self._size = request.headers, 0
@@ -110,13 +119,13 @@ class Promise:
         self._sums = [(hashlib.new(kind, usedforsecurity=False), value) for kind, value in named]
 
     def observe(self, data: Buffer) -> None:
-        """Add the next bytes."""
+        """Add the next bytes of the upload to the running length and checksums."""
         self._size += len(data)
         for running, _ in self._sums:
             running.update(data)
 
     def check(self) -> None:
-        """Raise unless all bytes were as promised."""
+        """Raise a 400 error unless the received content has the announced length and checksums."""
         if self.length not in (None, self._size):
             raise DavError(400, f"{self._size:,} of {self.length:,} bytes arrived, so nothing was stored.")
         for running, value in self._sums:

@@ -1,3 +1,3 @@
-"""`capsa://` for fsspec, which loads it by the entry point in `pyproject.toml`; begin with `filesystem`."""
+"""The fsspec backend for `capsa://` URLs. An entry point in `pyproject.toml` registers the class in `filesystem`."""
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""One client for each home of a program: fsspec makes a file system for each thread and each set of options."""
+"""Sharing one client per data directory, since fsspec creates a file system for each thread and set of options."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from capsa.api.home.folder import home_folder
 
 
 class SharedClient:
-    """A file system's hold on the client of its home. Only those that give the same passphrase share one."""
+    """A lazy handle to the `Client` that all file systems with the same data directory and passphrase share."""
 
     _open: ClassVar[WeakValueDictionary[tuple[Path, Any], Client]] = WeakValueDictionary()
     _lock: ClassVar[threading.Lock] = threading.Lock()
@@ -24,7 +24,7 @@ class SharedClient:
         self._held: tuple[Path, Client] | None = None
 
     def __call__(self) -> Client:
-        """Return the client; a new one if any file system closed it."""
+        """Return the shared client. It is created on first use, and again after any file system has closed it."""
         with self._lock:
             if self._held is None or self._open.get((self._held[0], self._passphrase)) is not self._held[1]:
                 root = home_folder(self._home)
@@ -36,7 +36,7 @@ class SharedClient:
             return self._held[1]
 
     def close(self) -> None:
-        """Close all clients of the home."""
+        """Close all shared clients of this data directory, whatever their passphrase."""
         with self._lock:
             place = home_folder(self._home).resolve() if self._held is None else self._held[0]
             closing = [client for key in list(self._open) if key[0] == place and (client := self._open.pop(key, None))]

@@ -1,4 +1,4 @@
-"""A home as a file system of fsspec: `capsa://films/a.txt` is the file of the key `films/a.txt`."""
+"""The fsspec file system, in which `capsa://films/a.txt` is the stored file `films/a.txt`."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ from capsa.platform.folders import HAS_WINDOWS_NAMES, make_link, open_parent, re
 from capsa.platform.status import read_status
 
 Info: TypeAlias = dict[str, Any]
-"""What fsspec wants to know of a file or folder: at least `name`, `size` and `type`."""
+"""The dictionary with which fsspec describes a file or folder. It has at least `name`, `size` and `type`."""
 
 _FROM_HERE: Final = re.compile(r"\A(?:\.?/)*(?:\.\Z)?")
 _PUT_OPTIONS: Final = frozenset(PutArguments.__annotations__)
@@ -58,7 +58,7 @@ _HINTS: Final = frozenset(
         "cache_type",
     }
 )
-"""Options that programs give to any file system. They say how to work, not what to do, and can be passed over."""
+"""Generic tuning options that programs pass to any fsspec file system. They do not affect results, and are ignored."""
 
 
 class CapsaFileSystem(AbstractFileSystem):  # type: ignore[misc] # fsspec has no types
@@ -96,10 +96,11 @@ class CapsaFileSystem(AbstractFileSystem):  # type: ignore[misc] # fsspec has no
     def __init__(
         self, home: str | os.PathLike[str] | None = None, passphrase: Any = None, at: When | None = None, **options: Any
     ) -> None:
-        """Use a home, as `Client` does; it opens when it is first needed.
+        """Create a file system for a data directory, which is opened on first use.
 
-        With `at`, files are as they were at that time, by a snapshot, and cannot be changed. `options` are those of all
-        file systems, and those of `Client.put` for all files that are written; with others, nothing can be changed.
+        `home` and `passphrase` have the same meaning as for `Client`. With `at`, the file system is a read-only view of
+        the snapshots of that time. `options` may contain fsspec's general options, and options of `Client.put`, which
+        apply to all written files. If it contains an unknown option, all changes are refused.
         """
         super().__init__(**options)
         self.at = at
@@ -111,7 +112,10 @@ class CapsaFileSystem(AbstractFileSystem):  # type: ignore[misc] # fsspec has no
         return self._client()
 
     def close(self) -> None:
-        """Let the home go, in all threads, until it is needed again; fsspec keeps file systems until the end."""
+        """Close the data directory for all threads. It is opened again when it is next needed.
+
+        Otherwise it stays open until the program exits, because fsspec caches file systems.
+        """
         self._client.close()
 
     def to_dict(self, *, include_password: bool = True) -> dict[str, Any]:
@@ -162,16 +166,20 @@ class CapsaFileSystem(AbstractFileSystem):  # type: ignore[misc] # fsspec has no
     def exists(self, path: str, **_: Any) -> bool:
         try:
             self.info(path)
-        except FileNotFoundError:  # others are raised: a locked home is no empty one
+        # Other errors are raised, so that a locked data directory does not look empty.
+        except FileNotFoundError:
             return False
         return True
 
     def isdir(self, path: str) -> bool:
-        """Whether a folder is known; unlike `exists`, it answers while a list of files cannot be read."""
+        """Whether a path is a known folder. Unlike `exists`, this only warns if a catalog cannot be read."""
         return _as_far_as_known(super().isdir, path)
 
     def lexists(self, path: str, **_: Any) -> bool:
-        """Whether a name is known, as `isdir` tells it of folders."""
+        """Whether a path is a known file, link or folder.
+
+        Unlike `exists`, this only warns if a catalog cannot be read.
+        """
         return _as_far_as_known(self.exists, path)
 
     def glob(self, path: str, maxdepth: int | None = None, detail: bool = False, **options: Any) -> Any:
@@ -182,7 +190,7 @@ class CapsaFileSystem(AbstractFileSystem):  # type: ignore[misc] # fsspec has no
         return list(paths.expand(self, path, recursive=recursive, maxdepth=maxdepth))
 
     def modified(self, path: str) -> datetime:
-        """Return when a file was modified; for a folder, the newest in it."""
+        """Return a file's modification time, or for a folder the latest modification time of its files."""
         info = self.info(path)
         below = [info] if "mtime" in info else self._below(info["name"], None).values()
         if not (times := [one["mtime"] for one in below if "mtime" in one]):
@@ -191,7 +199,7 @@ class CapsaFileSystem(AbstractFileSystem):  # type: ignore[misc] # fsspec has no
         return newest
 
     def ukey(self, path: str) -> str:
-        """Return a text that is another one as soon as the content is."""
+        """Return a fingerprint of a file that changes whenever its content changes."""
         path = self._strip_protocol(path)
         if (file := self._file(path)) is None:
             raise FileNotFoundError(f"Nothing is stored under {path}.")
@@ -201,14 +209,14 @@ class CapsaFileSystem(AbstractFileSystem):  # type: ignore[misc] # fsspec has no
         return int(self.ukey(path), 16)
 
     def _file(self, path: str) -> File | None:
-        """Return the file of a key without asking other nodes, as `Client.info` does."""
+        """Look up a stored file in the catalog, or return None. Unlike `Client.info`, this does not ask other nodes."""
         forms = spellings(path)
         with _errors_of_python():
             first = next(self._home.ls(path, at=self.at), None)  # a key comes before all longer ones that begin with it
         return first if first is not None and first.key in forms else None
 
     def _below(self, path: str, maxdepth: int | None) -> dict[str, Info]:
-        """Return the files and folders in a folder, so many levels deep."""
+        """Return the details of the files and folders in a folder, by path, down to `maxdepth` levels."""
         found: dict[str, Info] = {}
         above = path.count(SEPARATOR) + 1 if path else 0
         for file in self._known(path + SEPARATOR if path else ""):
@@ -290,7 +298,7 @@ class CapsaFileSystem(AbstractFileSystem):  # type: ignore[misc] # fsspec has no
         return new
 
     def _put_options(self, path: str, given: dict[str, Any], *others: str, exclusive: bool) -> dict[str, Any]:
-        """Return the options with which to store a file; raise why it cannot be stored."""
+        """Check that a file may be written, and return the options for `Client.put`, merged with the defaults."""
         self._check_change(path, given, *_PUT_OPTIONS, "progress", *others)
         if exclusive and self.exists(path):
             raise FileExistsError(f"{path} is stored already.")
@@ -298,20 +306,22 @@ class CapsaFileSystem(AbstractFileSystem):  # type: ignore[misc] # fsspec has no
         return {**options, "new_version": False} if exclusive else options
 
     def _protected_as(self, stored_path: str, options: dict[str, Any]) -> dict[str, Any]:
-        """Return options that keep the privacy and the copies of a file whose bytes are stored anew."""
+        """Add an existing file's privacy setting and number of copies to the options for storing its content again."""
         with _errors_of_python():
             details = self._home.details(stored_path)
         return {"private": details.private, "copies": details.copies, **options}
 
     def _check_change(self, path: Any, options: dict[str, Any], *known: str) -> None:
-        """Refuse a change of the past, and one with options that are not understood."""
+        """Raise an error if a modifying call has unknown options, or if this file system is a read-only snapshot
+        view.
+        """
         check_keywords(self._options, _PUT_OPTIONS)
         check_keywords(_without_hints(options), known)
         if self.at is not None:
             raise PermissionError(f"{path} is a view of the past, and cannot be changed. Leave out 'at'.")
 
     def _change(self, change: Callable[[], object]) -> None:
-        """Make a change now; in a transaction, when that is committed, in order with the files that it writes."""
+        """Run a modifying operation now, or queue it in order if an fsspec transaction is open."""
         if self._intrans:
             self.transaction.files.append(SimpleNamespace(commit=change, discard=lambda: None))
         else:
@@ -340,7 +350,7 @@ class CapsaFileSystem(AbstractFileSystem):  # type: ignore[misc] # fsspec has no
     def put_file(
         self, lpath: Any, rpath: str, callback: Any = DEFAULT_CALLBACK, mode: str = "overwrite", **options: Any
     ) -> None:
-        """Store a local file, without the temporary one that `open` needs."""
+        """Store a local file directly, without the temporary copy that writing through `open` needs."""
         path, exclusive = self._strip_protocol(rpath), _is_exclusive(mode)
         if os.path.isdir(lpath):  # noqa: PTH112 - fsspec gives a text, or what is like a path
             return
@@ -364,7 +374,10 @@ class CapsaFileSystem(AbstractFileSystem):  # type: ignore[misc] # fsspec has no
         maxdepth: int | None = None,
         **options: Any,
     ) -> None:
-        """Fetch files and folders. Links come last; one that may lead out of `lpath` is skipped with a warning."""
+        """Download files and folders.
+
+        Symbolic links come last, and are skipped with a warning if they may leave `lpath`.
+        """
         local = LocalFileSystem()
         pairs = paths.pair_up(self, rpath, local, lpath, recursive=recursive, maxdepth=maxdepth)
         top = local._strip_protocol(lpath) if isinstance(lpath, str | os.PathLike) else None
@@ -395,7 +408,7 @@ class CapsaFileSystem(AbstractFileSystem):  # type: ignore[misc] # fsspec has no
         mode: str = "overwrite",
         **options: Any,
     ) -> None:
-        """Fetch a file to a path: whole, or not at all, and faster than by reading it."""
+        """Download one file to a local path atomically. This is faster than reading the file through `open`."""
         check_keywords(_without_hints(options), {"version"})
         version, overwrite = options.get("version"), not _is_exclusive(mode)
         if outfile is not None or isfilelike(lpath):
@@ -420,7 +433,10 @@ class CapsaFileSystem(AbstractFileSystem):  # type: ignore[misc] # fsspec has no
             self._home.get(info["name"], target, version=version, at=self.at, overwrite=overwrite, progress=progress)
 
     def _get_link(self, stored_path: str, target: Path, top: str | None) -> None:
-        """Make a link that stays within the folder `top`, by default its own; it replaces nothing."""
+        """Restore a symbolic link without replacing an existing file.
+
+        The link must point inside the folder `top`, which defaults to the link's own folder.
+        """
         folder = target.parent.resolve()
         inside = top is not None and folder.is_relative_to(Path(top).resolve())
         folders = folder.relative_to(Path(top or "").resolve()).parts if inside else ()
@@ -450,7 +466,10 @@ class CapsaFileSystem(AbstractFileSystem):  # type: ignore[misc] # fsspec has no
         mode: str = "overwrite",
         **options: Any,
     ) -> None:
-        """Copy files and folders as `Client.copy` does; with options of `Client.put`, their bytes are stored anew."""
+        """Copy stored files and folders as `Client.copy` does.
+
+        With options of `Client.put`, the content is stored again.
+        """
         self._check_change(path2, options, *_PUT_OPTIONS)
         if on_error not in {None, "raise", "ignore"}:
             raise ValueError(f"on_error is 'raise' or 'ignore', not {on_error!r}.")
@@ -475,7 +494,10 @@ class CapsaFileSystem(AbstractFileSystem):  # type: ignore[misc] # fsspec has no
         mode: str = "overwrite",
         **options: Any,
     ) -> None:
-        """Rename files and folders as `Client.move` does; what has its name already, in any spelling, stays."""
+        """Rename or move files and folders as `Client.move` does.
+
+        Moving a file to any spelling of its own path does nothing.
+        """
         self._check_change(path1, options)
         exclusive, named = _is_exclusive(mode), self._check_removal(path1, recursive=recursive)
         if isinstance(path1, str) and isinstance(path2, str) and self._is_same(named[0], self._strip_protocol(path2)):
@@ -490,7 +512,10 @@ class CapsaFileSystem(AbstractFileSystem):  # type: ignore[misc] # fsspec has no
             self._change(partial(self._carry, Client.move, one, exclusive=exclusive))
 
     def _steps(self, pairs: Sequence[Pair], *, whole: bool, exclusive: bool) -> list[Pair]:
-        """Return the calls that copy or move all pairs: if folders go `whole`, one for each, with all that is in it."""
+        """Validate the source and destination pairs of a copy or move, and reduce them to the operations to run.
+
+        With `whole`, a folder and all its contents become a single operation.
+        """
         sources = {paths.normal(one.source) for one in pairs if not one.is_folder}
         folders: dict[str, str] = {}
         steps = []
@@ -512,7 +537,7 @@ class CapsaFileSystem(AbstractFileSystem):  # type: ignore[misc] # fsspec has no
         return steps[::-1]  # a file that goes elsewhere than its folder, first
 
     def _is_same(self, one: str, other: str) -> bool:
-        """Whether two names are spellings of one that exists."""
+        """Whether two paths name the same existing file or folder, and differ at most in Unicode normalisation."""
         if paths.normal(one) != paths.normal(other) or not (self.exists(one) and self.exists(other)):
             return False
         return bool(self.info(one)["name"] == self.info(other)["name"])
@@ -523,14 +548,15 @@ class CapsaFileSystem(AbstractFileSystem):  # type: ignore[misc] # fsspec has no
             method(self._home, pair.source, pair.target, new_version=not exclusive, merge=True, expected=expected)
 
     def _store_anew(self, pair: Pair, options: dict[str, Any], *, exclusive: bool) -> None:
-        # Not from one to the other: a client's workers, which read what is put, would wait for the client.
+        # The content goes through a temporary file. If it were streamed, the client's workers would deadlock by reading
+        # from the same client.
         with self.open(pair.source) as source, self.open(pair.target, "xb" if exclusive else "wb", **options) as target:
             shutil.copyfileobj(source, target, self.blocksize)
 
     # --- removing
 
     def rm(self, path: Any, recursive: bool = False, maxdepth: int | None = None) -> None:
-        """Remove files, or all that lies in folders; `Client.restore` can bring them back from the bin."""
+        """Move files, or whole folders, to the bin. `Client.restore` can restore them from there."""
         self._check_change(path, {})
         self._check_removal(path, recursive=recursive)
         found = paths.expand(self, path, recursive=recursive and maxdepth is not None, maxdepth=maxdepth)
@@ -552,7 +578,9 @@ class CapsaFileSystem(AbstractFileSystem):  # type: ignore[misc] # fsspec has no
             self._home.remove(stored_path, recursive=recursive)
 
     def _check_removal(self, given: Any, *, recursive: bool) -> list[str]:
-        """Return the names and patterns that are to go; raise before any goes if one cannot be meant."""
+        """Validate all paths and patterns of a removal before anything is removed, and return them without the
+        protocol.
+        """
         named = [self._strip_protocol(one) for one in paths.listed(given)]
         for path in named:
             if not path:  # as of a program whose variable is empty
@@ -585,7 +613,10 @@ def _is_exclusive(mode: str) -> bool:
 
 
 def _check_on_windows(one: Pair, top: Path) -> None:
-    """Refuse a target behind a junction or link in `top`, which Windows has in every profile; warn of escaped names."""
+    """Refuse a download whose path leads through a junction or link inside the destination folder `top`.
+
+    Every Windows profile contains such junctions. Also warns if a file's name has to be escaped.
+    """
     target = Path(one.target)
     for path in (target, *target.parents):
         with suppress(FileNotFoundError):
@@ -611,7 +642,10 @@ def _folder(path: str) -> Info:
 
 @contextmanager
 def _errors_of_python(refused: type[OSError] = PermissionError) -> Iterator[None]:
-    """Raise what programs expect of files; the cause has the hint."""
+    """Translate capsa's errors in the block into Python's file errors, such as `FileNotFoundError`.
+
+    `refused` is the class for a `RefusedError`. The original error, with its hint, becomes the cause.
+    """
     try:
         yield
     except NotFoundError as error:

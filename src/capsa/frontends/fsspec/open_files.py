@@ -1,4 +1,4 @@
-"""Open files: those that are read, with what fsspec's caches need of them, and those that are written."""
+"""The file objects that the fsspec file system returns for reading and for writing."""
 
 from __future__ import annotations
 
@@ -18,13 +18,16 @@ from fsspec.spec import AbstractBufferedFile
 from capsa.api import Client
 
 _BLOCK_SIZE: Final = 1024 * 1024
-"""What a cache fetches at once, unless it is told otherwise: one chunk."""
+"""The default block size for fsspec's read caches, which is the size of one chunk."""
 _IN_MEMORY: Final = 8 * 1024 * 1024
-"""Bytes of a file that are kept in memory; a larger one is written to a temporary file."""
+"""The maximum size in bytes of a file that is buffered in memory for writing. Larger files use a temporary file."""
 
 
 class StoredFile(AbstractBufferedFile):  # type: ignore[misc] # fsspec has no types
-    """One version of a file, open for reading. It has no cache of fsspec's unless one is asked for: it reads ahead."""
+    """One version of a stored file, open for reading.
+
+    It does its own read-ahead, so fsspec's cache is off by default.
+    """
 
     def __init__(
         self,
@@ -35,7 +38,10 @@ class StoredFile(AbstractBufferedFile):  # type: ignore[misc] # fsspec has no ty
         block_size: int | None,
         **cache: Any,
     ) -> None:
-        """Open a file of the client that `home` returns, which is another one after the file system was closed."""
+        """Open a stored file.
+
+        `home` returns the current client, which changes if the file system is closed and reused.
+        """
         self.name = path
         self._home = home
         self._open = partial(Client.open, key=path, version=version, at=fs.at)
@@ -87,13 +93,19 @@ class NewFile(io.BufferedIOBase):
     """
 
     def __init__(self, path: str, store: Callable[[BinaryIO], object], *, autocommit: bool) -> None:
-        """Call `store` with the whole content, once."""
+        """Start an empty file.
+
+        The callback `store` is called once, with the whole content, when the file is committed.
+        """
         self.path = path
         self._store = store
         self._autocommit = autocommit
         self._content = SpooledTemporaryFile(_IN_MEMORY)  # noqa: SIM115 - `commit` and `discard` close it
         self._known = sys.exception()
-        """What was being handled when the file was opened: it says nothing about the file."""
+        """The exception that was already being handled when the file was opened.
+
+        It does not mean that writing failed.
+        """
 
     def writable(self) -> bool:
         return True
@@ -121,22 +133,22 @@ class NewFile(io.BufferedIOBase):
             self.commit()
 
     def commit(self) -> None:
-        """Store what was written; raise what keeps it from that."""
+        """Store the buffered content, unless it has been discarded. Errors from storing are raised."""
         with self._content:
             if not self._content.closed:  # else it was discarded
                 self._content.seek(0)
                 self._store(cast(BinaryIO, self._content))
 
     def discard(self) -> None:
-        """Store nothing; a repeat does nothing."""
+        """Close the file and drop its content without storing it. Calling this again has no effect."""
         super().close()
         self._content.close()
 
     def _block_failed(self) -> bool:
-        """Whether a `with` block is ending with an exception.
+        """Whether the file is being closed because an enclosing `with` block has raised an exception.
 
-        `fsspec.open` and pandas close their files then as they always do. What tells is their `__exit__`, to which the
-        exception was handed. One that is merely being handled, by an `except` that closes the file, does not count.
+        `fsspec.open` and pandas simply call `close` in that case, so this method searches the stack for an `__exit__`
+        that received the exception. An `except` clause that closes the file does not count.
         """
         error = sys.exception()
         if error is None or error is self._known:
@@ -164,7 +176,7 @@ class NewFile(io.BufferedIOBase):
 
 
 class NewTextFile(io.TextIOWrapper):
-    """The same for text."""
+    """A text-mode wrapper of `NewFile`. The content is stored on close, and discarded if the `with` block fails."""
 
     def __exit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None

@@ -1,7 +1,7 @@
-"""Find what fsspec's paths stand for, here or on the local disk, and where each file goes.
+"""Expansion of fsspec's paths and glob patterns, and the pairing of sources with destinations for a copy.
 
-The rules are those of fsspec's page "Copying files and directories", except that a name that exists wins over a
-pattern. fsspec takes every name with a bracket for a pattern, in each of its methods anew.
+The rules are those of fsspec's page "Copying files and directories", except that an existing name takes precedence over
+a pattern. Each of fsspec's own methods treats every name with a bracket as a pattern.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ from capsa.platform.folders import HAS_WINDOWS_NAMES
 
 
 class Pair(NamedTuple):
-    """A file or folder, and the name that it is to get."""
+    """The source and the destination of one file or folder in a copy or move."""
 
     source: str
     target: str
@@ -37,12 +37,15 @@ def listed(paths: Any) -> list[Any]:
 
 
 def is_pattern(fs: AbstractFileSystem, path: str) -> bool:
-    """Whether a path has wildcards, and nothing is called so."""
+    """Whether a path is a glob pattern: it contains wildcards, and no file or folder has that exact name."""
     return has_magic(path) and not fs.lexists(path)
 
 
 def glob(fs: AbstractFileSystem, pattern: str, maxdepth: int | None, **options: Any) -> dict[str, Any]:
-    """Return the details of what a pattern matches; its first parts are names as far as they exist."""
+    """Return the details of all matches of a glob pattern.
+
+    Leading components that exist as folders are taken literally.
+    """
     path = fs._strip_protocol(pattern)
     if not is_pattern(fs, path):
         return {path: fs.info(path)} if fs.exists(path) else {}
@@ -58,9 +61,10 @@ def glob(fs: AbstractFileSystem, pattern: str, maxdepth: int | None, **options: 
 
 
 def expand(fs: AbstractFileSystem, paths: Any, *, recursive: bool, maxdepth: int | None) -> dict[str, bool]:
-    """Return the names that paths stand for, in order, and whether each is a folder; `FileNotFoundError` if none.
+    """Expand paths and patterns into a sorted mapping from each name to whether it is a folder.
 
-    A plain name is among them even if it does not exist, unless that is asked for `recursive`ly.
+    A literal name is included even if it does not exist, unless `recursive` is set. Raises `FileNotFoundError` if the
+    result is empty.
     """
     if maxdepth is not None and maxdepth < 1:
         raise ValueError("maxdepth must be at least 1")
@@ -86,7 +90,11 @@ def expand(fs: AbstractFileSystem, paths: Any, *, recursive: bool, maxdepth: int
 def pair_up(
     here: AbstractFileSystem, source: Any, there: AbstractFileSystem, target: Any, *, recursive: bool, maxdepth: Any
 ) -> list[Pair]:
-    """Return where all that `source` stands for goes; `UsageError` if two files would get one name."""
+    """Expand the sources of a copy or move, and pair each with its destination.
+
+    `here` is the source's file system, and `there` is the destination's. Raises `UsageError` if two files would get the
+    same destination.
+    """
     if isinstance(target, str | os.PathLike):
         found = expand(here, source, recursive=recursive, maxdepth=maxdepth)
         if not (isinstance(source, str) and recursive and maxdepth is None):
@@ -109,7 +117,7 @@ def pair_up(
 
 
 def normal(name: str) -> str:
-    """Return the form in which two spellings of one name are equal."""
+    """Normalise a name to Unicode NFC, so that equivalent spellings compare equal."""
     return unicodedata.normalize("NFC", name)
 
 

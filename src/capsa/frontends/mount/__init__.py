@@ -1,1 +1,1 @@
-"""The mount: `capsa.api.mount` for FUSE. `session` mounts and unmounts, and `operations` answers the kernel."""
+"""The read-only FUSE mount of `capsa.api.mount`. `session` mounts and unmounts, and `operations` has the callbacks."""

@@ -1,4 +1,4 @@
-"""Answer the kernel, in the threads of libfuse: from what is at hand, else by way of the event loop."""
+"""The FUSE callbacks. They run in libfuse's threads, and use the event loop only for data that is not cached."""
 
 from __future__ import annotations
 
@@ -29,7 +29,10 @@ _BLOCK_SIZE: Final = 512
 _READ_SIZE: Final = 128 * 1024
 _NO_ATTRIBUTE: Final[int] = getattr(errno, "ENOATTR", errno.ENODATA)
 _READDIRPLUS: Final = 0b11 << 13
-"""FUSE_CAP_READDIRPLUS and its AUTO. mfusepy gives no status with a name, so they would only make answers longer."""
+"""The flags FUSE_CAP_READDIRPLUS and FUSE_CAP_READDIRPLUS_AUTO, which the mount turns off.
+
+mfusepy returns no file status with a name, so these flags would only make the replies longer.
+"""
 
 
 class _File(Struct):
@@ -38,17 +41,20 @@ class _File(Struct):
 
 
 class _Folder(Struct):
-    """A listing under way: its `entries` begin with the number `first`, and it goes on at `rest`."""
+    """The state of an open directory handle: the current batch of its listing."""
 
     first: int = 0
+    """The index of the batch's first entry within the whole listing."""
     entries: list[tuple[str, Stat]] = field(default_factory=list)
     rest: str | None = ""
+    """The cursor from which the next batch is read; None after the last batch."""
 
 
 class Operations:
-    """The methods that mfusepy calls. They raise `OSError`: `EIO` where reading fails, and `complain` gets why.
+    """The read-only file system operations that mfusepy calls.
 
-    It also gets why files may be out of date.
+    The operations raise `OSError`. A failed read gives `EIO`, and its cause is passed to the callback `complain`. That
+    callback is also told if files may be out of date.
     """
 
     use_ns = True
@@ -60,7 +66,7 @@ class Operations:
         complain: Callable[[str, CapsaError], None],
         end: Callable[[], None],
     ) -> None:
-        """Do the work in `tasks`. `end` makes libfuse unmount, if one of its threads calls it."""
+        """Serve a volume, running the asynchronous work in `tasks`. `end` unmounts if a libfuse thread calls it."""
         self._volume = volume
         self._tasks = tasks
         self._complain = complain
@@ -76,7 +82,7 @@ class Operations:
         self.ready = asyncio.Event()
 
     def close(self) -> None:
-        """Fail all that waits, and unmount at the next `statfs`."""
+        """Fail all pending operations, and unmount at the next `statfs` call."""
         self._is_closed = True
         for task in self._working:
             task.cancel()
@@ -187,7 +193,9 @@ class Operations:
     # --- the way to the event loop
 
     def _keep_thread(self) -> None:
-        """Have Python keep what it knows of this thread: it would make that anew for each call, with a `mmap`."""
+        """Keep Python's thread state for this libfuse thread alive, to avoid recreating it with an `mmap` on each
+        call.
+        """
         if len(self._threads) < _THREADS_KEPT_MAX and (thread := threading.get_ident()) not in self._threads:
             self._threads.add(thread)
             ctypes.pythonapi.PyGILState_Ensure()

@@ -1,4 +1,4 @@
-"""Mount a volume, and unmount it: libfuse runs in a thread of its own meanwhile."""
+"""Mounting and unmounting the FUSE file system. While it is mounted, libfuse runs in a separate thread."""
 
 from __future__ import annotations
 
@@ -23,7 +23,10 @@ _THREADS: Final = 10
 async def serve(
     fuse: Any, volume: Volume, folder: Path, ready: Callable[[], None], complain: Callable[[str, CapsaError], None]
 ) -> None:
-    """Show a volume in a folder until it is unmounted, or this is cancelled; `complain` hears why a path gave `EIO`."""
+    """Mount a volume on a folder, and serve it until it is unmounted or this task is cancelled.
+
+    `ready` is called once the mount works. `complain` is called with the path and the cause of each `EIO`.
+    """
     async with flat_task_group() as tasks:
         operations = Operations(volume, tasks, complain, fuse.fuse_exit)
         running = asyncio.ensure_future(asyncio.to_thread(_run, fuse, operations, folder))
@@ -40,7 +43,10 @@ async def serve(
 
 
 def _run(fuse: Any, operations: Operations, folder: Path) -> None:
-    """Without `allow_other`, the kernel lets no other user in, whatever the modes say."""
+    """Run libfuse's main loop until the folder is unmounted.
+
+    `allow_other` is not set, so the kernel denies access to other users, whatever the files' modes are.
+    """
     times = dict.fromkeys(("attr_timeout", "entry_timeout"), CACHED_SECONDS)
     options = {"ro": True, "nosuid": True, "nodev": True, "use_ino": True, "fsname": "capsa", **SYSTEM_OPTIONS, **times}
     if fuse.fuse_version_major == 3:
@@ -52,7 +58,10 @@ def _run(fuse: Any, operations: Operations, folder: Path) -> None:
 
 
 async def _unmount(running: asyncio.Future[None], folder: Path) -> None:
-    """Have libfuse end, also while files are open: it can be told so only by one of its own threads."""
+    """Unmount the folder, even while files are open.
+
+    Only one of libfuse's own threads can make it exit, so this function triggers `statfs` calls until it has exited.
+    """
     while not running.done():
         with suppress(OSError):
             await asyncio.to_thread(disk_space, folder)

@@ -1,4 +1,7 @@
-"""Keep the kernel to one version of a file at a time: libfuse gives it one size and one cache for each path."""
+"""Consistent reads of mounted files that change.
+
+The kernel has only one size and one cache for each path, so it must see one version of a file at a time.
+"""
 
 from __future__ import annotations
 
@@ -11,11 +14,11 @@ from capsa.api.mount.spans import OpenFile
 from capsa.api.mount.stats import Stat
 
 CACHED_SECONDS: Final = 1.0
-"""How long the kernel believes a status."""
+"""How long the kernel caches a file's attributes and directory entry."""
 
 
 class Versions:
-    """While a path is open, it stands for the version that was opened. Any thread may call this."""
+    """Pins each open path of the mount to the file version that was first opened. This class is thread-safe."""
 
     def __init__(self, time: Callable[[], float]) -> None:
         self._time = time
@@ -27,11 +30,15 @@ class Versions:
         self._told_before: dict[str, Stat] = {}
 
     def opened(self, path: str) -> tuple[OpenFile, Stat] | None:
-        """Return the version of a path that is open."""
+        """Return the pinned version and its attributes if the path is currently open; otherwise None."""
         return self._open.get(path)
 
     def tell(self, path: str, status: Stat) -> Stat:
-        """Return the status that the kernel gets for a file that can change, and note that it believes this."""
+        """Return the attributes to report to the kernel for a changeable file, and remember that the kernel caches
+        them.
+
+        For an open file, these are the attributes of the pinned version.
+        """
         with self._lock:
             if (now := self._time()) > self._since + 2 * CACHED_SECONDS:
                 self._since, self._told, self._told_before = now, {}, self._told
@@ -39,7 +46,10 @@ class Versions:
             return told
 
     def hold(self, path: str, file: OpenFile, status: Stat) -> OpenFile | None:
-        """Return a new reader of this version, or of the open one; None if the kernel believes in another."""
+        """Pin a path to a version, unless the path is already open, and return a new reader of the pinned version.
+
+        Returns None if the kernel has cached the size or time of a different version.
+        """
         with self._lock:
             if path not in self._open:
                 told = self._told.pop(path, None) or self._told_before.get(path) or status
@@ -51,7 +61,7 @@ class Versions:
             return OpenFile(file.name, file.root)
 
     def release(self, path: str) -> None:
-        """End one `hold`."""
+        """Release one open handle of a path, and unpin its version after the last handle."""
         with self._lock:
             self._handles[path] -= 1
             if not self._handles[path]:

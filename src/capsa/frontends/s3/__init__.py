@@ -1,11 +1,10 @@
-"""S3: the view of files (`capsa.api.view`) for programs that speak it. A bucket is a top-level folder.
+"""The S3-compatible server for the stored files of `capsa.api.view`. A bucket is a top-level folder.
 
-| to do this | look into |
-|---|---|
-| add or change an operation | `buckets`, `listings`, `objects`, `multipart`, `locks`; `operations` says how |
-| answer at a socket | `app`, which `http.server` loads at the first connection |
-| check a request | `signatures` for its sender, `bodies` and `checksums` for its bytes, `conditions` |
-| read or write headers and XML | `messages`, `metadata`, `documents` |
-| answer with an error | `errors` |
-| tell people what to paste | `setup` |
+- `app` is the ASGI application. `http.server` imports it at the first connection.
+- `buckets`, `listings`, `objects`, `multipart` and `locks` have the handlers, which register with `operations`.
+- `signatures` authenticates requests, `bodies` and `checksums` verify their content, and `conditions` checks their
+  preconditions.
+- `messages`, `metadata` and `documents` read and write headers and XML.
+- `errors` maps capsa's errors to S3's.
+- `setup` generates the configuration for S3 clients.
 """

@@ -1,4 +1,4 @@
-"""The ASGI application: find the sender and the operation of a request, and send its answer or its error."""
+"""The ASGI application for S3: it authenticates a request, dispatches it, and sends the response or the error."""
 
 from __future__ import annotations
 
@@ -32,13 +32,16 @@ _TABLE: Final = Table(one for subject in (objects, multipart, listings, buckets,
 
 
 async def serve(root: Path, listener: socket.socket, tls: ssl.SSLContext | None, end_seconds: int) -> None:
-    """Answer for a home until cancelled; requests under way may go on for `end_seconds`."""
+    """Serve the S3 API for a data directory until cancelled. Running requests then get `end_seconds` to finish."""
     async with GatewayClient(root) as gateway:
         await answer(S3App(gateway, settings_or_defaults(root).http_hosts or ()), listener, tls, end_seconds)
 
 
 class S3App:
-    """Answers S3 for a door. A bucket may be named before `localhost`, or one of the `hosts`."""
+    """The ASGI application that serves the S3 API.
+
+    Virtual-hosted-style bucket names work as subdomains of `localhost` and of the names in `hosts`.
+    """
 
     def __init__(self, gateway: GatewayClient, hosts: Collection[str] = ()) -> None:
         self._gateway = gateway
@@ -92,7 +95,7 @@ def _refusal(error: CapsaError, number: str) -> Response:
 
 
 async def _send_pieces(pieces: AsyncGenerator[Buffer, None], receive: Receive, send: Send) -> None:
-    """Send the rest of a body, unless the client leaves. After an error, only the end of the line can tell of it."""
+    """Stream the rest of a response body until the client disconnects. An error can only abort the connection."""
 
     async def left() -> None:
         while (await receive())["type"] != "http.disconnect":

@@ -1,4 +1,4 @@
-"""The bytes of a request: take off the framing of chunks, and check every length and sum that it announces."""
+"""Reading S3 request bodies: decoding `aws-chunked`, and verifying the announced lengths and checksums."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from capsa.frontends.s3.messages import Request, parse_number
 from capsa.frontends.s3.signatures import UNSIGNED, ChunkSigner
 
 SIZE_MAX: Final = 5 * 1024**3
-"""Bytes of an object or a part in one request, as at AWS."""
+"""The maximum size in bytes of an object or a part in one request, which is the same as at AWS."""
 SILENCE_SECONDS: Final = 30.0
 _SIGNED_CHUNKS: Final = ("STREAMING-AWS4-HMAC-SHA256-PAYLOAD", "STREAMING-AWS4-HMAC-SHA256-PAYLOAD-TRAILER")
 _PLAIN_CHUNKS: Final = "STREAMING-UNSIGNED-PAYLOAD-TRAILER"
@@ -28,14 +28,21 @@ _CHUNK_HEAD: Final = re.compile(rb"([0-9a-fA-F]{1,16})(?:;chunk-signature=([0-9a
 _LINE_MAX: Final = 128
 _TRAILERS_MAX: Final = 4096
 _NO_VALUES: Final = ("algorithm", "mode", "type")
-"""Headers whose names begin like those of checksums."""
+"""The suffixes of those `x-amz-checksum-*` headers that do not contain a checksum."""
 
 
 class Body:
-    """Read its `pieces`, let it `observe` each, and `finish`."""
+    """The body of an S3 request, with verification of its length and checksums.
+
+    Iterate over `pieces`, pass each piece to `observe`, and then call `finish`.
+    """
 
     def __init__(self, request: Request, signer: ChunkSigner | None, algorithm: str = "", *, sums: bool = True) -> None:
-        """Compute a checksum by `algorithm`, unless the request has another. Without `sums`, it has none of its own."""
+        """Prepare to read a request's body.
+
+        `algorithm` is the checksum to compute if the request names none. If `sums` is false, the request's
+        `x-amz-checksum-*` header does not describe this body, and is ignored.
+        """
         self._request = request
         headers = request.headers
         payload = headers.get("x-amz-content-sha256", UNSIGNED)
@@ -54,7 +61,7 @@ class Body:
         self._count = 0
 
     async def pieces(self, size_max: int = SIZE_MAX) -> AsyncIterator[Buffer]:
-        """Yield the bytes that are meant, up to so many."""
+        """Yield the decoded content of the body; raise `S3Error` if it exceeds `size_max` bytes or stops arriving."""
         request = self._request
         _check_size(self.size or 0, size_max)
         while not request.is_read:
@@ -72,13 +79,13 @@ class Body:
                 yield piece
 
     def observe(self, data: Buffer) -> None:
-        """Add bytes to the sums, on any thread."""
+        """Add content to the running checksums. This method may be called from any thread."""
         self._sums.observe(data)
         if self._sha256 is not None:
             self._sha256[1].update(data)
 
     def finish(self) -> Labels:
-        """Check the length and all sums, and return those."""
+        """Verify the body's length and checksums against the announced values, and return the computed checksums."""
         trailers = self._chunks.finish() if self._chunks else {}
         if self.size not in (None, self._count):
             raise _incomplete()
@@ -95,7 +102,7 @@ class Body:
         return labels
 
     async def read(self) -> bytes:
-        """Return all of a body that is a document, checked."""
+        """Read and verify a whole small body, such as an XML document."""
         data = bytearray()
         async for piece in self.pieces(documents.SIZE_MAX):
             data += piece
@@ -115,7 +122,7 @@ def checksum_header(request: Request) -> str | None:
 
 
 class _Chunks:
-    """Takes a body in the encoding `aws-chunked` apart, as it comes."""
+    """An incremental decoder for the `aws-chunked` content encoding."""
 
     def __init__(self, signer: ChunkSigner | None, payload: str) -> None:
         if payload != _PLAIN_CHUNKS and (payload not in _SIGNED_CHUNKS or signer is None):
@@ -130,7 +137,7 @@ class _Chunks:
         self._digest = sha256()
 
     def feed(self, data: bytes) -> Iterator[memoryview]:
-        """Yield the content in these bytes. A chunk's signature is checked at its end."""
+        """Decode the next bytes of the body, and yield their content. Each chunk's signature is checked at its end."""
         place = 0
         while place < len(data) and not self._ended:
             if self._left:

@@ -38,7 +38,7 @@ async def list_buckets(call: Call) -> Response:
 
 @operations.add("PUT", Level.BUCKET)
 async def create_bucket(call: Call) -> Response:
-    """Make a bucket. One that exists is no error, as in AWS's first region: programs do this before each upload."""
+    """Create a bucket. As in AWS's region us-east-1, an existing bucket is no error: clients do this before uploads."""
     request, view = call.request, call.view
     if b"<Tag" in await Body(request, call.signer).read():  # else it names a region
         raise not_implemented("tags")

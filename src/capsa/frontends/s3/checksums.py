@@ -1,4 +1,4 @@
-"""The checksums of S3: compute them, put those of parts together, and write them as text."""
+"""S3's checksums: computing them, combining them for multipart uploads, and formatting them."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ HEADER: Final = "x-amz-checksum-"
 
 
 class Hasher(Protocol):
-    """Computes a sum, as those of `hashlib` do."""
+    """An incremental hash or checksum with the interface of `hashlib`."""
 
     def update(self, data: Buffer, /) -> None: ...
 
@@ -50,14 +50,14 @@ _HASHERS: Final[dict[str, Callable[[], Hasher]]] = {
 
 
 def new_hasher(algorithm: str) -> Hasher:
-    """Return what computes a checksum; the `algorithm` is in lower case."""
+    """Return a new hasher for a lower-case algorithm name; raise S3's `NotImplemented` for an unknown algorithm."""
     if algorithm not in _HASHERS:
         raise not_implemented(f"the checksum {algorithm[:20]}")
     return _HASHERS[algorithm]()
 
 
 class Sums:
-    """The MD5 of some bytes, and their checksum by an `algorithm`, if that is named."""
+    """Computes the MD5 of a stream of bytes, and optionally a second checksum with the named algorithm."""
 
     def __init__(self, algorithm: str) -> None:
         self.algorithm = algorithm
@@ -65,24 +65,27 @@ class Sums:
         self._other = new_hasher(algorithm) if algorithm else None
 
     def observe(self, data: Buffer) -> None:
-        """Add bytes, on any thread."""
+        """Add bytes to the running checksums. This method may be called from any thread."""
         self._md5.update(data)
         if self._other is not None:
             self._other.update(data)
 
     def labels(self) -> Labels:
-        """Return both."""
+        """Return the MD5 and the optional second checksum as metadata for the object."""
         checksum = None if self._other is None else Checksum(self.algorithm, self._other.digest())
         return Labels(self._md5.digest(), checksum=checksum)
 
 
 def can_combine(algorithm: str) -> bool:
-    """Whether the checksum of all bytes follows from those of their parts."""
+    """Whether the checksum of a whole object can be computed from the checksums of its parts, as for CRCs."""
     return isinstance(new_hasher(algorithm), _Crc)
 
 
 def combine(algorithm: str, parts: Sequence[tuple[bytes, int]], *, composite: bool) -> Checksum:
-    """Return the checksum of an object, given that and the size of each part."""
+    """Return a multipart object's checksum, given the checksum and the size of each part.
+
+    A composite checksum is the checksum of the parts' checksums. Otherwise it covers the whole content.
+    """
     hasher = new_hasher(algorithm)
     for value, size in parts:
         if composite or not isinstance(hasher, _Crc):
@@ -93,15 +96,15 @@ def combine(algorithm: str, parts: Sequence[tuple[bytes, int]], *, composite: bo
 
 
 def show(checksum: Checksum, parts: int = 0) -> str:
-    """Return a checksum as headers and documents have it; a composite one ends with the number of its `parts`."""
+    """Format a checksum in Base64 for headers and XML. A composite checksum ends with `-` and the number of parts."""
     return b64encode(checksum.value).decode() + (f"-{parts}" if checksum.composite else "")
 
 
 def show_type(*, composite: bool) -> str:
-    """Return the word for how the checksum of an object was made."""
+    """Return S3's name for a checksum type: `COMPOSITE` or `FULL_OBJECT`."""
     return "COMPOSITE" if composite else "FULL_OBJECT"
 
 
 def element_name(algorithm: str) -> str:
-    """Return the name of the element that has such a checksum."""
+    """Return the name of the XML element for a checksum algorithm, such as `ChecksumCRC32`."""
     return f"Checksum{algorithm.upper()}"

@@ -1,4 +1,4 @@
-"""Requests that insist on the ETag, the time or the size of an object (RFC 9110, 13)."""
+"""Conditional S3 requests: preconditions on an object's ETag, time or size (RFC 9110, 13)."""
 
 from __future__ import annotations
 
@@ -13,12 +13,15 @@ from capsa.frontends.s3.metadata import etag_of, modified_at
 
 
 def validators_of(version: VersionEntry) -> Validators:
-    """Return what conditions are compared with. The time of an object is when it was stored, and so is strong."""
+    """Return an object's ETag and time for conditional requests. The time is that of the upload, so it is strong."""
     return Validators(etag_of(version), modified_at(version), is_date_strong=True)
 
 
 def is_unchanged(headers: Mapping[str, str], version: VersionEntry, prefix: str = "") -> bool:
-    """Whether a reader has this version already; raises if it insists on another. Its headers begin with `prefix`."""
+    """Whether a conditional read should get 304 Not Modified. Raises `PreconditionFailed` if a precondition fails.
+
+    `prefix` precedes the names of the conditional headers, as in `x-amz-copy-source-if-match`.
+    """
     if not (conditions := Conditions.parse(headers, reads=True, prefix=prefix).with_quotes()):
         return False
     _insist(conditions.is_expected(current := validators_of(version)))
@@ -26,12 +29,12 @@ def is_unchanged(headers: Mapping[str, str], version: VersionEntry, prefix: str 
 
 
 def check_source(headers: Mapping[str, str], version: VersionEntry) -> None:
-    """Raise unless the source of a copy is as the request insists."""
+    """Raise `PreconditionFailed` unless the source of a copy meets the `x-amz-copy-source-if-*` headers."""
     _insist(not is_unchanged(headers, version, "x-amz-copy-source-"))
 
 
 def write_condition(headers: Mapping[str, str]) -> Condition | None:
-    """Return what a request insists on of the object that it overwrites."""
+    """Return a function that checks a write's preconditions on the existing object, or None if there are none."""
     conditions = Conditions.parse(headers, reads=False).with_quotes()
 
     def check(version: VersionEntry | None) -> None:
@@ -43,7 +46,7 @@ def write_condition(headers: Mapping[str, str]) -> Condition | None:
 
 
 def delete_condition(etag: str | None, modified: float | None, size: str | None) -> Condition | None:
-    """Return what a request insists on of the object that it deletes."""
+    """Return a function that checks an object's ETag, time and size before it is deleted; None if none is required."""
     wanted_size = None if size is None else parse_number(size, "The size")
 
     def check(version: VersionEntry | None) -> None:

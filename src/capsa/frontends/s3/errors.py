@@ -1,4 +1,4 @@
-"""Errors as S3 tells them: a status, and a code that programs know."""
+"""S3's error codes and HTTP statuses, and the mapping from capsa's errors to them."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ _STATUSES: Final = {
     }.items()
     for code in codes.split()
 }
-"""All other codes have 400."""
+"""The HTTP status for each S3 error code. All other codes have status 400."""
 _CODES: Final[tuple[tuple[type[CapsaError], str], ...]] = (
     (NoFolderError, "NoSuchBucket"),
     (NoUploadError, "NoSuchUpload"),
@@ -48,11 +48,14 @@ _CODES: Final[tuple[tuple[type[CapsaError], str], ...]] = (
     (errors.OverstrainedError, "ServiceUnavailable"),
     (errors.NoSpaceError, "InsufficientStorage"),
 )
-"""The first that fits. A block that is not found is an `InternalError`: a 404 would say that the file was deleted."""
+"""The S3 error code for each of capsa's error classes; the first match applies.
+
+A missing block gives `InternalError`, because 404 would tell the client that the file was deleted.
+"""
 
 
 class S3Error(CapsaError):
-    """A refusal with its code, and the headers and further elements of its answer."""
+    """An error that becomes an S3 error response, with an error code, and optional headers and extra XML fields."""
 
     def __init__(self, code: str, message: str, headers: Mapping[str, str] | None = None, **details: str | int) -> None:
         super().__init__(message)
@@ -63,7 +66,7 @@ class S3Error(CapsaError):
 
 
 def as_s3_error(error: CapsaError) -> S3Error:
-    """Return what S3 tells of an error. Hints that name an option of a command are left out."""
+    """Convert one of capsa's errors to an S3 error. Hints that name a command-line option are left out."""
     if isinstance(error, S3Error):
         return error
     code = next((code for kind, code in _CODES if isinstance(error, kind)), "InternalError")
@@ -73,5 +76,5 @@ def as_s3_error(error: CapsaError) -> S3Error:
 
 
 def not_implemented(what: str) -> S3Error:
-    """Return the refusal of something that S3 has, and capsa has not."""
+    """Return the `NotImplemented` error for an S3 feature that capsa lacks."""
     return S3Error("NotImplemented", f"capsa does not implement {what}.")

@@ -26,7 +26,7 @@ operations = Operations()
 
 
 class Page:
-    """What all listings ask for, and how they write names."""
+    """The parameters that all paginated S3 listings share, with helpers that fetch and format one page of results."""
 
     def __init__(self, request: Request, limit_name: str = "max-keys") -> None:
         self._bucket = f"{request.bucket}/"
@@ -38,29 +38,32 @@ class Page:
             raise S3Error("InvalidArgument", "The only encoding-type is url.")
 
     async def find(self, call: Call, after: str, *, again: bool = False, history: bool = False) -> list[Listed]:
-        """Return what lies behind a key, or `again` from there on: a little more than fits, to tell if it goes on."""
+        """Return the entries after a key: a few more than fit on a page, so that truncation can be detected.
+
+        With `again`, that key itself is included. With `history`, older versions and delete markers are included.
+        """
         await call.view.rules(call.request.bucket)
         low, limit = self._bucket + read_name(after) + ("" if again else "\0"), self.limit and self.limit + 1 + again
         return await call.view.listing(self._bucket + self.prefix, self.delimiter, low, limit, history=history)
 
     def key_of(self, name: str) -> str:
-        """Return a name without its bucket."""
+        """Return an object's key, by removing the leading `BUCKET/` from its full name."""
         return name[len(self._bucket) :]
 
     def encoded(self, key: str | None) -> str | None:
-        """Return a key, or a part of one, as the request wants it."""
+        """URL-encode a key or a prefix if the request has `encoding-type=url`."""
         return quote(key) if key and self.encoding else key
 
     def named(self, name: str) -> str:
-        """Return the text of the element that names an object."""
+        """Return an object's key for the XML response: URL-encoded if that was requested, otherwise XML-escaped."""
         return quote(self.key_of(name)) if self.encoding else escape(self.key_of(name))
 
     def head(self, *, truncated: bool) -> str:
-        """Return the elements that all listings have."""
+        """Return the XML elements that all listings have: `Delimiter`, `EncodingType` and `IsTruncated`."""
         return fields(Delimiter=self.encoded(self.delimiter or None), EncodingType=self.encoding, IsTruncated=truncated)
 
     def folders(self, names: Iterable[str]) -> str:
-        """Return the elements of the names that stand for all which begin so."""
+        """Return a `CommonPrefixes` XML element for each of the prefixes."""
         return "".join([f"<CommonPrefixes><Prefix>{self.named(name)}</Prefix></CommonPrefixes>" for name in names])
 
 
@@ -129,7 +132,10 @@ def _objects(call: Call, page: Page, found: Sequence[Listed], asked: str, owner:
 
 
 def _lines(found: Iterable[Listed], name: str, version: str) -> Iterator[tuple[Listed, Layer | None]]:
-    """Yield each layer and each common prefix, from behind a version on. If that is gone, all of its name come."""
+    """Flatten a listing into its versions, delete markers and common prefixes, resuming after a given version.
+
+    A common prefix is paired with None. If the version no longer exists, all versions of its object are yielded.
+    """
     for one in found:
         ids = [id_of(layer) for layer in one.layers] if one.name == name else []
         listed_before = len(ids) - ids[::-1].index(version) if version in ids else 0  # several may be "null"

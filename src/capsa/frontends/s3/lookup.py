@@ -1,4 +1,4 @@
-"""Find the version of an object that a request reads or copies, or say as S3 does why there is none."""
+"""Lookup of the object version that an S3 request reads or copies, with S3's errors if there is none."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from capsa.frontends.s3.operations import Call
 
 
 async def find_version(call: Call, name: str, wanted: str | None) -> VersionEntry:
-    """Return the version with this id; by default the current one."""
+    """Return an object's version with the id `wanted`, or its current version for None; raise `S3Error` if missing."""
     layers = await call.view.layers(name)
     found = next((one for one in layers if wanted is None or id_of(one) == wanted), None)
     if found is not None and not isinstance(found, Marker):
@@ -29,7 +29,7 @@ async def find_version(call: Call, name: str, wanted: str | None) -> VersionEntr
 
 
 async def find_source(call: Call) -> tuple[VersionEntry, dict[str, str]]:
-    """Return the version that a request copies, if it is as that insists, and the headers that name it."""
+    """Return the source version of a copy and the response header with its id, after checking the preconditions."""
     path, _, query = call.request.headers["x-amz-copy-source"].partition("?")
     try:
         name = read_name(unquote(path.encode("latin-1").decode(), errors="strict")).removeprefix("/")

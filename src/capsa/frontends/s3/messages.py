@@ -1,4 +1,4 @@
-"""A request as it came over ASGI, and an answer."""
+"""The request and response types of the S3 server."""
 
 from __future__ import annotations
 
@@ -18,17 +18,20 @@ _DIGITS_MAX: Final = 15
 
 
 class Request:
-    """Its `bucket` and `key` may be empty. `headers` have their bytes as Latin-1; equal names are joined."""
+    """An S3 request, parsed from an ASGI scope.
+
+    The bucket and the key may be empty. Headers are decoded as Latin-1, and repeated headers are joined with commas.
+    """
 
     def __init__(self, scope: Scope, receive: Receive, hosts: Collection[str]) -> None:
-        """Read its head. A bucket may also stand before one of the `hosts`, as a name of its own."""
+        """Parse the URL and headers. The bucket comes from the path, or from a subdomain of one of the `hosts`."""
         self.method: str = scope["method"]
         self.raw_path: bytes = scope["raw_path"]
         self.receive = receive
         self.is_read = False
-        """Whether its body has come to the end."""
+        """Whether the whole request body has been received."""
         self.signature = ""
-        """That in its header, once it was found right."""
+        """The signature in the `Authorization` header; empty until it has been verified."""
         self.headers: dict[str, str] = {}
         for raw_name, raw_value in scope["headers"]:
             name, value = raw_name.decode("latin-1"), raw_value.strip().decode("latin-1")
@@ -42,30 +45,31 @@ class Request:
 
     @property
     def name(self) -> str:
-        """Return the name of its object, with the bucket."""
+        """Return the full name of the requested object, as `BUCKET/KEY`."""
         return f"{self.bucket}/{self.key}"
 
     def number(self, parameter: str, default: int) -> int:
-        """Return a parameter that counts something."""
+        """Return a query parameter as a non-negative integer, or the default if it is missing or empty."""
         return parse_number(self.query[parameter], parameter) if self.query.get(parameter) else default
 
 
 class Response(Struct):
-    """An answer, whose body may come in `pieces`."""
+    """An HTTP response of the S3 server."""
 
     status: int = 200
     headers: dict[str, str] = field(default_factory=dict)
     body: Buffer = b""
     pieces: AsyncGenerator[Buffer, None] | None = None
+    """The rest of the content, which is streamed after `body`; None if `body` is complete."""
 
 
 def xml_response(name: str, *content: str, headers: Mapping[str, str] | None = None) -> Response:
-    """Return an answer with a document."""
+    """Return a 200 response whose body is an XML document with the given root element and content."""
     return Response(200, {"content-type": "application/xml", **(headers or {})}, DECLARATION + document(name, *content))
 
 
 def parse_number(text: str, what: str) -> int:
-    """Return a whole number that is not negative."""
+    """Parse a non-negative integer, or raise `InvalidArgument`. `what` names the value in the error message."""
     if not (text.isascii() and text.isdecimal() and len(text) <= _DIGITS_MAX):
         raise S3Error("InvalidArgument", f"{what} is not a whole number.")
     return int(text)

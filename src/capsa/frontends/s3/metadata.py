@@ -1,4 +1,4 @@
-"""Headers that are stored with an object, and those that tell of one."""
+"""S3 object metadata: the request headers that are stored with an object, and the response headers that describe it."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ _CONTROL: Final = re.compile("[\x00-\x08\x0a-\x1f\x7f]")
 
 
 def headers_to_keep(request: Request) -> tuple[tuple[str, str], ...]:
-    """Return the headers that an object is stored with; the framing of chunks is no encoding of its content."""
+    """Return the request headers to store as an object's metadata. `aws-chunked` is removed from `Content-Encoding`."""
     kept = {name: value for name, value in request.headers.items() if name in STANDARD or name.startswith(_USER)}
     if "aws-chunked" in kept.get("content-encoding", ""):
         codings = (one.strip() for one in kept.pop("content-encoding").split(","))
@@ -48,14 +48,20 @@ def headers_to_keep(request: Request) -> tuple[tuple[str, str], ...]:
 
 
 def check_header(name: str, value: str) -> str:
-    """Return a value that is to be sent in a header: that of a link may have anything."""
+    """Check that a header has only characters that HTTP allows, and return its value.
+
+    A value that comes from the query of a presigned URL could contain any character.
+    """
     if not _NAME.fullmatch(name) or _CONTROL.search(value):
         raise S3Error("InvalidArgument", "A header has characters that HTTP does not allow.")
     return value
 
 
 def etag_of(version: VersionEntry, labels: Labels | None = None) -> str:
-    """Return the ETag of a version. Without an MD5 it must not look like one: programs would compare the two."""
+    """Return the ETag of an object version, which is based on its MD5 if that is known.
+
+    Any other ETag must not look like an MD5, because clients would compare it with the MD5 of the content.
+    """
     labels = labels or labels_of(version)
     if not labels.md5:
         return f'"blake3-{version.digest[:16].hex()}"'
@@ -63,12 +69,15 @@ def etag_of(version: VersionEntry, labels: Labels | None = None) -> str:
 
 
 def modified_at(layer: Layer) -> int:
-    """Return when a version or a marker was made, in Unix seconds; for a file that capsa stored, its own time."""
+    """Return the `Last-Modified` time of a version or a delete marker, in Unix seconds.
+
+    This is the time of the S3 request that created it, or the modification time of a file that capsa stored itself.
+    """
     return max(0, layer.mtime_ns // 10**9)
 
 
 def version_headers(layer: Layer | None, rules: FolderRules) -> dict[str, str]:
-    """Return the headers that name a version or a marker; without versioning, S3 names no version."""
+    """Return the `x-amz-version-id` and `x-amz-delete-marker` headers. Unversioned buckets get no version id."""
     if layer is None:
         return {}
     headers = {} if rules.versioning is Versioning.UNSET else {"x-amz-version-id": id_of(layer)}
@@ -76,7 +85,7 @@ def version_headers(layer: Layer | None, rules: FolderRules) -> dict[str, str]:
 
 
 def stored_headers(version: VersionEntry, rules: FolderRules) -> dict[str, str]:
-    """Return the headers that name a new version: none unless it is to stay."""
+    """Return the version id header for a newly stored object, or no header unless versioning is enabled."""
     return version_headers(version, rules) if rules.versioning is Versioning.ENABLED else {}
 
 
@@ -91,7 +100,7 @@ def checksum_headers(labels: Labels) -> dict[str, str]:
 
 
 def checksum_fields(labels: Labels) -> str:
-    """Return the same as elements of a document."""
+    """Return the XML elements with an object's checksum and its type; empty if the object has no checksum."""
     if (checksum := labels.checksum) is None:
         return ""
     value = {checksums.element_name(checksum.algorithm): checksums.show(checksum, labels.parts)}
@@ -99,7 +108,7 @@ def checksum_fields(labels: Labels) -> str:
 
 
 def object_headers(version: VersionEntry, labels: Labels) -> dict[str, str]:
-    """Return the headers that tell of an object. A browser that follows a link to it never runs it."""
+    """Return the response headers for reading an object, including those that stop a browser from running it."""
     headers = {
         "accept-ranges": "bytes",
         "content-security-policy": "sandbox",

@@ -1,4 +1,4 @@
-"""Operations of uploads in parts."""
+"""The S3 operations for multipart uploads."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ operations = Operations()
 
 
 class _Named(Struct, frozen=True):
-    """A part as the end of an upload names it."""
+    """One part as listed in a `CompleteMultipartUpload` request."""
 
     number: int
     etag: str
@@ -106,9 +106,10 @@ async def _copy_part(call: Call, upload: Upload, number: int) -> Response:
 
 @operations.add("POST", Level.OBJECT, "uploadId")
 async def complete_upload(call: Call) -> Response:
-    """Answer only once the outcome is known. Amazon sends 200 early, but some clients take that for success.
+    """Handle `CompleteMultipartUpload`: assemble the uploaded parts into an object.
 
-    The upload is completed even if its client leaves. A repeat of the request waits for that, and gets the outcome.
+    The response is sent only once the outcome is known. Amazon sends 200 early, but some clients take that for success.
+    The upload is completed even if the client disconnects, and a retry waits for that outcome.
     """
     return await _complete(call, _named_parts(await call.document("CompleteMultipartUpload", sums=False)))
 
@@ -145,7 +146,7 @@ async def _complete(call: Call, named: Sequence[_Named]) -> Response:
 
 
 async def _made_before(call: Call, parts: int) -> VersionEntry | None:
-    """Return the version that this upload became: its client did not get the answer, and asks again."""
+    """Return the version that an already completed multipart upload created, or None, so that a retry can succeed."""
     await call.view.refresh()
     mark = call.request.query["uploadId"][_UPLOAD_MARK].encode()
     versions = (one for one in await call.view.layers(call.request.name, Right.ADD) if not isinstance(one, Marker))
@@ -166,7 +167,9 @@ def _checked(named: Sequence[_Named], parts: Sequence[PartRecord]) -> Sequence[P
 
 
 def _labels_of(request: Request, upload: Upload, parts: Sequence[PartRecord]) -> Labels:
-    """Return the labels of the object, if it has the size and the checksum that the request announces."""
+    """Compute a multipart object's metadata from its parts; raise `S3Error` if the announced size or checksum
+    differs.
+    """
     record, header = upload.record, checksum_header(request)
     if request.headers.get("x-amz-mp-object-size") not in (None, str(sum(part.size for part in parts))):
         raise S3Error("InvalidRequest", "The parts do not have the size that was announced.")

@@ -67,7 +67,10 @@ async def get_object(call: Call) -> Response:
 
 
 def _wanted(request: Request, version: VersionEntry, labels: Labels, headers: dict[str, str]) -> range | None:
-    """Return the bytes of the range or the part that is asked for; None for all."""
+    """Return the byte range that `Range` or `partNumber` requests, or None for the whole object.
+
+    For a part, this also adds the number of parts to the response headers.
+    """
     if "partNumber" in request.query:
         if "range" in request.headers:
             raise S3Error("InvalidRequest", "A request can ask for a range or for a part, not for both.")
@@ -188,7 +191,9 @@ async def _delete_one(call: Call, wanted: Element, condition: Condition | None) 
 
 
 def _told(edit: Edit, version: str | None) -> Layer | None:
-    """Return what the answer to a deletion names: the layer that was asked for, or else the new marker."""
+    """Return the entry that a delete response reports: the deleted version if one was named, else the new delete
+    marker.
+    """
     return next(iter(edit.ended), None) if version is not None else edit.marker
 
 

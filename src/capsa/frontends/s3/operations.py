@@ -1,4 +1,4 @@
-"""Declare the operations of S3, and find the one that a request means. Whatever none declares is refused with 501."""
+"""Registration and routing of S3 operations. A request that matches no operation gets status 501."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from capsa.frontends.s3.messages import Request, Response
 from capsa.frontends.s3.signatures import ChunkSigner
 
 _TELLS_NOTHING: Final = "x-id"
-"""A parameter by which SDKs name the operation."""
+"""A query parameter with which SDKs name the operation. It is accepted on every request, and ignored."""
 _UNKNOWN_HEADERS: Final = (
     "x-amz-copy-source-server-side-encryption",
     "x-amz-grant-",
@@ -36,11 +36,11 @@ _USUAL_VALUES: Final = {
     "x-amz-storage-class": ("", "STANDARD"),
     "x-amz-tagging": ("",),
 }
-"""Headers that are taken only where they ask for what capsa does anyway."""
+"""Headers of unsupported features, each with the values that are accepted because they match capsa's behaviour."""
 
 
 class Level(Enum):
-    """What a request is about."""
+    """The kind of resource that an S3 request addresses: the service, a bucket or an object."""
 
     SERVICE = auto()
     BUCKET = auto()
@@ -48,21 +48,28 @@ class Level(Enum):
 
 
 class Call(Struct, frozen=True):
-    """A request whose sender is known, and what that may see."""
+    """An authenticated S3 request, with the view of the objects that its access key may reach."""
 
     request: Request
     view: ObjectView
     uploads: Uploads
     signer: ChunkSigner | None
+    """The verifier for the body's chunk signatures; None for a presigned URL."""
 
     def body(self, algorithm: str = "") -> Body:
-        """Return the bytes of an object or a part, with a checksum by `algorithm` unless the request has another."""
+        """Return a reader for an uploaded object or part.
+
+        `algorithm` is the checksum to compute if the request names none.
+        """
         if "content-length" not in self.request.headers and "transfer-encoding" not in self.request.headers:
             raise S3Error("MissingContentLength", "The header Content-Length is missing.")
         return Body(self.request, self.signer, algorithm)
 
     async def document(self, root: str, *, sums: bool = True) -> Element:
-        """Return the XML of the request; `sums` as for `Body`."""
+        """Read and parse the request's XML body.
+
+        If `sums` is false, its `x-amz-checksum-*` header is not applied to it.
+        """
         return documents.parse(await Body(self.request, self.signer, sums=sums).read(), root)
 
 
@@ -70,20 +77,22 @@ Handler: TypeAlias = Callable[[Call], Awaitable[Response]]
 
 
 class Operation(Struct, frozen=True):
-    """A request means it if it has the parameter that `selects` it, and no others than `parameters`."""
+    """A routing rule that maps matching S3 requests to a handler."""
 
     method: str
     level: Level
     selects: str
+    """The query parameter that a request must have to match, such as `uploads`; empty if none is required."""
     parameters: frozenset[str]
+    """All query parameters that a matching request may have."""
     handler: Handler
 
 
 class Operations(list[Operation]):
-    """The operations of one subject."""
+    """The list of S3 operations that one module registers."""
 
     def add(self, method: str, level: Level, selects: str = "", *parameters: str) -> Callable[[Handler], Handler]:
-        """Return a decorator that makes an `Operation` of a handler."""
+        """Return a decorator that registers a handler for an S3 operation; see the fields of `Operation`."""
 
         def register(handler: Handler) -> Handler:
             self.append(Operation(method, level, selects, frozenset((selects, _TELLS_NOTHING, *parameters)), handler))
@@ -93,7 +102,7 @@ class Operations(list[Operation]):
 
 
 class Table:
-    """All operations."""
+    """The routing table of all S3 operations."""
 
     def __init__(self, operations: Iterable[Operation]) -> None:
         self._operations: dict[tuple[str, Level], list[Operation]] = {}
@@ -101,7 +110,9 @@ class Table:
             self._operations.setdefault((one.method, one.level), []).append(one)
 
     def find(self, request: Request) -> Handler:
-        """Return what answers a request, unless it asks for something that would be ignored."""
+        """Return the handler for a request; raise `NotImplemented` if a header or parameter would have to be
+        ignored.
+        """
         for name, value in request.headers.items():
             if name.startswith(_UNKNOWN_HEADERS) or value not in _USUAL_VALUES.get(name, (value,)):
                 raise not_implemented(f"this use of the header {name}")

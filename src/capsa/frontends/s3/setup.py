@@ -1,4 +1,4 @@
-"""What people paste to connect rclone, restic and the AWS tools to a home."""
+"""Configuration snippets with which users connect rclone, restic and the AWS tools to the S3 server."""
 
 from __future__ import annotations
 
@@ -10,18 +10,20 @@ from capsa.frontends.http.server import Endpoint
 from capsa.shell import platform_wording, quote, set_variables
 
 REGION: Final = "us-east-1"
-"""What clients assume; any other is taken, too."""
+"""The region that the server reports, which is the clients' default. Requests may be signed for any region."""
 _BUCKET_NAME: Final = re.compile(r"(?!.*(\.\.|\.-|-\.))(?!(\d+\.){3}\d+$)[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]")
 BUCKET_RULE: Final = "3 to 63 small letters, digits, dots or dashes"
 
 
 def is_bucket_name(name: str) -> bool:
-    """Whether AWS would take it. Folders that capsa made are buckets by whatever names they have."""
+    """Whether a name is a valid bucket name at AWS. Existing top-level folders are buckets whatever their names are."""
     return _BUCKET_NAME.fullmatch(name) is not None
 
 
 def lines_to_paste(key: AccessKey, endpoint: Endpoint) -> list[str]:
-    """Return the settings of three kinds of programs, and a first command for each."""
+    """Return the configuration of an access key for the AWS tools, restic and rclone, with an example command for
+    each.
+    """
     place, trusted = key.folder or "BUCKET", str(endpoint.certificate or "")
     remote = "capsa-" + (re.sub(r"[^A-Za-z0-9_]+", "-", key.name).strip("-") or "key")
     # Debian 12's restic does not read RESTIC_CACERT, and its rclone fails if AWS_CA_BUNDLE is set.

@@ -1,6 +1,7 @@
-"""Find out which program sent a request: Signature Version 4 in a header or a link, and Version 2 in a link.
+"""Authentication of S3 requests: Signature Version 4 in a header or a presigned URL, and Version 2 in a presigned URL.
 
-As in AWS's "Authenticating Requests" and "Signing and authenticating REST requests". boto3 makes links of Version 2.
+See AWS's "Authenticating Requests" and "Signing and authenticating REST requests". Version 2 is supported because boto3
+uses it for presigned URLs.
 """
 
 from __future__ import annotations
@@ -26,7 +27,10 @@ UNSIGNED: Final = "UNSIGNED-PAYLOAD"
 SKEW_SECONDS: Final = 900
 LINK_SECONDS_MAX: Final = 7 * 86400
 _TWICE_SECONDS: Final = 10.0
-"""A program may sign the same request twice within one second; the two then come within so many."""
+"""The period in which a repeated signature is not rejected as a replay.
+
+A client that signs the same request twice within one second produces the same signature.
+"""
 _REMEMBERED_MAX: Final = 100_000
 _SIGNING_KEYS_MAX: Final = 1024
 _SCOPE_MAX: Final = 128
@@ -37,11 +41,11 @@ _OF_VERSION_4: Final = ("Algorithm", "Credential", "Date", "Expires", "SignedHea
 _OF_VERSION_2: Final = ("AWSAccessKeyId", "Expires", "Signature")
 _SIGNED_BY_VERSION_2: Final = ("location", "partNumber", "uploadId", "uploads", "versionId", "versioning", "versions")
 _CHECKSUM_OF_NOTHING: Final = ("x-amz-checksum-crc32", "AAAAAA==")
-"""The SDK for JavaScript puts this into every link for an upload."""
+"""The CRC32 of empty content, which is ignored because the JavaScript SDK adds it to every presigned upload URL."""
 
 
 class ChunkSigner:
-    """Checks the signatures of the chunks of one body: each builds on the one before."""
+    """Verifies the chained signatures of the chunks of one `aws-chunked` request body."""
 
     def __init__(self, key: bytes, stamp: str, scope: str, seed: str) -> None:
         self._key = key
@@ -49,11 +53,13 @@ class ChunkSigner:
         self._previous = seed
 
     def check_chunk(self, digest: str, signature: str) -> None:
-        """Check a chunk that has this SHA-256."""
+        """Verify the signature of the next chunk, given its hexadecimal SHA-256; raise `S3Error` on a mismatch."""
         self._check(f"{ALGORITHM}-PAYLOAD\n{self._place}\n{self._previous}\n{_EMPTY}\n{digest}", signature)
 
     def check_trailer(self, digest: str, signature: str) -> None:
-        """Check the trailers, which have this SHA-256."""
+        """Verify the signature of the trailing headers, given their hexadecimal SHA-256; raise `S3Error` on a
+        mismatch.
+        """
         self._check(f"{ALGORITHM}-TRAILER\n{self._place}\n{self._previous}\n{digest}", signature)
 
     def _check(self, text: str, signature: str) -> None:
@@ -63,16 +69,23 @@ class ChunkSigner:
 
 
 class Signatures:
-    """Checks the signatures of requests against a home's keys for programs."""
+    """Verifies the signatures of S3 requests against this computer's access keys, and rejects replayed writes."""
 
     def __init__(self, keys: AccessKeys) -> None:
         self._keys = keys
         self._signing_keys: dict[tuple[str, str], bytes] = {}
         self._done: OrderedDict[int, float] = OrderedDict()
-        """When requests that changed something came, by their signatures; the oldest first."""
+        """The arrival time of each recent successful write, by the hash of its signature, oldest first.
+
+        It detects replays.
+        """
 
     def check(self, request: Request, now: float) -> tuple[AccessKey, ChunkSigner | None]:
-        """Return the key of a request. The parameters of a link are taken out of it, or become headers."""
+        """Authenticate a request, and return its access key and the verifier for its body's chunks.
+
+        For a presigned URL, there is no verifier. The signature's parameters are removed from the query, and the other
+        `x-amz-*` parameters become headers.
+        """
         if "authorization" in request.headers:
             return self._check_header(request, now)
         if "X-Amz-Algorithm" in request.query:
@@ -84,7 +97,7 @@ class Signatures:
         return key, None
 
     def note_done(self, request: Request, came: float) -> None:
-        """Remember a request that succeeded, if it changed something: anyone who saw it could send it again."""
+        """Remember the signature of a successful write, so that an eavesdropper cannot replay the request."""
         if (mark := _mark(request)) is not None:
             self._done.setdefault(mark, came)
             while len(self._done) > _REMEMBERED_MAX or (
@@ -183,7 +196,9 @@ class Signatures:
 
 
 def _paths(request: Request) -> Iterator[bytes]:
-    """Yield the path as it came, then as it should be encoded: proxies and clients differ in what they escape."""
+    """Yield the paths that the client may have signed, raw and canonically encoded, since clients and proxies
+    differ.
+    """
     yield request.raw_path
     yield quote(request.path).encode()
 
@@ -193,12 +208,14 @@ def _is_signed(key: bytes, text: str, signature: str) -> bool:
 
 
 def _mark(request: Request) -> int | None:
-    """Return what tells a request with a signed header that changes something from all others."""
+    """Return an id for detecting replays of a request, or None for a read or a presigned URL."""
     return hash(request.signature) if request.signature and request.method not in ("GET", "HEAD") else None
 
 
 def _hoist(request: Request, *others: str) -> None:
-    """Make headers of the parameters that stand for such."""
+    """Move the `x-amz-*` query parameters of a presigned URL, and those named in `others`, into the request's
+    headers.
+    """
     for name in [one for one in request.query if one.lower().startswith("x-amz-") or one.lower() in others]:
         header = name.lower(), request.query.pop(name).encode().decode("latin-1")
         if header != _CHECKSUM_OF_NOTHING:

@@ -1,4 +1,4 @@
-"""The service of a home: its name, what it runs, and whether there is one."""
+"""Defining, finding, starting and stopping the operating system's service for a data directory's node."""
 
 from __future__ import annotations
 
@@ -18,11 +18,14 @@ from capsa.platform.services.unit_files import Service
 
 _DIGITS: Final = 8
 _FIRST_START_SECONDS: Final = 120.0
-"""After an installation, Python compiles every module, and a virus scanner may read each of them."""
+"""The timeout for a service's node to start.
+
+It is long because after an installation, Python compiles every module, and a virus scanner may read each of them.
+"""
 
 
 def service_of(root: Path, options: Sequence[str] = (), *, system: bool = False) -> Service:
-    """Return the service that runs the node of a home with these options of `up`; the home may be gone."""
+    """Return the definition of a service that runs `capsa up` with these options. The data directory need not exist."""
     # -P: a module in the folder where the service happens to start is not taken for one of ours.
     command = (sys.executable, "-P", "-m", "capsa", "--home", str(root), "up", *options)
     name = "capsa" if not system and _is_usual(root) else f"capsa-{_digest(root)}"
@@ -30,13 +33,16 @@ def service_of(root: Path, options: Sequence[str] = (), *, system: bool = False)
 
 
 def installed_service(root: Path, *, system: bool = False) -> Manager | None:
-    """Return the home's service, the user's before the system's; only the latter with `system`."""
+    """Return the manager of a data directory's installed service, or None.
+
+    A user service is preferred to a system service. With `system`, only a system service counts.
+    """
     managers = (manager_of(service_of(root, system=each)) for each in ((True,) if system else (False, True)))
     return next((manager for manager in managers if manager.file.exists()), None)
 
 
 def can_be_installed(root: Path) -> bool:
-    """Whether this computer runs services for its user."""
+    """Whether this computer has a service manager in which this user can install the node's service."""
     try:
         manager_of(service_of(root)).check_runs()
     except CapsaError:
@@ -50,7 +56,7 @@ def may_change(manager: Manager) -> bool:
 
 
 async def start_service(root: Path, manager: Manager, on_silent: Callable[[HomeInUseError], None]) -> None:
-    """Start the service of a home, or restart it; a node that was started by hand is ended first, as by `stop_node`."""
+    """Start or restart a data directory's service. A node that was started manually is stopped first."""
     if not manager.state().running:
         await stop_node(root, on_silent)
     elif not manager.controls_node:
@@ -74,13 +80,13 @@ async def stop_service(root: Path, manager: Manager, on_silent: Callable[[HomeIn
 
 
 async def restart_service(root: Path, manager: Manager, on_silent: Callable[[HomeInUseError], None]) -> None:
-    """Restart the service of a home, and wait until its node answers."""
+    """Restart a data directory's service, and wait until its node answers."""
     await start_service(root, manager, on_silent)
     await wait_for_node(root, on_silent)
 
 
 def _is_usual(root: Path) -> bool:
-    """Whether it is the home that this user's commands take without being told."""
+    """Whether a path is this user's default data directory."""
     try:
         return root == default_home()
     except RuntimeError:  # a user without a home folder
@@ -88,5 +94,8 @@ def _is_usual(root: Path) -> bool:
 
 
 def _digest(root: Path) -> str:
-    """Return what tells the services of several homes apart; it must be found again when the home is gone."""
+    """Return a short hash of a data directory's path, which makes its service's name unique.
+
+    Only the path is used, so that the service can still be found after the directory has been deleted.
+    """
     return hashlib.sha256(os.fsencode(root)).hexdigest()[:_DIGITS]

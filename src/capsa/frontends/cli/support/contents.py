@@ -195,7 +195,7 @@ def _shown(settings: HomeSettings) -> dict[str, object]:
 
 
 def _shown_job(settings: BackupSettings) -> dict[str, object]:
-    """Return a schedule with its numbers and switches. Of its texts, it shows only which ones are set."""
+    """Return a scheduled backup's settings, with its paths, patterns and commands redacted."""
     return {
         name: HIDDEN if value and isinstance(value, str | tuple) and name not in _PUBLIC_RULE_TEXTS else value
         for name, value in asdict(settings).items()
