@@ -1,13 +1,11 @@
-"""HTTP: the API of a running node for programs, and its page for browsers.
+"""The node's HTTP server, with the JSON API for programs and the web UI for browsers.
 
-| to do this | look into |
-|---|---|
-| add or change a route | `routes/`, by subject; `operations` says how, `openapi` describes them to programs |
-| answer at a socket | `server`, which loads `runner` and `app` at the first connection; `protocol`, `tls` |
-| check a request | `access` and `logins` for its sender, `strictness` and `conditions` for what it says |
-| answer with an error | `problems` |
-| make a home | `first_steps`, which answers where there is none yet |
-| let phones in | `phones` |
-| let an upload wait for the rest | `upload_sessions` |
-| change the page | `page/`: HTML, CSS and JavaScript, which `assets` sends as they are |
+- `routes/` has the handlers by subject. They register with `operations`, and `openapi` describes them.
+- `server` listens, and imports `runner` and `app` at the first connection. `protocol` and `tls` handle connections.
+- `access` and `logins` authenticate requests, and `strictness` and `conditions` validate them.
+- `problems` turns errors into responses.
+- `first_steps` serves the setup while no data directory exists.
+- `phones` gives phones temporary access.
+- `upload_sessions` holds resumable uploads.
+- `page/` has the web UI's HTML, CSS and JavaScript, which `assets` serves unchanged.
 """

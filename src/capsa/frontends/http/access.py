@@ -1,4 +1,4 @@
-"""Let through only what the owner asked for: from a program with the token or a key, or from the node's own page."""
+"""Access control for HTTP: a request needs the API token, an access key, or the web UI's session cookie."""
 
 from __future__ import annotations
 
@@ -38,12 +38,12 @@ _HEADERS: Final = {
 
 
 class Access:
-    """Refuses what comes by another name, from another site, or from a stranger."""
+    """ASGI middleware that rejects unknown host names, cross-site requests, and unauthenticated API requests."""
 
     def __init__(self, app: Starlette, logins: Logins, cookie: str, clock: Clock, hosts: Collection[str] = ()) -> None:
-        """Stand before `app`; browsers show the cookie of this name.
+        """Wrap an application.
 
-        `hosts` are names of web servers that pass requests on.
+        `cookie` is the session cookie's name, and `hosts` are the host names of reverse proxies.
         """
         self.app = app
         self._logins = logins
@@ -51,7 +51,7 @@ class Access:
         self._clock = clock
         self._hosts = frozenset(hosts)
         self.gateway: GatewayClient | None = None
-        """Knows the keys of programs; without it, none has any."""
+        """The client that looks up access keys and serves their requests. If it is None, no access key is accepted."""
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         if scope["type"] != "http":
@@ -72,7 +72,7 @@ class Access:
         await (refusal or self.app)(scope, receive, send_guarded)
 
     def _refusal(self, scope: Scope, headers: Headers) -> Response | None:
-        """Return the answer to a request that is refused; None for one that is allowed."""
+        """Return the error response for a request that must be rejected, or None if the request is allowed."""
         if not _is_own_name(headers.get("host", ""), self._hosts):
             hint = "Use its IP address, or localhost; http_hosts in capsa.toml allows other names."
             return problem(421, "This node is not known by that name.", hint)
@@ -101,7 +101,7 @@ class Access:
 
 
 def find_key(gateway: GatewayClient, scheme: str, token: str) -> AccessKey | None:
-    """Return the key of a program that sends its id and secret as a login, or its secret as a token."""
+    """Return the access key that matches Basic credentials (id and secret) or a Bearer token (the secret), or None."""
     identifier, secret = None, token.encode("latin-1")
     if scheme == "basic":
         try:
@@ -114,7 +114,7 @@ def find_key(gateway: GatewayClient, scheme: str, token: str) -> AccessKey | Non
 
 
 def _is_own_name(host: str, others: Collection[str]) -> bool:
-    """Whether a `Host` is an address or a name of this computer: a name of a site that leads here by DNS is none."""
+    """Whether a `Host` header is an IP address, this computer's name or an allowed name. This stops DNS rebinding."""
     try:
         name = urlsplit(f"//{host}").hostname or ""
     except ValueError:
@@ -130,7 +130,7 @@ def _is_own_name(host: str, others: Collection[str]) -> bool:
 
 
 def _is_direct(scope: Scope, headers: Headers, hosts: Collection[str]) -> bool:
-    """Whether a request comes from this computer, and through no web server."""
+    """Whether a request comes directly from this computer, and not through a reverse proxy."""
     if urlsplit(f"//{headers['host']}").hostname in hosts or any(name in headers for name in _OF_PROXIES):
         return False
     client, server = scope.get("client"), scope.get("server")
@@ -138,7 +138,7 @@ def _is_direct(scope: Scope, headers: Headers, hosts: Collection[str]) -> bool:
 
 
 def _is_own_page(headers: Headers) -> bool:
-    """Whether a request comes from the page of this node, or from no page."""
+    """Whether a request is not cross-site: it comes from this node's web UI, or from no web page at all."""
     origin = headers.get("origin")
     if origin is not None and origin.partition("://")[2] != headers.get("host"):
         return False

@@ -1,4 +1,4 @@
-"""The HTTP application of a home: access control in front of the API and the page."""
+"""Assembly of the HTTP application: the API's routes and the web UI's files, behind the access control."""
 
 from __future__ import annotations
 
@@ -57,7 +57,7 @@ from capsa.frontends.http.upload_sessions import Uploads
 
 
 async def get_description(call: Call) -> Response:
-    """Answer with the OpenAPI document."""
+    """Return the OpenAPI description of this API."""
     return as_json(describe_api(OPERATIONS))
 
 
@@ -91,9 +91,10 @@ OPERATIONS: Final[tuple[Operation, ...]] = (
 
 
 def make_app(root: Path, client: AsyncClient, running: Uploads, codes: Sequence[str] = ()) -> Access:
-    """Return the application of the home in `root`, which the open `client` uses, and its `running` uploads.
+    """Build the ASGI application with the API and the web UI for a data directory.
 
-    Each of the `codes` lets one browser in.
+    `client` is an open client of that directory, `running` holds the resumable uploads, and `codes` are one-time
+    sign-in codes to accept.
     """
     logins = logins_of(root)
     for code in codes:
@@ -114,9 +115,10 @@ def make_site(
     first_page: str,
     hosts: Collection[str] = (),
 ) -> Access:
-    """Return an application that does these operations and sends the page's files, for those whom `logins` knows.
+    """Build an access-controlled ASGI application that serves the given operations and the web UI's static files.
 
-    `hosts` as `Access` takes them.
+    `cookie` is the session cookie's name, `first_page` is the file served at `/`, and `hosts` are the host names of
+    reverse proxies.
     """
 
     async def send_first(request: Request) -> Response:
@@ -135,17 +137,20 @@ def make_site(
 
 
 def _hosts_of(root: Path) -> Collection[str]:
-    """Return the names of web servers in front; none if the settings were broken since the node began."""
+    """Return the configured host names of reverse proxies, or none if the settings file has become unreadable."""
     with suppress(CapsaError):
         return read_settings(root).http_hosts or ()
     return ()
 
 
 def logins_of(root: Path) -> Logins:
-    """Return who may use a home."""
+    """Return the authenticator for a data directory's API token, sign-in codes and session cookies."""
     return Logins(partial(read_token, root), SystemClock(), SystemEntropy(), partial(read_local_secret, root))
 
 
 def cookie_of(root: Path) -> str:
-    """Return the name of a home's cookie: browsers keep one jar for all ports of a computer."""
+    """Return the name of a node's session cookie.
+
+    It contains the node id, since browsers share cookies between ports.
+    """
     return f"capsa-{format_id(DataDirectory.open(root).node)[:12]}"

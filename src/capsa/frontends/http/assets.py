@@ -1,4 +1,4 @@
-"""The page's own files."""
+"""Serving the web UI's static files."""
 
 from __future__ import annotations
 
@@ -26,12 +26,12 @@ PAGE_POLICY: Final = (
 
 
 async def send_asset(request: Request) -> Response:
-    """Send a file of the page."""
+    """Serve the web UI's static file that the request's path names."""
     return send_file(request.path_params.get("name") or "index.html")
 
 
 def send_file(name: str) -> Response:
-    """Return a file of the page, by its name."""
+    """Return a response with one of the web UI's static files, or status 404."""
     media_type = _TYPES.get(name.rpartition(".")[2])
     file = files("capsa.frontends.http").joinpath("page", name)
     if "/" in name or len(name) > _NAME_MAX or media_type is None or not file.is_file():

@@ -10,7 +10,7 @@ from capsa.advice import Advice, Remedy
 
 
 class Button(Struct, frozen=True):
-    """A remedy in the web UI. It either leads to a `link`, or carries out a `remedy`."""
+    """A button beside a warning or error in the web UI. It either opens another view or runs a suggested fix."""
 
     label: str
     link: str = ""
@@ -33,13 +33,19 @@ LINKS: Final = {
     "target remove": Button("Open Backups", "#/backups/"),
     "unlock": Button("Open Settings", "#/settings/"),
 }
-"""For each action, the view that offers it. That view names what it would delete, revoke or use, and asks first."""
+"""For each suggested command, a link to the web UI's view that does the same.
+
+That view names what it would delete, revoke or use, and asks for confirmation.
+"""
 DIRECT_LABELS: Final = {"acknowledge": "Acknowledge …", "target sync": "Update the disks"}
-"""The labels of the actions that a button carries out where it is."""
+"""The button labels for the suggested commands that the web UI runs directly, without opening another view."""
 
 
 def buttons_of(advice: Advice, *, may_act: bool) -> tuple[Button, ...]:
-    """Return the buttons for the remedies that the web UI offers; only links unless the browser `may_act` directly."""
+    """Return the web UI's buttons for the commands that a piece of advice suggests.
+
+    Without `may_act`, return only links.
+    """
     buttons: dict[str, Button] = {}
     for remedy in advice.remedies if advice.web else ():
         if link := LINKS.get(remedy.action):

@@ -15,28 +15,33 @@ _ONE_RANGE: Final = re.compile(r"bytes=\s*([0-9]{0,19})-([0-9]{0,19})\s*", re.AS
 
 
 class Validators(Struct, frozen=True):
-    """What identifies the content that is stored now."""
+    """The current ETag and modification time of a resource, against which conditional headers are evaluated."""
 
     etag: str | None
-    """With its quotes. A folder has none."""
+    """The ETag, including its quotes; None for a folder."""
     modified: int
-    """In Unix seconds."""
+    """The modification time, in Unix seconds."""
     is_date_strong: bool = False
-    """Whether no other content ever had this time under this name (RFC 9110, 8.8.2.2)."""
+    """Whether the time is a strong validator: no other version of the resource ever had it (RFC 9110, 8.8.2.2)."""
     may_go_back: bool = False
-    """Whether clients that check only the date must notice an earlier time, as that of a restored version."""
+    """Whether the modification time can decrease, as after a restore, so that `If-Modified-Since` must match
+    exactly.
+    """
 
     def is_named(self, tags: frozenset[str]) -> bool:
-        """Whether a list of ETags means this content."""
+        """Whether a set of ETags from a conditional header contains the resource's ETag or `*`."""
         return "*" in tags or self.etag in tags
 
     def is_unmodified_since(self, date: int) -> bool:
-        """Whether a client with this date has this content."""
+        """Whether a client that sends this Unix time as `If-Modified-Since` already has the current content."""
         return self.is_date_strong and self.modified == date if self.may_go_back else self.modified <= date
 
 
 class Conditions(Struct, frozen=True):
-    """The four conditional headers; None for those that are missing, or that the RFC's precedence rules out."""
+    """A request's parsed `If-Match`, `If-None-Match`, `If-Unmodified-Since` and `If-Modified-Since` headers.
+
+    A field is None if its header is missing, or if the RFC's rules of precedence say to ignore it.
+    """
 
     match: frozenset[str] | None = None
     none_match: frozenset[str] | None = None
@@ -45,7 +50,11 @@ class Conditions(Struct, frozen=True):
 
     @classmethod
     def parse(cls, headers: Mapping[str, str], *, reads: bool, prefix: str = "") -> Self:
-        """Read headers whose names are in lower case and begin with `prefix`. Dates that are invalid are ignored."""
+        """Parse the conditional headers of a request. Invalid dates are ignored.
+
+        The headers' names must be in lower case, and begin with `prefix`. `If-Modified-Since` applies only if `reads`
+        is true.
+        """
         match, none_match = (parse_tags(headers.get(prefix + name)) for name in ("if-match", "if-none-match"))
         return cls(
             match,
@@ -55,20 +64,26 @@ class Conditions(Struct, frozen=True):
         )
 
     def with_quotes(self) -> Self:
-        """Return these with quotes around all ETags. Clients of S3 and WebDAV may leave them out."""
+        """Return a copy in which all ETags are quoted, since S3 and WebDAV clients may omit the quotes."""
         return replace(self, match=_quoted(self.match), none_match=_quoted(self.none_match))
 
     def __bool__(self) -> bool:
         return self != _NONE
 
     def is_expected(self, current: Validators | None) -> bool:
-        """Whether `If-Match` and `If-Unmodified-Since` hold; None stands for a name without content. Else 412."""
+        """Whether `If-Match` and `If-Unmodified-Since` hold; if not, the status is 412.
+
+        None means a missing resource.
+        """
         if self.match is not None:
             return current is not None and current.is_named(self.match)
         return current is None or self.unmodified_since is None or current.modified <= self.unmodified_since
 
     def is_known(self, current: Validators | None) -> bool:
-        """Whether the client says that it has this content already. Then a read gets 304, and a change 412."""
+        """Whether `If-None-Match` or `If-Modified-Since` matches the resource.
+
+        A read then gets 304, and a write 412.
+        """
         if current is None:
             return False
         if self.none_match is not None:
@@ -76,7 +91,7 @@ class Conditions(Struct, frozen=True):
         return self.modified_since is not None and current.is_unmodified_since(self.modified_since)
 
     def allow_change(self, current: Validators | None) -> bool:
-        """Whether a request that changes something may go on."""
+        """Whether all preconditions of a write hold for the resource, which is None if it does not exist."""
         return self.is_expected(current) and not self.is_known(current)
 
 
@@ -84,9 +99,9 @@ _NONE: Final = Conditions()
 
 
 def parse_tags(text: str | None) -> frozenset[str] | None:
-    """Return the ETags in a header, as they are written.
+    """Parse a header's list of ETags, keeping their quotes; return None for a missing header.
 
-    Weak ones count as strong, because web servers in front make them of ours when they compress.
+    Weak ETags count as strong, because reverse proxies weaken capsa's ETags when they compress a response.
     """
     if text is None:
         return None
@@ -99,7 +114,7 @@ def _quoted(tags: frozenset[str] | None) -> frozenset[str] | None:
 
 
 def parse_date(text: str | None) -> int | None:
-    """Return the Unix time of an HTTP date; None if it is none, or a list of several."""
+    """Parse an HTTP date into Unix seconds; return None if it is missing, invalid or a list of dates."""
     if not text or text.count(",") > 1:
         return None
     try:
@@ -110,7 +125,10 @@ def parse_date(text: str | None) -> int | None:
 
 
 def wanted_range(headers: Mapping[str, str], current: Validators, size: int) -> range | None:
-    """Return the bytes to send, as `parse_range` does. `If-Range` with other content means the whole file."""
+    """Return the byte range that `Range` requests: None for the whole file, or an empty range if it is unsatisfiable.
+
+    The whole file is also sent if `If-Range` does not match the current content.
+    """
     if (text := headers.get("range")) is None:
         return None
     if (known := headers.get("if-range")) not in (None, current.etag) and not (
@@ -121,7 +139,7 @@ def wanted_range(headers: Mapping[str, str], current: Validators, size: int) -> 
 
 
 def parse_range(text: str, size: int) -> range | None:
-    """Return the bytes that a `Range` asks for (RFC 9110, 14.2): empty if the file lacks them, None for all of it.
+    """Parse a `Range` header (RFC 9110, 14.2). None means the whole file, and an empty range is unsatisfiable.
 
     Several ranges are answered with the whole file, as allowed.
     """

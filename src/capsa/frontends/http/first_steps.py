@@ -1,4 +1,7 @@
-"""The first steps: what the page can ask where no home is yet. When one was made, its node takes over the address."""
+"""The server for the web UI's first-time setup, which runs while no data directory exists.
+
+Once the setup has created a data directory, its node takes over the listening socket.
+"""
 
 from __future__ import annotations
 
@@ -43,115 +46,129 @@ _COPIES_USUAL: Final = 3
 
 
 class Beginning(Struct, frozen=True):
-    """Where the home will be, how this computer calls its user and itself, and whether the home is `made` already.
-
-    So many bytes are `free` there, of which a `capacity` is suggested for others.
-    """
+    """The initial state and default values of the web UI's setup form."""
 
     folder: str
+    """The path at which the data directory will be created."""
     name: str
+    """The suggested name for the user, from the operating system's account."""
     computer: str = ""
+    """This computer's host name."""
     made: bool = False
+    """Whether the data directory has already been created."""
     free: int = 0
+    """The free space on the data directory's disk, in bytes."""
     capacity: int = 0
+    """The suggested disk space to offer to other members, in bytes."""
 
 
 class Invited(Confidential, frozen=True):
-    """An invite, with whatever text was copied along with it."""
+    """A request to check a pasted invite, which may be surrounded by other text."""
 
     invite: str
 
 
 class Joining(Confidential, frozen=True):
-    """An invite, and the name under which it would be used."""
+    """A request to check whether a member's name is still free in the network of an invite."""
 
     invite: str
     name: str
 
 
 class Namesake(Struct, frozen=True):
-    """Whether a member has that name."""
+    """The response that says whether an existing member already has the requested name."""
 
     taken: bool
 
 
 class Typed(Confidential, frozen=True):
-    """What a person has typed, pasted or scanned."""
+    """A request with text that the user has typed, pasted or scanned, such as recovery words or a contact card."""
 
     text: str
 
 
 class ReadWords(Confidential, frozen=True):
-    """The 24 `words` as they were understood, the places of `unknown` ones, and what is wrong, if anything."""
+    """The result of parsing and validating the 24 recovery words that the user has entered."""
 
     words: tuple[str, ...]
     unknown: tuple[int, ...]
+    """The positions of the entered words that are not in the word list."""
     problem: str = ""
+    """Why the words are not valid recovery words; empty if they are valid."""
     hint: str = ""
 
 
 class Answers(Confidential, frozen=True, kw_only=True):
-    """A `passphrase` for this computer, the bytes that it keeps for others, and whether its router may be asked."""
+    """The settings that the setup form asks for, both for a new owner and for a recovery."""
 
     passphrase: str = ""
+    """The passphrase that encrypts the keys on this computer; empty for none."""
     capacity: Size | None = None
+    """The disk space to offer to other members, in bytes."""
     map_port: bool = False
+    """Whether to ask the router to forward the node's port."""
 
 
 class OldOwner(Answers, frozen=True):
-    """The recovery `words`, a `card` or an invite or else a target as the `source`, and a `name` for this computer."""
+    """A request to set up this computer for an existing owner, from the recovery words."""
 
     words: str
     card: str = ""
+    """A contact card or an invite with which to find the network. It is not needed for recovery from a target."""
     source: TargetPlace | None = None
+    """The backup target to recover from, or None to recover from the network."""
     name: str = ""
+    """The name for this computer."""
 
 
 class NewHome(Answers, frozen=True):
-    """A home to make: in the network of an `invite`, or else in a new one for so many `homes`."""
+    """A request to create a data directory for a new owner, in a new or an existing network."""
 
     name: str
     homes: int = 2
+    """The number of households that a new network will have, which determines the number of copies."""
     invite: str = ""
+    """The invite to an existing network; empty to found a new network."""
 
 
 class Made(Struct, frozen=True, omit_defaults=True):
-    """Whether a member has let the new home in already; its node goes on asking."""
+    """The response after the setup has created a data directory."""
 
     admitted: bool
+    """Whether the network has already admitted this computer. If not, the node keeps trying to join."""
     notes: tuple[str, ...] = ()
-    """After a recovery from a target: how old it is, and what it lacks."""
+    """After a recovery from a backup target, notes on the target's age and on any missing data."""
 
 
 class FirstSteps:
-    """Makes one home, for the browser that has the link."""
+    """The request handlers of the web UI's first-time setup, which creates exactly one data directory."""
 
     def __init__(self, root: Path) -> None:
-        """Make it in this folder."""
+        """Prepare to create the data directory at `root`."""
         self._root = root
         self._making = asyncio.Lock()
         self.made = asyncio.Event()
         self.left = asyncio.Event()
-        """Set when no more connections are taken here."""
+        """An event that is set when the setup server has stopped accepting connections."""
         self.passphrase = ""
 
     async def begin(self, call: Call) -> Response:
-        """Say what is known before anything is asked; a page that was reloaded while a home is made waits for it."""
+        """Return the setup form's default values. If a data directory is being created, wait for that first."""
         async with self._making:
             computer, free = socket.gethostname().partition(".")[0], free_space(self._root)
             known = Beginning(str(self._root), first_name(), computer, free=free, capacity=suggest_capacity(free))
         return self._logged_in(call, as_json(replace(known, made=True))) if self.made.is_set() else as_json(known)
 
     async def look(self, call: Call, body: Invited) -> InviteFacts:
-        """Look at an invite, and try to reach the other members. Nothing is stored."""
+        """Check an invite, and try to reach its network's members. Nothing is stored."""
         return await try_invite(body.invite)
 
     async def look_for_name(self, call: Call, body: Joining) -> Namesake:
-        """Ask the members whether one of them has a name. The invite is not used up."""
+        """Ask the network whether a member already has the chosen name. This does not use up the invite."""
         return Namesake(await is_name_taken(read_invite(body.invite), check_name(body.name.strip())))
 
     async def look_at_card(self, call: Call, body: Typed) -> InviteFacts:
-        """Look at a card or at any invite, and try to reach the members."""
+        """Check a contact card or an invite for a recovery, and try to reach its network's members."""
         return await try_card(body.text)
 
     async def read_words(self, call: Call, body: Typed) -> ReadWords:
@@ -164,7 +181,7 @@ class FirstSteps:
         return ReadWords(words, ())
 
     async def make(self, call: Call, body: NewHome) -> Response:
-        """Make the home of a new owner."""
+        """Create a data directory for a new owner, and join or found a network."""
         if not 1 <= body.homes <= HOMES_MAX:
             raise UsageError(f"A network cannot begin with {body.homes} households.", f"Give 1 to {HOMES_MAX}.")
 
@@ -180,7 +197,7 @@ class FirstSteps:
         return await self._make(call, make, body)
 
     async def recover(self, call: Call, body: OldOwner) -> Response:
-        """Make a further home of an owner."""
+        """Create a data directory for an existing owner, from the recovery words."""
         if body.source and not call.is_local:
             raise DeniedError("A target can be read only at the computer itself.", "Open capsa there.")
         source, service = body.source.read() if body.source else (None, None)
@@ -196,12 +213,13 @@ class FirstSteps:
         return await self._make(call, make, body)
 
     async def _make(self, call: Call, make: Callable[[], Made], answers: Answers) -> Response:
-        """Make the home, all of it or nothing."""
+        """Create the data directory atomically, apply the form's settings, and sign the browser in to the new node."""
         async with self._making:
             if self.made.is_set():
                 raise NotFoundError("capsa was already set up in another tab.", "Reload this page.")
             made = await asyncio.to_thread(make)
-            with suppress(CapsaError):  # the home is made, and Settings shows what holds
+            # The data directory exists even if this fails, and the settings page shows the actual values.
+            with suppress(CapsaError):
                 await asyncio.to_thread(set_up, self._root, answers.capacity, map_port=answers.map_port)
             self.passphrase = answers.passphrase
             self.made.set()
@@ -209,15 +227,15 @@ class FirstSteps:
         return self._logged_in(call, as_json(made, 201))
 
     def _logged_in(self, call: Call, response: Response) -> Response:
-        """Log the browser in to the new home's node, which answers here next."""
+        """Add the new node's session cookie to a response, since that node serves the browser's next request."""
         keep_logged_in(call, response, cookie_of(self._root), logins_of(self._root).make_cookie(local=True))
         return response
 
 
 async def take_first_steps(root: Path, listener: socket.socket, code: str, end_seconds: int) -> str:
-    """Answer at this socket until a home was made; return its passphrase. The socket goes on listening.
+    """Serve the first-time setup until it has created a data directory, and return the chosen passphrase.
 
-    The `code` lets one browser in.
+    `code` is the one-time sign-in code for the browser. The socket keeps listening afterwards.
     """
     steps = FirstSteps(root)
     async with asyncio.TaskGroup() as tasks:

@@ -28,11 +28,11 @@ from capsa.errors import UsageError
 from capsa.frontends.http.strictness import SAFE_METHODS, check_head, decode_strictly
 
 PROGRAM: Final = "capsa.program"
-"""Where the scope of a request with a program's key has its client and its view."""
+"""The ASGI scope entry with the client and the restricted file view for a request that uses an access key."""
 LOCAL: Final = "capsa.local"
-"""Where the scope of a browser's request has a function that tells whether it `is_local`."""
+"""The ASGI scope entry of a browser's request, with a function that returns whether its session is local."""
 BODY_MAX: Final = 1024 * 1024
-"""Bytes of a JSON request."""
+"""The maximum size of a JSON request body, in bytes."""
 _BODY_SECONDS: Final = 30
 """How long a JSON request may take to arrive."""
 
@@ -42,11 +42,11 @@ class TooLongError(UsageError):
 
 
 class Nothing(Struct, frozen=True):
-    """No query parameters, or no body."""
+    """The placeholder type for an operation that has no query parameters, or no body."""
 
 
 class Confidential(Struct, frozen=True):
-    """The base of requests and answers that hold a secret: their representation shows no field."""
+    """The base class of requests and responses that contain a secret. Their `repr` shows no fields."""
 
     def __repr__(self) -> str:
         return f"{type(self).__name__}()"
@@ -54,11 +54,12 @@ class Confidential(Struct, frozen=True):
 
 @dataclass(frozen=True, slots=True)
 class Call:
-    """A request, with the home that it is about, and the `files` that its sender reaches."""
+    """The context that a route's handler receives: the HTTP request, and the client of the data directory."""
 
     client: AsyncClient
     request: Request
     files: FileView
+    """The view of the stored files that the caller's credentials may access."""
 
     @property
     def stored_path(self) -> str:
@@ -67,16 +68,19 @@ class Call:
 
     @property
     def root(self) -> Path:
-        """Return the folder of the home."""
+        """Return the path of the data directory."""
         return Path(self.request.app.state.root)
 
     async def connection(self, *, keys: bool = True) -> CommandContext:
-        """Return what the functions of `capsa.api` take; `LockedError` if the `keys` are needed, and locked."""
+        """Return the context for the functions of `capsa.api`.
+
+        With `keys`, raise `LockedError` if the keys are locked.
+        """
         return await connection_of(self.client, keys=keys)
 
     @property
     def is_local(self) -> bool:
-        """Whether it comes from a browser that `capsa web` itself logged in on this computer."""
+        """Whether the request comes from a browser on this computer that `capsa web` itself has signed in."""
         return LOCAL in self.request.scope and bool(self.request.scope[LOCAL]())
 
 
@@ -85,42 +89,51 @@ _H = TypeVar("_H", bound=Handler)
 
 
 class Operation(Struct, frozen=True):
-    """A method and a path: `does` says in a sentence what happens.
+    """One endpoint of the HTTP API: its method, path and handler, and its description for OpenAPI.
 
-    `returns` is the type of a JSON answer, `gives` the media type of another one. `sends_file`: the request's body is
-    the content of a file, else JSON as `takes` says. `headers` are those of requests that matter, and `also` are
-    further statuses that are no errors, and what they mean. `open` ones need no login; those
-    `for_programs` also take a program's key, and reach files through `Call.files` alone. `local` ones name paths of
-    this computer, or change it: they are only for a call that `is_local`.
-
-    One that changes something refuses all parameters, fields and conditions that it does not declare here.
+    A modifying operation rejects all parameters, fields and conditional headers that it does not declare.
     """
 
     method: str
     path: str
     does: str
+    """The one-sentence summary of the operation, for the API's documentation."""
     handler: Handler
     query: type[Struct] = Nothing
+    """The type of the query parameters."""
     takes: type[Struct] = Nothing
+    """The type of the JSON request body."""
     returns: Any = None
+    """The type of the JSON response, or None if the response has no schema."""
     status: int = 200
     gives: str = "application/json"
+    """The media type of the response."""
     sends_file: bool = False
+    """Whether the request body is raw file content instead of JSON."""
     headers: tuple[str, ...] = ()
+    """The names of the request headers that the operation supports."""
     also: tuple[tuple[int, str], ...] = ()
+    """Further HTTP statuses that are not errors, each with its description."""
     open: bool = False
+    """Whether the operation needs no authentication."""
     for_programs: bool = False
+    """Whether access keys may use the operation. Its handler must then access files only through `Call.files`."""
     local: bool = False
+    """Whether only a local browser session may use the operation, because it names local paths or changes this
+    computer.
+    """
 
 
 class Routes(list[Operation]):
-    """The operations of one subject, in the order in which OpenAPI describes them."""
+    """The list of API operations that one module registers, in the order of the OpenAPI description."""
 
     def add(self, method: str, path: str, **details: Any) -> Callable[[_H], _H]:
-        """Return a decorator that makes an `Operation` of a handler; `details` are further fields of that.
+        """Return a decorator that registers a handler as an `Operation`.
 
-        A handler takes a `Call`, and `query` and `body` if it has such parameters. Their annotations and that of its
-        result are the operation's types, and the first line of its docstring says what the operation `does`.
+        `details` sets further fields of the operation.
+
+        A handler takes a `Call`, and optionally the parameters `query` and `body`. Its type annotations define the
+        types of the request and the response, and the first line of its docstring is the operation's summary.
         """
 
         def register(handler: _H) -> _H:
@@ -138,12 +151,12 @@ class Routes(list[Operation]):
 
 
 def is_from_page(request: Request) -> bool:
-    """Whether a person reads the answer in a browser, where advice on commands does not help."""
+    """Whether a request comes from the web UI, where hints about commands and their options would not help."""
     return LOCAL in request.scope
 
 
 def make_routes(operations: Iterable[Operation], client: AsyncClient) -> list[Route]:
-    """Return the routes that answer these operations: one for each path, so that it knows all its methods."""
+    """Build Starlette routes for the operations: one route for each path, which handles all methods of that path."""
     by_path = sorted(operations, key=lambda operation: operation.path)
     return [_route(path, tuple(same), client) for path, same in groupby(by_path, lambda operation: operation.path)]
 
@@ -197,7 +210,7 @@ async def _nothing() -> AsyncIterator[bytes]:
 
 
 def _whole(request: Request) -> Receive:
-    """Return what receives a body; one of another length than was announced ends as if its client had left."""
+    """Wrap ASGI's `receive`, so that a body whose length differs from `Content-Length` looks like a disconnect."""
     announced = request.headers.get("content-length")
     arrived = 0
 
@@ -214,7 +227,7 @@ def _whole(request: Request) -> Receive:
 
 
 def _query_of(request: Request) -> dict[str, str]:
-    """Return the parameters; `ValueError` if one is given twice: which is meant, only the sender knows."""
+    """Return a request's query parameters; raise `ValueError` if one is repeated, since that is ambiguous."""
     given = request.query_params.multi_items()
     if len(dict(given)) < len(given):
         raise ValueError("a parameter is given twice")
@@ -222,7 +235,7 @@ def _query_of(request: Request) -> dict[str, str]:
 
 
 def _check_text(request: Request) -> None:
-    """Raise `UsageError` if an address is not UTF-8: with other characters in their place, it names other files."""
+    """Raise `UsageError` if the URL is not valid UTF-8, since replacement characters could name a different file."""
     try:
         unquote_to_bytes(request.scope["raw_path"]).decode()
         unquote_to_bytes(request.scope["query_string"]).decode()
@@ -231,7 +244,7 @@ def _check_text(request: Request) -> None:
 
 
 def as_json(value: object, status: int = 200, media_type: str = "application/json") -> Response:
-    """Return an answer with this value, whose fields are those of `--json`."""
+    """Return a response with a value encoded as JSON. Its fields are the same as in the output of `--json`."""
     return Response(msgspec.json.encode(value), status, media_type=media_type)
 
 

@@ -1,4 +1,4 @@
-"""Let the phones in a house use the page: over TLS, for a while, each by a link that works once."""
+"""Temporary HTTPS access to the web UI for phones on the local network, with one-time sign-in links."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ _LOOPBACK: Final = ("127.0.0.1", "::1")
 
 
 class PhoneEndpoint(Struct, frozen=True):
-    """A socket in the local network that listens, its URL, and how its certificate is known."""
+    """An HTTPS listener on the local network for phones, with its URL and its certificate's fingerprint."""
 
     listener: socket.socket
     url: str
@@ -39,7 +39,7 @@ class PhoneEndpoint(Struct, frozen=True):
 
 
 def open_endpoint(root: Path) -> PhoneEndpoint:
-    """Listen in the local network; `RefusedError` if this computer is in none."""
+    """Open an HTTPS listener on the local network; raise `RefusedError` if this computer has no such network."""
     host = own_hosts()[0]
     if host in _LOOPBACK:
         raise RefusedError(
@@ -51,7 +51,7 @@ def open_endpoint(root: Path) -> PhoneEndpoint:
 
 
 def check_time(text: str) -> int:
-    """Return for how many seconds phones are let in; `UsageError` if that is too long."""
+    """Parse the duration of phone access into seconds; raise `UsageError` if it is zero or longer than a day."""
     seconds = parse_duration(text)
     if not 0 < seconds <= SECONDS_MAX:
         raise UsageError(f"Phones cannot be given access for {text}.", f"Give at most {SECONDS_MAX // 3600}h.")
@@ -59,12 +59,12 @@ def check_time(text: str) -> int:
 
 
 class Phones:
-    """The door of a running node: opened by its page, and closed by it or when the time is up."""
+    """Manages the temporary listener for phones. The web UI opens it, and it closes on request or after a timeout."""
 
     def __init__(
         self, root: Path, tasks: asyncio.TaskGroup, answer: Callable[[PhoneEndpoint], Awaitable[None]]
     ) -> None:
-        """`answer` answers at a door until cancelled; `tasks` owns that."""
+        """Create the manager. `answer` serves requests at an endpoint until cancelled, and is run in `tasks`."""
         self._root = root
         self._tasks = tasks
         self._answer = answer
@@ -74,7 +74,10 @@ class Phones:
         self._end: asyncio.TimerHandle | None = None
 
     async def open(self, seconds: int) -> tuple[PhoneEndpoint, datetime]:
-        """Open the door for so long from now, whatever was said before."""
+        """Allow phone access for this many seconds from now, and return the endpoint and the time when it closes.
+
+        This replaces any earlier time limit.
+        """
         async with self._opening:
             if self._endpoint is None:
                 if self._serving is not None:
@@ -88,7 +91,7 @@ class Phones:
             return self._endpoint, moment(SystemClock().now() + seconds)
 
     def close(self) -> None:
-        """Let no phone in any more, and end what they do; a repeat does nothing."""
+        """Stop listening for phones, and end their requests. Calling this again has no effect."""
         if self._end is not None:
             self._end.cancel()
         if self._endpoint is not None and self._serving is not None:

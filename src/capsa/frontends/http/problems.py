@@ -1,4 +1,4 @@
-"""Errors as HTTP tells them: `application/problem+json` (RFC 9457), with the sentences of the command line."""
+"""HTTP error responses as `application/problem+json` (RFC 9457), with the same messages as the command line."""
 
 from __future__ import annotations
 
@@ -34,36 +34,40 @@ _STATUSES: Final[tuple[tuple[type[CapsaError], int], ...]] = (
     (errors.OverstrainedError, 503),
     (errors.NoSpaceError, 507),
 )
-"""The first that fits."""
+"""The HTTP status for each of capsa's error classes; the first match applies."""
 _RETRY_SECONDS: Final = 10
 
 
 class Problem(Struct, frozen=True):
-    """What went wrong: `title` says it in a sentence, `hint` what to do; `kind` and `retryable` as in `--json`."""
+    """The JSON body of an error response (RFC 9457)."""
 
     title: str
+    """The error message, which says what went wrong."""
     status: int
     hint: str = ""
+    """Advice on what to do about the error."""
     kind: str = "failed"
+    """The machine-readable category of the error, as in the output of `--json`."""
     retryable: bool = False
+    """Whether repeating the request may succeed."""
     type: str = "about:blank"
     buttons: tuple[Button, ...] | UnsetType = UNSET
     """Links to the views in which the `hint` can be followed; only in answers to the web UI."""
 
 
 def problem(status: int, title: str, hint: str = "", kind: str = "failed") -> Response:
-    """Return the answer that says so."""
+    """Return an `application/problem+json` error response with a status, a message and a hint."""
     return as_json(Problem(title, status, hint, kind), status, "application/problem+json")
 
 
 async def of_capsa(request: Request, error: Exception) -> Response:
-    """Answer with what the command line would say; to the page, without its options."""
+    """Convert a `CapsaError` to an error response. For the web UI, the hint names no command-line options."""
     assert isinstance(error, CapsaError)
     return refuse(error, plain=is_from_page(request))
 
 
 def refuse(error: CapsaError, *, plain: bool = False) -> Response:
-    """Return the answer to a request that failed of this."""
+    """Return the HTTP error response for one of capsa's errors. `plain` selects the hint's wording for the web UI."""
     found = problem_of(error, plain=plain)
     response = as_json(found, found.status, "application/problem+json")
     if found.status == 503:
@@ -74,7 +78,7 @@ def refuse(error: CapsaError, *, plain: bool = False) -> Response:
 
 
 def problem_of(error: CapsaError, *, plain: bool = False) -> Problem:
-    """Return what HTTP tells of an error; in `plain` words for the page."""
+    """Convert one of capsa's errors to the body of an error response. `plain` selects the web UI's hint and buttons."""
     status = next((status for kind, status in _STATUSES if isinstance(error, kind)), 500)
     if not plain:
         return Problem(error.message, status, error.hint, error.kind, error.retryable)
@@ -83,7 +87,7 @@ def problem_of(error: CapsaError, *, plain: bool = False) -> Problem:
 
 
 async def of_route(request: Request, error: Exception) -> Response:
-    """Answer to a path or a method that does not exist."""
+    """Return the error response for an unknown path or an unsupported method."""
     status = int(getattr(error, "status_code", 404))
     allowed = getattr(error, "headers", None) or {}
     response = problem(status, "This page does not exist." if status == 404 else "This cannot be done here.")
@@ -92,8 +96,9 @@ async def of_route(request: Request, error: Exception) -> Response:
 
 
 async def of_defect(request: Request, error: Exception) -> Response:
-    """Answer where the fault is ours, and tell no more of it than that: the log has the rest."""
-    if isinstance(error.__cause__, CapsaError):  # it came when a part was sent: only the end of the line can tell
+    """Log an unexpected exception, and return a 500 response that reveals no details."""
+    # The response had already begun, so only the closed connection tells the client about the error.
+    if isinstance(error.__cause__, CapsaError):
         _log.warning("an answer was cut off: %s", error.__cause__.message)
     else:
         _log.error("a request failed", exc_info=error)

@@ -1,6 +1,6 @@
-"""HTTP on one connection, with bounds that uvicorn lacks: on the size of a request's head, and on its time.
+"""An HTTP protocol for uvicorn that limits the size of a request's headers, and the time to receive them.
 
-Offers to change to another protocol are declined, and the request is served as it is (RFC 9110, 7.8).
+An `Upgrade` header is ignored, and the request is served as ordinary HTTP (RFC 9110, 7.8).
 """
 
 from __future__ import annotations
@@ -19,13 +19,13 @@ from capsa.frontends.http.problems import Problem
 from capsa.platform.sockets import set_tcp_options
 
 HEAD_MAX: Final = 64 * 1024
-"""Bytes of a request line and its headers. What one read brings, at most 256 KiB, is taken whole."""
+"""The maximum size in bytes of a request line and its headers. A single read, of up to 256 KiB, is always accepted."""
 HEAD_SECONDS: Final = 20.0
-"""How long a connection may be open without a request: until a head is complete, or while a refused body comes."""
+"""The timeout for receiving a request's headers. It also applies to idle connections and to rejected bodies."""
 UNSENT_MAX: Final = 256 * 1024
-"""Bytes that the system keeps for a reader that is slow; by default some megabytes."""
+"""The size of a socket's send buffer in bytes. By default, the system would hold megabytes for each slow client."""
 _PROBES: Final = (("TCP_KEEPIDLE", 60), ("TCP_KEEPALIVE", 60), ("TCP_KEEPINTVL", 15), ("TCP_KEEPCNT", 4))
-"""How a client is noticed that left without a word, such as a phone out of reach: its upload would wait for ever.
+"""The TCP keepalive settings that detect a vanished client, such as a phone whose upload would otherwise hang.
 
 `TCP_KEEPALIVE` is what macOS calls `TCP_KEEPIDLE`.
 """
@@ -33,7 +33,7 @@ _RETRY: Final = b"retry-after: 10\r\n"
 
 
 class BoundedProtocol(HttpToolsProtocol):
-    """Ends connections whose requests never begin, or never end their headers."""
+    """An HTTP connection that is closed if a request's headers are too long, or do not arrive in time."""
 
     def __init__(self, *args: Any, **options: Any) -> None:
         super().__init__(*args, **options)
@@ -43,7 +43,7 @@ class BoundedProtocol(HttpToolsProtocol):
         self._head_size = 0
 
     def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]
-        """Expect a request soon."""
+        """Configure the socket and start the header timeout, or respond with 503 if too many connections are open."""
         super().connection_made(transport)
         if (line := transport.get_extra_info("socket")) is not None:
             line.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, UNSENT_MAX)
@@ -57,12 +57,12 @@ class BoundedProtocol(HttpToolsProtocol):
             self._expect_head()
 
     def connection_lost(self, exc: Exception | None) -> None:
-        """Expect no more."""
+        """Cancel the header timeout of the closed connection."""
         self._expect_nothing()
         super().connection_lost(exc)
 
     def data_received(self, data: bytes) -> None:
-        """Parse what came, and see whether it led anywhere."""
+        """Parse received bytes, and reject the request if it is malformed or its headers are too long."""
         was_in_head = self._in_head
         self._unset_keepalive_if_required()
         try:
@@ -79,12 +79,12 @@ class BoundedProtocol(HttpToolsProtocol):
                 self._refuse(431, "This request's address and headers are too long.", "Leave some out.")
 
     def on_message_begin(self) -> None:
-        """Begin to count."""
+        """Start counting the bytes of a new request's headers."""
         super().on_message_begin()
         self._in_head = True
 
     def on_headers_complete(self) -> None:
-        """Leave the rest to the request's answer."""
+        """Cancel the header timeout, and pass the request to the application. A URL with `#` is rejected."""
         if b"#" in self.url:  # the parser would drop it with all behind it, and `DELETE /a#b` would mean `/a`
             raise httptools.HttpParserError
         if not self.parser.should_upgrade():
@@ -93,12 +93,15 @@ class BoundedProtocol(HttpToolsProtocol):
             super().on_headers_complete()
 
     def on_message_complete(self) -> None:
-        """End the body, unless the parser has only stopped at an offer."""
+        """Mark the end of the request's body, unless the parser has merely stopped at an `Upgrade` header."""
         if not self.parser.should_upgrade():
             super().on_message_complete()
 
     def _parse(self, data: memoryview) -> None:
-        """Feed the parser. It skips the body behind an `Upgrade`: a new one gets that request without the offer."""
+        """Feed bytes to the HTTP parser, ignoring requests to upgrade the protocol.
+
+        The parser skips the body after an `Upgrade` header, so such a request is replayed to a new parser without it.
+        """
         while data:
             try:
                 self.parser.feed_data(data)
@@ -126,7 +129,10 @@ class BoundedProtocol(HttpToolsProtocol):
             self._late = None
 
     def _refuse(self, status: int, title: str, hint: str = "") -> None:
-        """End the connection; say why, unless another answer is under way, or none is awaited."""
+        """Send an error response and close the connection.
+
+        Nothing is sent during another response, or on an idle timeout.
+        """
         if not self.transport.is_closing() and self._is_idle() and (self._in_head or status != 408):
             body = msgspec.json.encode(Problem(title, status, hint, "usage"))
             head = b"content-type: application/problem+json\r\nconnection: close\r\ncontent-length: %d\r\n" % len(body)

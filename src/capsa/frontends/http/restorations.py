@@ -1,4 +1,4 @@
-"""Bring folders back for the page, one after the other: a browser that is closed or reloaded interrupts nothing."""
+"""The queue of restore jobs for the web UI. The jobs continue if the browser is closed or reloaded."""
 
 from __future__ import annotations
 
@@ -31,17 +31,18 @@ _Work: TypeAlias = Callable[[OnWait], Awaitable[None]]
 
 
 class RestoreJob(Struct, frozen=True):
-    """What is restored; a paused backup is then resumed. `problem` says why it `failed`, and what to do."""
+    """The state and progress of a background restore of one file or folder."""
 
     key: str
     state: Literal["waiting", "running", "done", "failed"] = "waiting"
     progress: Restoration | None = None
     notes: tuple[str, ...] = ()
     problem: str = ""
+    """Why the job failed, and what to do about it; otherwise empty."""
     waiting_for: tuple[str, ...] = ()
     """The names of the offline computers that a running job waits for."""
     readable: Snapshot | None = None
-    """The newest backup that can be read in full, if the restored one cannot."""
+    """The newest snapshot that can be read completely, if the chosen snapshot cannot."""
 
     @property
     def is_active(self) -> bool:
@@ -49,12 +50,12 @@ class RestoreJob(Struct, frozen=True):
 
 
 def web_notes(notes: Iterable[Hint]) -> tuple[str, ...]:
-    """Return notes as the web UI words them, without those that help only at a terminal."""
+    """Return notes in their wording for the web UI, omitting those that apply only to the command line."""
     return tuple(filter(None, (Advice.of(one).web for one in notes)))
 
 
 class Restorations:
-    """The last job of each folder, since this server started."""
+    """Runs the web UI's restore jobs in the background, and remembers each path's last job until the server stops."""
 
     def __init__(self, client: AsyncClient) -> None:
         self._client = client
@@ -62,12 +63,13 @@ class Restorations:
         self._tasks: dict[str, asyncio.Task[None]] = {}
         self.jobs: dict[str, RestoreJob] = {}
         self.places: dict[str, Path] = {}
-        """Where paused folders go, if the owner chose that."""
+        """The destinations that the user has chosen for the folders of paused backups, by stored path."""
 
     async def begin(self, path: str, into: Path | None = None, *, wait: bool = False, device: str = "") -> RestoreJob:
-        """Have a paused folder brought back, unless that is under way; `NotFoundError` if none has this key.
+        """Queue a job that restores a lost computer's folder and resumes its paused backup, or return the active job.
 
-        With the id of a `device`, that computer's folder is only restored, and need not be paused.
+        If `device` has a computer's id, that computer's folder is only restored, and its backup need not be paused.
+        Raises `NotFoundError` if there is no such backup.
         """
         named = (one for one in (await self._client.backups()).folders if one.key == path)
         backup = next((one for one in named if (one.device == device if device else one.state == "paused")), None)
@@ -83,7 +85,10 @@ class Restorations:
         return self._add(path, partial(self._bring_back, path, device, wait))
 
     def restore(self, path: str, at: str | None, into: Path | None, *, wait: bool = False) -> RestoreJob:
-        """Have a file or folder restored into a folder, or to where it came from; `BusyError` while it is."""
+        """Queue the restore of a file or folder into a local folder, or to its original location if `into` is None.
+
+        Raises `BusyError` if that path is already being restored.
+        """
         if path in self.jobs and self.jobs[path].is_active:
             raise BusyError(f"{path} is being restored already.", "Wait until that is done.")
         return self._add(path, partial(self._restore, path, at, into, wait))
@@ -98,7 +103,7 @@ class Restorations:
         return self.jobs[path]
 
     def stop_waiting(self, path: str) -> RestoreJob:
-        """End a job that waits for holders, and keep its progress; `NotFoundError` if none with this key waits."""
+        """Cancel a restore that is waiting for offline computers, keeping its progress; `NotFoundError` if none is."""
         if path not in self.jobs or not self.jobs[path].waiting_for:
             raise NotFoundError(f"No restore of {path!r} waits for other computers.", "List the restores first.")
         self._tasks.pop(path).cancel()
@@ -106,7 +111,11 @@ class Restorations:
         return self.jobs[path]
 
     async def run(self) -> None:
-        """Do the jobs until cancelled. One that waits for a holder lets the next begin, so that all use each visit."""
+        """Run the queued restore jobs one after another, until cancelled.
+
+        When a job waits for an offline holder, the next job starts, so that all jobs can use that holder once it is
+        online.
+        """
         async with asyncio.TaskGroup() as group:
             while True:
                 path, work = await self._waiting.get()

@@ -1,4 +1,4 @@
-"""Run the HTTP application of a home, with what works beside it."""
+"""Running the HTTP application together with its background tasks: uploads, restores, target jobs and thumbnails."""
 
 from __future__ import annotations
 
@@ -27,9 +27,9 @@ from capsa.frontends.http.upload_sessions import Uploads
 async def serve(
     root: Path, listener: socket.socket, tls: ssl.SSLContext | None, end_seconds: int, codes: Sequence[str]
 ) -> None:
-    """Answer for a home until cancelled; requests under way may go on for `end_seconds`.
+    """Serve the API and the web UI for a data directory until cancelled.
 
-    Each of the secret `codes` lets a browser in, as the link of `capsa web` does.
+    Running requests then get `end_seconds` to finish. `codes` are secret one-time sign-in codes to accept.
     """
     async with (
         AsyncClient(root, passphrase=only_unlocked, on_incomplete=_leave_to_header) as client,
@@ -59,4 +59,4 @@ async def serve(
 
 
 def _leave_to_header(error: IncompleteError) -> None:
-    """Let a request go on: its answer names the computers (`capsa.frontends.http.operations`)."""
+    """Ignore an unreadable catalog, so that the request succeeds. The header `capsa-incomplete` reports it instead."""

@@ -1,4 +1,7 @@
-"""Answer HTTP beside a home's node. What that takes is loaded at the first connection: most nodes see none for days."""
+"""The listeners for the node's HTTP, S3 and WebDAV servers.
+
+A server's code is imported only at its first connection, because most nodes get none for days.
+"""
 
 from __future__ import annotations
 
@@ -26,11 +29,11 @@ from capsa.platform.sockets import own_hosts, wait_for_connection
 
 _log = logging.getLogger(__name__)
 END_SECONDS: Final = 2
-"""How long requests may go on when the node ends."""
+"""The grace period for running requests when the node shuts down."""
 
 
 class HttpServer:
-    """A page and an API at a socket that listens already."""
+    """A lazily started server for the web UI and API, or for S3 or WebDAV, on a socket that is already listening."""
 
     def __init__(
         self,
@@ -43,9 +46,10 @@ class HttpServer:
         codes: Sequence[str] = (),
         prepare: Callable[[], Awaitable[None]] | None = None,
     ) -> None:
-        """Prepare it. `tls` encrypts the answers of an `https` address; each of the `codes` lets one browser in.
+        """Configure the server without starting it.
 
-        `prepare` is waited for before anything is answered. With a `frontend`, it answers that protocol instead.
+        `frontend` selects S3 or WebDAV instead of the web UI and API. `tls` is for an `https` address. `codes` are
+        one-time sign-in codes to accept. `prepare` is awaited before any request is served.
         """
         self.name, self._title = (frontend.name, frontend.title) if frontend else ("http", "HTTP")
         self._module = frontend.module if frontend else "capsa.frontends.http.runner"
@@ -57,13 +61,13 @@ class HttpServer:
         self._prepare = prepare
 
     def close(self) -> None:
-        """Listen no longer; a repeat does nothing."""
+        """Close the listening socket. Calling this again has no effect."""
         self._listener.close()
 
     async def run(self) -> None:
-        """Answer until cancelled. If this fails, the node goes on without it.
+        """Serve requests until cancelled. A failure is only logged, so that the node keeps running.
 
-        The address stays written down: the next node of the home takes the same port.
+        The server's address stays recorded in the data directory, so that the next start uses the same port.
         """
         try:
             await asyncio.to_thread(save_address, self._root, self.url, self.name)
@@ -84,30 +88,31 @@ class HttpServer:
 
 
 class Endpoint(Struct, frozen=True):
-    """Where a home answers at a door, or would; `certificate` is a file to trust if the home made its own.
-
-    `outside` are the addresses for other devices, if it encrypts and listens on all of this computer's.
-    """
+    """The addresses at which clients reach a node's S3 or WebDAV server."""
 
     url: str
     is_on: bool
+    """Whether the settings enable the server. If not, the URL is the default address that it would have."""
     certificate: Path | None = None
+    """The file with the self-signed certificate that clients must trust, or None if there is none."""
     outside: tuple[str, ...] = ()
+    """The URLs for other devices, if the server listens on all interfaces with its self-signed certificate."""
 
 
 class Frontend(Struct, frozen=True):
-    """A protocol for programs with access keys."""
+    """The definition of an optional server that programs use with access keys: S3 or WebDAV."""
 
     name: str
-    """The name of its setting, and of the extra that installs its `library`, if it needs one."""
+    """The name of the server's setting, and of the package extra that installs its dependency, if it has one."""
     title: str
     port: int
     library: str
+    """The optional Python package that the server requires; empty if there is none."""
     module: str
-    """The module with its function `serve`."""
+    """The name of the module whose function `serve` runs the server."""
 
     def listen(self, root: Path, settings: HomeSettings) -> HttpServer | None:
-        """Listen where a home's settings say, and return what answers there; None unless they name an address."""
+        """Listen on this frontend's configured address and return its server, or None if no address is configured."""
         if (address := self._address(settings)) is None:
             save_address(root, "", self.name)
             return None
@@ -117,7 +122,7 @@ class Frontend(Struct, frozen=True):
         return HttpServer(root, *listen_for_http(root, address), frontend=self, tls=tls)
 
     def endpoint(self, root: Path) -> Endpoint:
-        """Return where a home answers."""
+        """Return the URL and certificate with which clients reach this frontend for a data directory."""
         settings = settings_or_defaults(root)
         if (address := self._address(settings)) is None:
             return Endpoint(HttpAddress().url(self.port), is_on=False)
@@ -141,7 +146,7 @@ WEBDAV: Final = Frontend("dav", "WebDAV", DAV_PORT, "", "capsa.frontends.dav.app
 
 
 def http_server(root: Path, settings: HomeSettings, codes: Sequence[str] = ()) -> HttpServer | None:
-    """Listen where a home's settings say, and return what answers there; None if they say `off`."""
+    """Listen on the configured address of the web UI and API, and return the server; None if the setting is `off`."""
     address = None if settings.http is None else parse_http(settings.http, "http")
     if address is None and settings.http is not None:
         save_address(root, "")

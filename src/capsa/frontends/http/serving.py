@@ -16,13 +16,13 @@ from capsa.frontends.http.protocol import HEAD_SECONDS, BoundedProtocol
 from capsa.platform.sockets import serve_socket
 
 CONNECTIONS_MAX = 256
-"""Connections at once; more are told to come later."""
+"""The maximum number of concurrent connections. Further connections get status 503."""
 ACCEPTED_MAX = 256
-"""Connections that are accepted at once, before it is looked whether they are too many."""
+"""The listen backlog, and the maximum number of connections accepted in one batch before the limit is checked."""
 
 
 class _Server(uvicorn.Server):
-    """Uvicorn's server without its signal handlers, which belong to the process, and without its ten looks a second."""
+    """A uvicorn server that installs no signal handlers, and does not wake up ten times a second."""
 
     async def startup(self, sockets: list[socket.socket] | None = None) -> None:
         await super().startup([])  # it would use asyncio's server, which a failed accept ends on Windows
@@ -42,7 +42,10 @@ async def answer(
     end_seconds: int,
     closed: Callable[[], object] = lambda: None,
 ) -> None:
-    """Run an application until cancelled; then the listener is closed, `closed` is told, and requests may end."""
+    """Serve an ASGI application on a listening socket until cancelled.
+
+    The socket is then closed, the callback `closed` is called, and running requests get `end_seconds` to finish.
+    """
     config = uvicorn.Config(
         app,
         http=BoundedProtocol,

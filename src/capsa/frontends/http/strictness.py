@@ -1,6 +1,6 @@
-"""Refuse a request that changes something if it has a parameter, field or condition that its operation would ignore.
+"""Strict validation of modifying requests: unknown parameters, fields and conditional headers are rejected.
 
-A mistyped parameter or an unchecked condition would make it do more than its sender meant.
+If a mistyped parameter or a precondition were ignored, the request could change more than its sender intended.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ _T = TypeVar("_T")
 
 SAFE_METHODS: Final = ("GET", "HEAD", "OPTIONS")
 CONDITIONS: Final = ("If-Match", "If-None-Match", "If-Unmodified-Since")
-"""The headers by which a request that changes something insists on what is stored."""
+"""The conditional headers that a modifying request can use as preconditions on the stored file."""
 _NAME_SHOWN: Final = 40
 _TAG: Final = re.compile(r'\*|"[^"]*"')
 
@@ -30,11 +30,14 @@ _describe: Final[Callable[[Any], inspect.Type]] = cache(inspect.type_info)
 
 
 class PackedError(UsageError):
-    """A request's body is compressed."""
+    """A request's body has an unsupported content or transfer encoding, such as gzip."""
 
 
 def check_head(request: Request, query: type[Struct], headers: Collection[str]) -> None:
-    """Raise `UsageError` for a parameter that `query` lacks, a condition that is not among `headers`, or a coding."""
+    """Raise `UsageError` for an unknown query parameter, an unsupported conditional header, or an encoded body.
+
+    `query` is the type with the known parameters, and `headers` lists the supported headers.
+    """
     _check_names(request.query_params, _describe(query), "parameter")
     for name in CONDITIONS:
         if name in request.headers and name not in headers:
@@ -46,12 +49,14 @@ def check_head(request: Request, query: type[Struct], headers: Collection[str]) 
 
 
 def joined_headers(request: Request) -> dict[str, str]:
-    """Return the headers of a request, with those of one name joined as a list."""
+    """Return a request's headers as a dictionary, with the values of repeated headers joined by commas."""
     return {name: ",".join(request.headers.getlist(name)) for name in request.headers}
 
 
 def conditions_of(request: Request) -> Conditions:
-    """Return the conditions of a request; `UsageError` for one that is probably not what its sender meant."""
+    """Parse a request's conditional headers; raise `UsageError` for an empty ETag list or a malformed write
+    precondition.
+    """
     headers, changes = joined_headers(request), request.method not in SAFE_METHODS
     conditions = Conditions.parse(headers, reads=not changes)
     for name, tags in (("if-match", conditions.match), ("if-none-match", conditions.none_match)):
@@ -65,7 +70,7 @@ def conditions_of(request: Request) -> Conditions:
 
 
 def decode_strictly(data: bytes, kind: type[_T]) -> _T:
-    """Return what JSON says; `UsageError` for an unknown field, `ValueError` for all else that does not fit."""
+    """Decode JSON into a type. Raises `UsageError` for an unknown field, and `ValueError` for other invalid input."""
     try:
         value = msgspec.json.decode(data, type=kind)
         _check_fields(json.loads(data, object_pairs_hook=_without_repeats), _describe(kind))

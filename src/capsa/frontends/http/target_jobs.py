@@ -1,4 +1,4 @@
-"""Work on targets for the web UI. That can take hours, so a browser that is closed or reloaded interrupts nothing."""
+"""The web UI's background jobs on backup targets. They can take hours, and continue if the browser is closed."""
 
 from __future__ import annotations
 
@@ -17,24 +17,24 @@ _JOBS_MAX: Final = 100
 
 Action: TypeAlias = Literal["sync", "check", "remove", "import"]
 Work: TypeAlias = Callable[[Callable[[int], None]], Awaitable[str]]
-"""Is given a function that counts further copied bytes, and returns a sentence on the outcome."""
+"""The body of a job: it takes a progress callback for copied bytes, and returns a message about the outcome."""
 
 
 class TargetJob(Struct, frozen=True):
-    """What is done with a target."""
+    """The state of a background job that updates, checks, removes or imports a backup target."""
 
     target: str
     """The target's id; empty for an import."""
     action: Action
     state: Literal["running", "done", "failed"] = "running"
     copied: int = 0
-    """In bytes."""
+    """The number of bytes that the job has copied so far."""
     outcome: str = ""
     """What was done, or why the job failed and what to do."""
 
 
 class TargetJobs:
-    """The last job of each target, and the last import, since this server started."""
+    """Runs background jobs on backup targets, and remembers the last job of each target and the last import."""
 
     def __init__(self, tasks: asyncio.TaskGroup) -> None:
         self._tasks = tasks

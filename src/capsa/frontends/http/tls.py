@@ -1,4 +1,4 @@
-"""TLS for the page and the API: the certificate that a home shows, and how its own commands recognise it."""
+"""TLS for the node's servers: selecting the certificate, and trusting it in capsa's own commands."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from capsa.errors import UsageError
 
 
 def make_context(certificate: str, key: str | None) -> ssl.SSLContext:
-    """Return what encrypts answers with this certificate; `UsageError` if it cannot be used."""
+    """Return a server's TLS context for a certificate file and a key file; raise `UsageError` if they are unusable."""
     context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
     try:
         context.load_cert_chain(certificate, key, password="")  # else OpenSSL asks for one at the terminal
@@ -21,7 +21,10 @@ def make_context(certificate: str, key: str | None) -> ssl.SSLContext:
 
 
 def trust_own(root: Path, url: str) -> ssl.SSLContext | None:
-    """Return what knows a home's node at an `https` URL: by its certificate, which need not name this computer."""
+    """Return a client's TLS context that trusts only the local node's certificate, or None for a plain HTTP URL.
+
+    The host name is not checked, because the certificate need not name this computer.
+    """
     if not url.startswith("https:"):
         return None
     certificate, _ = certificate_of(root, read_settings(root))
@@ -37,7 +40,9 @@ def trust_own(root: Path, url: str) -> ssl.SSLContext | None:
 
 
 def certificate_of(root: Path, settings: HomeSettings) -> tuple[str, str | None]:
-    """Return the files of the certificate that the settings name, else of one that the home makes itself."""
+    """Return the paths of the configured TLS certificate and key, or else of a self-signed certificate with its key
+    inside.
+    """
     if settings.tls_certificate is not None:
         return settings.tls_certificate, settings.tls_key
     from capsa.api.web.certificates import own_certificate  # here, since few nodes need one

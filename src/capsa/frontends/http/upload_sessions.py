@@ -1,4 +1,4 @@
-"""Files that are being uploaded: each feeds a put, which waits where the connection breaks."""
+"""Resumable uploads. Each upload streams into a store operation, which pauses while the client is disconnected."""
 
 from __future__ import annotations
 
@@ -18,12 +18,12 @@ from capsa.frontends.http.conditions import Conditions
 from capsa.runtime import Entropy, TaskOwner
 
 UPLOADS_MAX: Final = 16
-"""Uploads at once. Each has two threads, and memory for the bytes that are on their way to the disk."""
+"""The maximum number of concurrent uploads. Each needs two threads and a memory buffer."""
 OUTCOMES_MAX: Final = 1000
-"""Uploads that ended and can still be asked for."""
+"""The maximum number of finished uploads whose results are kept for clients to query."""
 BATCHES_MAX: Final = 3
 WAITING_SECONDS: Final = 3600.0
-"""How long an upload waits for its next bytes, and then an outcome to be asked for."""
+"""How long an idle upload, or the result of a finished upload, is kept before it expires."""
 
 Expected: TypeAlias = Callable[[str | None], bool]
 
@@ -31,7 +31,7 @@ _log = logging.getLogger(__name__)
 
 
 class Wanted(Struct, frozen=True):
-    """A file that is to be stored: its key, its bytes, when it was modified, and on which conditions."""
+    """The description of a file to upload: its stored path, size, modification time and preconditions."""
 
     path: str
     size: int
@@ -40,7 +40,7 @@ class Wanted(Struct, frozen=True):
 
 
 class OffsetError(ChangedError):
-    """The bytes that were sent do not follow those that arrived before."""
+    """A request tried to continue an upload at an offset other than the number of bytes received so far."""
 
     def __init__(self, offset: int, wrong: int) -> None:
         proof = "" if offset else " To resume an earlier upload, send Upload-SHA256 of the bytes sent so far."
@@ -50,35 +50,35 @@ class OffsetError(ChangedError):
 
 
 class Upload:
-    """A file that arrives in one request, or in several."""
+    """One resumable upload, whose content arrives in one or more requests."""
 
     def __init__(self, identifier: str, wanted: Wanted, options: PutArguments, expected: Expected | None) -> None:
         self.id = identifier
         self.wanted = wanted
         self.options = options
         self.offset = 0
-        """Bytes that arrived."""
+        """The number of bytes received so far."""
         self.outcome: StoredFile | CapsaError | None = None
         self.requests = 0
-        """Those that are being answered."""
+        """The number of requests for this upload that are currently being handled."""
         self.was_sent_to = False
         self._expected = expected
         self._digest = hashlib.sha256() if wanted.modified is None else None
-        """Of the bytes that arrived, where nothing else tells this file from another."""
+        """The running SHA-256 of the received bytes. It identifies the file if no modification time was given."""
         self._putting: asyncio.Task[None] | None = None
         self._pieces: asyncio.Queue[bytes | CapsaError] = asyncio.Queue(1)
         self._receiving = asyncio.Lock()
         self._request: asyncio.Timeout | None = None
-        """Ends the request whose bytes are being received."""
+        """The timeout with which a newer request can abort the request that is currently sending data."""
 
     def begins_with(self, size: int, sha256: str) -> bool:
-        """Whether exactly these bytes have arrived, by their digest in hexadecimal digits."""
+        """Whether the data received so far has exactly this size and this hexadecimal SHA-256."""
         return self._digest is not None and (self.offset, self._digest.hexdigest()) == (size, sha256.lower())
 
     async def receive(self, offset: int, sent: AsyncIterator[bytes]) -> None:
-        """Take the bytes of a request, which begin at `offset`; `OffsetError` if others are missing.
+        """Append a request's body to the upload; raise `OffsetError` unless `offset` is the upload's current offset.
 
-        An earlier request whose bytes no longer come is ended: its connection is broken.
+        An earlier request that has stalled at this offset is aborted, because its connection must be broken.
         """
         if self._request is not None and offset == self.offset and not self._request.expired():
             self._request.reschedule(0)
@@ -96,7 +96,8 @@ class Upload:
                 self._request = None
 
     async def _receive(self, sent: AsyncIterator[bytes]) -> None:
-        last = b""  # it would have the file stored: it waits until the request is known to have no more
+        # The last piece completes the file, so it is held back until the request is known to have no more data.
+        last = b""
         async for piece in sent:
             if self.outcome is not None:
                 return
@@ -118,7 +119,7 @@ class Upload:
                 self._digest.update(piece)
 
     async def put(self, client: AsyncClient) -> None:
-        """Store the file as it arrives."""
+        """Store the file while its content arrives, and record the result or the error as the upload's outcome."""
         wanted = self.wanted
         try:
             stored = await client.write(
@@ -142,12 +143,12 @@ class Upload:
             yield piece
 
     def begin(self, tasks: asyncio.TaskGroup, client: AsyncClient) -> None:
-        """Begin to store the file; a repeat does nothing."""
+        """Start the task that stores the file, unless it has already been started or the upload has ended."""
         if self._putting is None and self.outcome is None:
             self._putting = tasks.create_task(self.put(client))
 
     def end(self, reason: CapsaError) -> None:
-        """Store nothing of it; does nothing if it is stored, or failed."""
+        """Abort the upload with an error, and store nothing. This has no effect on a finished upload."""
         if self.outcome is None:
             self._settle(reason)
             if self.offset < self.wanted.size:
@@ -161,34 +162,34 @@ class Upload:
             self._pieces.get_nowait()
 
     async def wait(self) -> None:
-        """Wait until it is stored, or failed."""
+        """Wait until the file is stored or the upload has failed."""
         if self._putting is not None:
             await asyncio.wait([self._putting])
 
 
 class Uploads(TaskOwner):
-    """The uploads of a home, as long as `run` runs."""
+    """The registry of the server's resumable uploads. It accepts data only while its `run` task is running."""
 
     def __init__(self, client: AsyncClient, entropy: Entropy) -> None:
-        """Store files by the open `client`."""
+        """Create an empty registry that stores files through an open client."""
         self._client = client
         self._entropy = entropy
         self.batches = asyncio.Semaphore(BATCHES_MAX)
-        """Limits the requests with many small files, whose bytes are all in memory."""
+        """Limits the number of concurrent batch uploads of small files, each of which is held in memory."""
         self._uploads: dict[str, Upload] = {}
         self._expiries: dict[str, asyncio.TimerHandle] = {}
-        """Of those that no request is about, the longest first."""
+        """The expiry timers of the uploads that have no active request, by id, the longest idle first."""
 
     def __iter__(self) -> Iterator[Upload]:
         """Yield the uploads that have not ended."""
         return (one for one in self._uploads.values() if one.outcome is None)
 
     def begin(self, wanted: Wanted, options: PutArguments, expected: Expected | None = None) -> Upload:
-        """Return the upload of this file that was begun before, or a new one.
+        """Return the unfinished upload of the same file, or create a new upload.
 
-        Only the time when it was modified tells that a file is the same: without one, each upload is new, and may
-        `take_over` from an earlier one. Where there are too many, the one that waited longest makes way; `BusyError` if
-        none waits.
+        A file is recognised only if it has a modification time. Otherwise each upload is new, but can continue an
+        earlier upload through `take_over`. If there are too many uploads, the longest idle is dropped; `BusyError` is
+        raised if none is idle.
         """
         if wanted.modified is not None and (same := self._alike(wanted, options)):
             return same[0]
@@ -202,18 +203,19 @@ class Uploads(TaskOwner):
         return upload
 
     def offer(self, upload: Upload) -> int:
-        """Return where an upload that was just begun can go on: behind what the latest one like it has, if that waits.
+        """Return the offset from which a new upload may resume: that of the latest matching upload, if that is idle.
 
-        That may be the beginning of another file. A sender that does not prove otherwise is refused once, and its own
-        upload is the latest from then on.
+        The earlier upload may be of a different file. A client that cannot prove otherwise is rejected once, and its
+        own upload is then the latest.
         """
         earlier = [one for one in self._alike(upload.wanted, upload.options) if one.was_sent_to]
         return earlier[-1].offset if earlier and not earlier[-1].requests else upload.offset
 
     def take_over(self, upload: Upload, offset: int, sha256: str) -> Upload:
-        """Return the earlier upload that waits with exactly these bytes, under the id of the empty one; else that.
+        """Replace an empty upload with an earlier idle upload whose data has this length and SHA-256, and return it.
 
-        The earlier id ends: the rest of its sender's file may be another.
+        Without a match, the given upload is returned. Otherwise the earlier upload gets the new id. Its old id becomes
+        invalid, because the rest of the earlier client's file may differ.
         """
         if upload.offset or upload.requests or upload.outcome is not None or not offset:
             return upload
@@ -246,13 +248,16 @@ class Uploads(TaskOwner):
         return upload
 
     def forget(self, identifier: str) -> None:
-        """End an upload; nothing is stored of one that is not complete."""
+        """Remove an upload from the registry. An incomplete upload is aborted, and nothing of it is stored."""
         self._stop_waiting(upload := self.find(identifier))
         del self._uploads[identifier]
         upload.end(ChangedError("The upload was cancelled, and nothing was stored.", "Begin it again."))
 
     async def append(self, upload: Upload, offset: int, sent: AsyncIterator[bytes]) -> None:
-        """Add bytes that begin at `offset`; after the last, wait for the outcome. Raises as `Upload.receive`."""
+        """Append data to an upload at an offset, and after its last byte wait until the file is stored.
+
+        Raises the errors of `Upload.receive`.
+        """
         if self._tasks is None:
             raise BusyError("The node is stopping.", "Try again when it runs.")
         tasks = self._tasks
@@ -276,7 +281,7 @@ class Uploads(TaskOwner):
             expiry.cancel()
 
     def _let_wait(self, upload: Upload) -> None:
-        """Forget it unless another request comes in time."""
+        """Start the timer that expires an idle upload unless another request arrives."""
         if upload.id in self._uploads and not upload.requests:
             loop = asyncio.get_running_loop()
             self._expiries[upload.id] = loop.call_later(WAITING_SECONDS, self.forget, upload.id)
