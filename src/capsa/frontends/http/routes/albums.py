@@ -1,4 +1,4 @@
-"""Routes for albums, the folders that members publish. Those for files read them, by paths such as `@Ann/Holiday`."""
+"""Routes for albums, the folders that members publish. The file routes read them by paths such as `@Ann/Holiday`."""
 
 from __future__ import annotations
 
@@ -20,21 +20,25 @@ class Albums(Struct, frozen=True):
 
 
 class NewAlbum(Struct, frozen=True):
-    """The folder to publish, and the `name` that members see; by default its own."""
+    """A request to publish a folder to all members."""
 
     key: str
+    """The stored path of the folder."""
     name: str = ""
+    """The name that other members see; by default, the folder's own name."""
 
 
 class SaveAlbum(Struct, frozen=True):
-    """The path of an album, or of a file or folder in it, and the key of its copy."""
+    """A request to copy published files into your own files."""
 
     source: str
+    """The path of a published folder, or of a file or folder in it."""
     to: str
+    """The stored path for your copy."""
 
 
 class SavedAlbum(Struct, frozen=True):
-    """How many `files` the copy has, with those that were saved before."""
+    """The result of copying published files: the number of files in the copy, including those saved earlier."""
 
     files: int
 

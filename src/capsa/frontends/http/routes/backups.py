@@ -1,4 +1,4 @@
-"""Routes that back up and restore folders of this computer. They name its paths, so they are `local`."""
+"""Routes that back up and restore this computer's folders. They name local paths, so they need a local session."""
 
 from __future__ import annotations
 
@@ -32,43 +32,52 @@ routes = Routes()
 
 
 class LocalPath(Struct, frozen=True):
-    """A folder of this computer, from the root or from `~`."""
+    """A request that names a folder on this computer."""
 
     path: str
+    """The folder's absolute path, or a path that begins with `~`."""
 
 
 class NewBackup(LocalPath, frozen=True):
-    """A folder that is to be backed up every hour."""
+    """A request to back up a local folder every hour."""
 
     keep_all: bool = False
     """Whether to keep all snapshots, instead of those that the default keep rules choose."""
 
 
 class BegunBackup(Folder, frozen=True):
-    """A folder that is backed up from now on; the `warnings` name the access keys that can only read it."""
+    """The response after a backup has been scheduled."""
 
     warnings: tuple[str, ...]
+    """Warnings about access keys that can now only read the folder, because it is a backup."""
 
 
 class Restoring(Struct, frozen=True):
-    """A file or folder, as it was `at` a time or in its last backup; `into` a folder, or else to where it came from.
+    """A request to restore a file or folder to this computer's disk. Nothing is deleted.
 
-    There, files that differ are stored first, and then replaced; elsewhere they stay. Nothing is deleted. With `wait`,
-    the job waits for holders that are offline.
+    At the original location, files that differ are stored first, and then overwritten. Elsewhere, they are left
+    unchanged.
     """
 
     key: str
+    """The stored path of the file or folder."""
     at: str | None = None
+    """The time or snapshot to restore; by default, the last backup."""
     into: str | None = None
+    """The local folder to restore into; by default, the original location."""
     wait: bool = False
+    """Whether to wait for offline computers that hold needed data."""
 
 
 class Relocating(Struct, frozen=True):
-    """A paused backup, and the folder `into` which it is restored, and from then on backed up."""
+    """A request to restore a paused backup to a new location, and to back it up from there."""
 
     key: str
+    """The stored path of the paused backup."""
     into: str
+    """The local folder to restore into."""
     wait: bool = False
+    """Whether to wait for offline computers that hold needed data."""
 
 
 class BackupOrigins(Struct, frozen=True):
@@ -78,9 +87,10 @@ class BackupOrigins(Struct, frozen=True):
 
 
 class LocalCopyChoice(Folder, frozen=True):
-    """A scheduled backup, and whether it is to `keep` a local copy."""
+    """A request to switch the local copy of a scheduled backup on or off."""
 
     keep: bool
+    """Whether to keep an encrypted copy of the backup on this computer."""
 
 
 @routes.add("GET", "/api/v1/local/folders", local=True)

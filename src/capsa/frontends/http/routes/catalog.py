@@ -28,39 +28,50 @@ class Versions(Struct, frozen=True):
 
 
 class Below(Struct, frozen=True):
-    """What is meant: those whose keys begin with `prefix`, behind the key `after`, about `limit` of them."""
+    """The filter and pagination for listing the bin."""
 
     prefix: str = ""
+    """List only paths that begin with this prefix."""
     after: str = ""
+    """List only paths after this path. Pass the `next` of the previous response."""
     limit: Annotated[int, Meta(ge=1, le=_LINES_MAX)] = _LINES_MAX
+    """The approximate maximum number of entries. All versions of a file are listed together."""
 
 
 class Trash(Struct, frozen=True):
-    """Removed versions; `more` if there are others behind them, and then `next` is where it goes on."""
+    """One page of the listing of removed versions in the bin."""
 
     removed: tuple[TrashEntry, ...]
     more: bool
+    """Whether further entries follow this page."""
     next: str | None = None
+    """The value to pass as `after` for the next page; null on the last page."""
 
 
 class Restore(Struct, frozen=True):
-    """A removed file; by default its newest version, under its own key."""
+    """A request to restore one removed file from the bin."""
 
     key: str
+    """The stored path that the file had."""
     version: str | None = None
+    """The number or id of the version to restore; by default, the newest."""
     to: str | None = None
+    """The stored path to restore the file to; by default, its original path."""
 
 
 class Share(Struct, frozen=True):
-    """The file to share, by default as it is now; with `folder`, it may be one."""
+    """A request for the cap (share token) of a file or folder."""
 
     key: str
+    """The stored path to share."""
     at: str | None = None
+    """The time or snapshot whose version to share; by default, the current version."""
     folder: bool = False
+    """Whether the path may name a folder."""
 
 
 class Shared(Struct, frozen=True):
-    """The cap of a file: a secret by which members can read this version of it."""
+    """A response with a cap: a secret token with which other members can read one version of a file or folder."""
 
     key: str
     cap: str
@@ -70,28 +81,32 @@ class Shared(Struct, frozen=True):
 
 
 class Wait(Struct, frozen=True):
-    """The files to wait for, by default all, and how many seconds at most."""
+    """A request to wait until files have all their copies."""
 
     keys: tuple[str, ...] = ()
+    """The stored paths of the files to wait for; by default, all files."""
     timeout: float = 30.0
+    """The maximum time to wait, in seconds."""
 
 
 class Waited(Struct, frozen=True):
-    """How many files still lack copies."""
+    """The result of waiting for copies: the number of files that still have too few."""
 
     short: int
 
 
 class At(Struct, frozen=True):
-    """The time whose version is meant, by default now."""
+    """The query that selects a file's version by time."""
 
     at: str | None = None
+    """The time or snapshot whose version to use; by default, the current version."""
 
 
 class Which(Struct, frozen=True):
-    """Which version is meant, by number or id; by default the newest."""
+    """The query that selects one version of a file."""
 
     version: str | None = None
+    """The number or id of the version; by default, the newest."""
 
 
 @routes.add("GET", "/api/v1/info/{key:path}")
@@ -150,32 +165,34 @@ async def wait(call: Call, body: Wait) -> Waited:
 
 
 class Move(Struct, frozen=True):
-    """A file or folder, and its new name; with a slash at its end, `to` is the folder to go into.
-
-    With `merge`, a folder is joined with one that exists. With `new_version`, also, a file that holds other bytes gets
-    a version. With `only_new`, nothing is done where `to` holds a file, whatever its bytes are.
-    """
+    """A request to rename or move a stored file or folder."""
 
     source: str
+    """The stored path of the existing file or folder."""
     to: str
+    """The new path, or the destination folder if it ends with a slash."""
     merge: bool = False
+    """Whether a folder may be merged into an existing folder."""
     new_version: bool = False
+    """Whether to merge, and also add a version where an existing file has different content."""
     only_new: bool = False
+    """Whether to refuse if a file exists at the destination, whatever its content."""
 
     @property
     def expected(self) -> Callable[[str | None], bool] | None:
-        """Return the condition on the version that the target holds, if there is one."""
+        """Return a precondition that the destination does not exist if `only_new` is set; otherwise None."""
         return (lambda version: version is None) if self.only_new else None
 
 
 class Copy(Move, frozen=True):
-    """The same for a copy, which may be of one `version` of a file, by number or id."""
+    """A request to copy a stored file or folder."""
 
     version: str | int | None = None
+    """The number or id of the file's version to copy; by default, the newest."""
 
 
 class Copied(Struct, frozen=True):
-    """The files under their new keys."""
+    """The result of a copy or move: the files under their new paths."""
 
     files: tuple[CopiedFile, ...]
 

@@ -29,16 +29,22 @@ from capsa.frontends.http.strictness import CONDITIONS, conditions_of
 
 _PIECE: Final = 256 * 1024
 LARGE_SIZE: Final = 1024 * 1024
-"""Bytes of a file that is not sent in vain to a disk that is full. Curl waits from here on to be told to send."""
+"""The size in bytes from which free disk space is checked before an upload is received.
+
+From this size on, curl sends `Expect: 100-continue`, and waits before it sends the content.
+"""
 _LOOK: Final = 4096
-"""Bytes of a text that tell its encoding."""
+"""The number of bytes at the start of a text file that are read to detect its encoding."""
 _SHOWN: Final = ("image/", "video/", "audio/", "text/plain", "application/pdf")
-"""What a browser may show by itself; everything else is saved. Pages and drawings could run a program."""
+"""The media types that a browser may display inline. Others are downloaded, since HTML and SVG can run scripts."""
 _NO_PLAIN_NAME: Final = re.compile(r"[^A-Za-z0-9 ._()+-]")
 _MEDIA_TYPE: Final = re.compile(r"[\w.+-]+/[\w.+-]+(?:; ?charset=[\w-]+)?", re.ASCII)
 _RUNS: Final = ("image/svg",)
 _PARTS_OF_PAGES: Final = ("script", "style", "worker", "sharedworker", "serviceworker", "xslt")
-"""What browsers would run with the rights of the node's own page: it lies at the same address."""
+"""The values of `Sec-Fetch-Dest` for which stored files are refused.
+
+Stored files have the same origin as the web UI, so a browser would run them with the web UI's privileges.
+"""
 _STORED_POLICY: Final = "default-src 'none'; img-src 'self'; media-src 'self'; style-src 'unsafe-inline'"
 _FILE: Final = "/api/v1/files/{key:path}"
 _SAME: Final = (304, "The file is still the one that the sender has.")
@@ -48,46 +54,51 @@ routes = Routes()
 
 
 class Browse(Struct, frozen=True):
-    """Which files to list: those whose keys begin with `prefix`, behind `after`, folded at the `delimiter`.
-
-    They are listed as they were `at` a time, by a snapshot.
-    """
+    """The filter and pagination for listing stored files."""
 
     prefix: str = ""
+    """List only paths that begin with this prefix."""
     delimiter: str = ""
+    """A separator such as `/`, at which longer paths are grouped into folders, as in S3."""
     after: str = ""
+    """List only paths after this path. Pass the `next` of the previous response."""
     limit: int = 1000
+    """The maximum number of entries."""
     at: str | None = None
+    """The time or snapshot whose files to list; by default, the current files."""
 
 
 class Which(Struct, frozen=True):
-    """Which version is meant, by number or id, or by the time `at` which it was there; by default the newest.
-
-    With `download`, the browser saves it.
-    """
+    """The options for fetching a file. By default, the newest version is sent."""
 
     version: str | None = None
+    """The number or id of the version to fetch."""
     at: str | None = None
+    """The time or snapshot whose version to fetch."""
     download: bool = False
+    """Whether a browser should save the file instead of displaying it."""
 
 
 class Keep(Struct, frozen=True):
-    """How to store a file: `copies` on other nodes, `retain` as in `--retain`; `wait` for the copies.
-
-    With `wait`, nothing is stored unless another computer takes a copy, or the network has no other computer. The
-    file keeps the time when it was `modified`, by default now. By default, too, a new version is `private` if the one
-    before is, and has at least its copies.
-    """
+    """The options for storing an uploaded file."""
 
     copies: int | None = None
+    """The number of copies on other nodes. By default, a new version has at least as many as the previous version."""
     retain: str | None = None
+    """A duration or a day, as for `--retain`, until which the file cannot be removed."""
     private: bool | None = None
+    """Whether to encrypt the file with its own key, without deduplication; by default, as for the previous version."""
     wait: bool = True
+    """Whether to wait for the remote copies.
+
+    If so, nothing is stored unless another computer accepts a copy, or the network has no other computer.
+    """
     modified: datetime | None = None
+    """The modification time to record for the file; by default, the current time."""
 
     @property
     def options(self) -> PutArguments:
-        """Return the options of a put, which adds a version where the key holds other bytes."""
+        """Convert these options to arguments for the client's `put`, which adds a version if the content differs."""
         options: PutArguments = {"new_version": True, "wait": self.wait, "needs_holder": self.wait}
         if self.private is not None:
             options["private"] = self.private
@@ -99,14 +110,16 @@ class Keep(Struct, frozen=True):
 
 
 class Remove(Struct, frozen=True):
-    """Which version to remove, by default all; with `recursive`, all files below the key."""
+    """The options for removing a stored file or folder."""
 
     version: str | None = None
+    """The number or id of the version to remove; by default, all versions."""
     recursive: bool = False
+    """Whether to remove all files below the path."""
 
 
 class Removed(Struct, frozen=True):
-    """What was removed; while it is in the bin, it can be restored."""
+    """The files that a request has moved to the bin, from which they can be restored."""
 
     removed: tuple[RemovedFile, ...]
 
@@ -233,7 +246,10 @@ async def send_content(
     headers: dict[str, str],
     open_file: Callable[[], Awaitable[AsyncStoredFile]],
 ) -> Response:
-    """Send a stored file of some `size`, or the part that is asked for; `headers` tell of the whole."""
+    """Return a response that streams a stored file, or the requested byte range of it.
+
+    `size` and `headers` describe the whole file. The file is not opened for a `HEAD` request.
+    """
     if request.headers.get("sec-fetch-dest") in _PARTS_OF_PAGES:
         return problem(403, "A stored file cannot be embedded in a web page.", "Open it by itself.")
     wanted, status = range(size), 200
@@ -255,7 +271,10 @@ async def send_content(
 
 
 async def _charset_of(stored: AsyncStoredFile) -> str:
-    """Return what the type of a text has to say: browsers take one that says nothing for Windows-1252."""
+    """Detect UTF-8 or UTF-16 in a text file, and return the `; charset=…` suffix for its type, or an empty string.
+
+    Without a charset, browsers assume Windows-1252.
+    """
     try:
         begins = await stored.read(_LOOK)
     except BaseException:
@@ -270,7 +289,11 @@ async def _charset_of(stored: AsyncStoredFile) -> str:
 
 
 async def check_conditions(call: Call, path: str, conditions: Conditions) -> Callable[[str | None], bool] | None:
-    """Raise `SurpriseError` unless they hold for a key; return what checks them again when a change is recorded."""
+    """Raise `SurpriseError` (status 412) unless a write's preconditions hold for a stored path.
+
+    Returns a function that checks them again at commit time, given the current version's id, or None if there are no
+    preconditions.
+    """
     if not conditions:
         return None
     file = await _look_up(call, path)
@@ -301,7 +324,7 @@ async def _look_up(call: Call, path: str) -> File | None:
 
 
 async def content_of(request: Request, cut_off: CapsaError) -> AsyncIterator[bytes]:
-    """Yield the bytes of a file that is sent; raise `cut_off` if the client leaves before their end."""
+    """Yield a request's body; raise the error `cut_off` if the client disconnects before its end."""
     try:
         async for piece in request.stream():
             yield piece

@@ -1,4 +1,4 @@
-"""Routes for whole folders and selections: download them as an archive, and take them back from the bin."""
+"""Routes that download folders or selected files as a ZIP archive, and that list and restore the bin by folder."""
 
 from __future__ import annotations
 
@@ -25,28 +25,30 @@ routes = Routes()
 
 
 class Chosen(Confidential, frozen=True):
-    """Files and folders by their `keys`, as they are or were `at` a time; `.` is everything.
-
-    With `lenient`, files that cannot be read are left out, and named in the archive; else the download breaks off.
-    """
+    """A selection of files and folders to download as a ZIP archive."""
 
     keys: tuple[str, ...]
+    """The stored paths of the files and folders; `.` means all files."""
     at: str | None = None
+    """The time or snapshot whose files to download; by default, the current files."""
     lenient: bool = False
+    """Whether to skip unreadable files and list them in the archive, instead of aborting the download."""
 
 
 class Download(Struct):
-    """An archive, whose bytes are at `/api/v1/archives/ID/zip`; `problem` says why it `failed`."""
+    """The state of a ZIP download, whose content is at `/api/v1/archives/ID/zip`."""
 
     id: str
     name: str
     state: _State = "waiting"
     left_out: int = 0
+    """The number of unreadable files that were left out of the archive."""
     problem: str = ""
+    """Why the download failed; otherwise empty."""
 
 
 class Downloads:
-    """The selections that were made last, by ids: an address has no room for thousands of keys."""
+    """The most recent selections for ZIP downloads, by id. A URL could not hold thousands of paths."""
 
     def __init__(self, entropy: Entropy) -> None:
         self._entropy = entropy
@@ -54,7 +56,7 @@ class Downloads:
         self._running = 0
 
     def add(self, chosen: Chosen, name: str) -> Download:
-        """Remember a selection."""
+        """Register a selection of files under a new download id. If there are too many, an old selection is dropped."""
         if len(self._known) >= _KEPT_MAX:
             del self._known[min(self._known, key=lambda one: self._known[one][0].state == "running")]
         download = Download(self._entropy.take(16).hex(), name)
@@ -62,18 +64,18 @@ class Downloads:
         return download
 
     def find(self, identifier: str) -> tuple[Download, Chosen]:
-        """Return a download and its selection; `NotFoundError`."""
+        """Return the download with this id and its selection of files; raise `NotFoundError` if it is unknown."""
         if identifier not in self._known:
             raise NotFoundError("This download is not known.", "Begin it again.")
         return self._known[identifier]
 
     def check_room(self) -> None:
-        """Raise `BusyError` if too many run: each takes some megabytes."""
+        """Raise `BusyError` if too many downloads are running, since each needs several megabytes of memory."""
         if self._running >= _RUNNING_MAX:
             raise BusyError(f"{_RUNNING_MAX} folders are being downloaded already.", "Wait until one is done.")
 
     async def send(self, download: Download, archive: Archive) -> AsyncIterator[memoryview]:
-        """Yield the bytes of an archive, and note how that ends."""
+        """Yield the bytes of a ZIP archive, and record whether the download succeeded, failed or was cancelled."""
         self._running += 1
         download.state, download.problem = "running", ""
         end: _State = "cancelled"
@@ -125,23 +127,28 @@ def _downloads(call: Call) -> Downloads:
 
 
 class InBin(Struct, frozen=True):
-    """What was removed in a `folder`, by default anywhere; go on at `after`, the `next` of the last answer."""
+    """The filter and pagination for listing the bin by folder."""
 
     folder: str = ""
+    """List only the files that were removed from this folder; by default, from any folder."""
     after: str = ""
+    """The position at which to continue. Pass the `next` of the previous response."""
     limit: Annotated[int, Meta(ge=1, le=1000)] = 500
+    """The maximum number of entries."""
 
 
 class Row(Struct, frozen=True):
-    """A removed file by its key, or a folder by its key and a slash."""
+    """A request that names one entry of the bin."""
 
     key: str
+    """The stored path of a removed file, or of a removed folder with a trailing slash."""
 
 
 class RemovedKeys(Struct, frozen=True):
-    """Files that a removal has named."""
+    """A request to undo a removal."""
 
     keys: tuple[str, ...]
+    """The stored paths of the files that the removal's response listed."""
 
 
 @routes.add("GET", "/api/v1/bin")

@@ -1,4 +1,4 @@
-"""Routes for health: of this node, the files and the other nodes; and streams of server-sent events."""
+"""Routes for the health of the node, the files and the peers, and for streams of server-sent events."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from capsa.api.results import Balance, Loss, Peer
 from capsa.frontends.http.operations import Call, Routes, is_from_page
 
 BEAT_SECONDS: Final = 15.0
-"""After so long without an event, a comment is sent: it shows either side that the other lives."""
+"""The interval of keep-alive comments on an idle event stream, by which both sides detect a dead connection."""
 _HEADERS: Final = {"cache-control": "no-store", "x-accel-buffering": "no"}
 
 routes = Routes()
@@ -30,9 +30,10 @@ class Peers(Struct, frozen=True):
 
 
 class WhatIf(Struct, frozen=True):
-    """Nodes, owners or zones that would be lost."""
+    """A request to predict which files would be lost if some nodes failed."""
 
     names: tuple[str, ...]
+    """The names or ids of the nodes, owners or zones that are assumed to fail."""
 
 
 @routes.add("GET", "/api/v1/status")
@@ -101,12 +102,15 @@ async def predict(call: Call, body: WhatIf) -> Loss:
 
 
 def follow(events: AsyncGenerator[bytes, None]) -> Response:
-    """Return the answer that sends these events until the client leaves."""
+    """Return a response that streams server-sent events until the client disconnects."""
     return StreamingResponse(with_beats(events), media_type="text/event-stream", headers=_HEADERS)
 
 
 async def with_beats(events: AsyncGenerator[bytes, None]) -> AsyncGenerator[bytes, None]:
-    """Yield the events, with comments in between while none comes; they end with this."""
+    """Yield server-sent events, with keep-alive comments while none arrives.
+
+    Closing this generator closes the source.
+    """
 
     async def take() -> bytes | None:
         return await anext(events, None)

@@ -1,4 +1,4 @@
-"""Routes that set up a home: recovery words, QR codes, a node that starts with the computer, and access for phones."""
+"""Routes that complete the setup: the recovery kit, QR codes, installing the service, and access for phones."""
 
 from __future__ import annotations
 
@@ -29,14 +29,14 @@ from capsa.platform.processes import start_detached
 from capsa.platform.services.managers import manager_of
 
 _CODE_TEXT_MAX: Final = 4000
-"""Characters that a QR code can hold: ISO/IEC 18004."""
+"""The maximum number of characters that are accepted for a QR code (see ISO/IEC 18004)."""
 _KIT_POLICY: Final = "default-src 'none'; style-src 'unsafe-inline'; frame-ancestors 'self'"
 
 routes = Routes()
 
 
 class ToDo(Struct, frozen=True):
-    """The state of the first steps on this computer."""
+    """The state of the setup checklist on this computer: the recovery words, and the node's service."""
 
     words_tried: datetime | None
     """When the owner last typed recovery words correctly."""
@@ -47,7 +47,7 @@ class ToDo(Struct, frozen=True):
     local: bool
     """Whether this browser may reach the computer's folders."""
     words_shown: bool
-    """Whether the recovery words count as shown."""
+    """Whether the recovery words have been shown to the owner, other than in an unconfirmed preview."""
 
 
 class KitOptions(Struct, frozen=True):
@@ -58,31 +58,34 @@ class KitOptions(Struct, frozen=True):
 
 
 class TypedWords(Confidential, frozen=True):
-    """Some of the recovery words, by their places from 1 to 24."""
+    """A request to check that the owner has written down the recovery words correctly."""
 
     words: dict[int, str]
+    """Some of the recovery words, by their positions from 1 to 24."""
 
 
 class Judged(Struct, frozen=True):
-    """Whether these words are right."""
+    """The response that says whether the submitted recovery words are correct."""
 
     right: bool
 
 
 class ThisNode(Struct, frozen=True):
-    """The id of the node that is asked, as a sign that this computer is meant to be changed."""
+    """A request that confirms which computer is to be changed."""
 
     node: str
+    """The id of the node that receives the request. Any other id is refused."""
 
 
 class CodeText(Confidential, frozen=True):
-    """A card, an invite, a link or another text."""
+    """A request to encode a text as a QR code."""
 
     text: str
+    """The text to encode, such as a contact card, an invite or a link."""
 
 
 class DrawnCode(Struct, frozen=True):
-    """A QR code: `1` is a dark square."""
+    """A QR code as rows of digits, in which `1` is a dark square and `0` a light square."""
 
     rows: tuple[str, ...]
 
@@ -152,24 +155,25 @@ async def start_alone(call: Call, body: ThisNode) -> ToDo:
 
 
 class PhoneLink(Struct, frozen=True):
-    """A link that lets one phone in, within ten minutes; the page can be used `until` then.
-
-    The certificate's SHA-256 `fingerprint` begins so: the phone shows it behind its warning.
-    """
+    """A one-time sign-in link for a phone, which must be used within ten minutes."""
 
     url: str
     until: datetime
+    """The time at which phones lose access to the web UI."""
     fingerprint: str
+    """The start of the certificate's SHA-256 fingerprint, to compare with the details of the phone's warning."""
 
     def __repr__(self) -> str:
         return f"PhoneLink(until={self.until!r})"
 
 
 class Opening(Struct, frozen=True):
-    """For how long phones are let in; `node` is the id of the node that is asked, as a sign that it is meant."""
+    """A request to give phones on the local network temporary access to the web UI."""
 
     node: str
+    """The id of the node that receives the request, as a confirmation. Any other id is refused."""
     time: str = field(default="1h", name="for")
+    """How long the access lasts, up to `24h`."""
 
 
 @routes.add("POST", "/api/v1/phones")
@@ -192,11 +196,16 @@ def _check_node(call: Call, node: str) -> None:
 
 
 def _install(root: Path) -> None:
-    """Install the service here, where a failure can be told; start it by a process that outlasts this node."""
+    """Install the node's service, and start it from a detached process that outlives this node.
+
+    The installation happens in this process, so that a failure can be reported in the response.
+    """
     installed = installed_service(root)
-    if installed is not None and installed.state().running:  # it would be ended, and with it what is to start it
+    # Restarting a running service would also kill the process that is supposed to start it.
+    if installed is not None and installed.state().running:
         return
-    read_settings(root)  # this node is not ended for one that cannot start
+    # Invalid settings raise an error here, so that this node is not stopped for a node that cannot start.
+    read_settings(root)
     manager_of(service_of(root)).install()
     start_detached(
         [sys.executable, "-P", "-m", "capsa", "--home", str(root), "service", "install"],

@@ -1,4 +1,4 @@
-"""Routes for the owner's keys, where they have a passphrase: unlock them for a while, and lock them."""
+"""Routes that unlock the owner's passphrase-protected keys for a limited time, and lock them again."""
 
 from __future__ import annotations
 
@@ -11,10 +11,12 @@ routes = Routes()
 
 
 class Unlock(Struct, frozen=True):
-    """The passphrase, and for how long the keys are to stay open."""
+    """A request to unlock the owner's keys."""
 
     passphrase: str
+    """The passphrase that protects the keys on this computer."""
     time: str = field(default="8h", name="for")
+    """How long the keys stay unlocked."""
 
     def __repr__(self) -> str:
         return f"Unlock(time={self.time!r})"

@@ -1,4 +1,4 @@
-"""Routes that let a browser in: a program with the token asks for a link, which the browser follows once."""
+"""Routes that sign a browser in: a program with the API token requests a one-time link, which the browser opens."""
 
 from __future__ import annotations
 
@@ -13,7 +13,11 @@ from capsa.frontends.http.operations import Call, Confidential, Routes
 from capsa.frontends.http.problems import problem
 
 _ENTER: Final = '<!doctype html><meta charset="utf-8"><meta http-equiv="refresh" content="0;url=/"><title>capsa</title>'
-"""From here the browser goes on by itself: a cookie for this site alone is not sent along a redirect from elsewhere."""
+"""The HTML page that forwards a browser to the web UI after signing in.
+
+An HTTP redirect would not work, because browsers do not send a `SameSite=Strict` cookie along a redirect that began on
+another site.
+"""
 
 _HEADERS: Final = {"cache-control": "no-store", "content-security-policy": PAGE_POLICY}
 
@@ -21,15 +25,16 @@ routes = Routes()
 
 
 class LoginLink(Confidential, frozen=True):
-    """Where a browser is let in, once, within ten minutes."""
+    """The URL path of a one-time sign-in link, which is valid for ten minutes."""
 
     path: str
 
 
 class Code(Confidential, frozen=True):
-    """The code of a link."""
+    """The query of a sign-in link."""
 
     code: str = ""
+    """The one-time sign-in code."""
 
 
 @routes.add("POST", "/api/v1/logins", status=201)
@@ -55,7 +60,7 @@ async def log_in(call: Call, query: Code) -> Response:
 
 
 def keep_logged_in(call: Call, response: Response, cookie: str, value: str) -> None:
-    """Have the browser show this cookie from now on."""
+    """Set the session cookie on a response. `cookie` is the cookie's name."""
     url = call.request.url
     secure = url.scheme == "https" or url.hostname in call.request.app.state.hosts
     response.set_cookie(cookie, value, SESSION_SECONDS, httponly=True, samesite="strict", secure=secure)

@@ -20,47 +20,54 @@ routes = Routes()
 
 
 class Members(Struct, frozen=True):
-    """The members, each behind its inviter."""
+    """The network's members, each listed after the member who invited them."""
 
     members: tuple[Member, ...]
 
 
 class Past(Struct, frozen=True):
-    """With `revoked`, past members and devices are listed, too."""
+    """The options for listing members."""
 
     revoked: bool = False
+    """Whether to include revoked members and devices."""
 
 
 class Subject(Struct, frozen=True):
-    """An owner or a device by its whole id; `with_invitees`: and everybody who came through that owner.
-
-    With `now`, the answer comes at once, without the `loss`.
-    """
+    """A request to preview the revocation of a member or a device."""
 
     id: Id
+    """The full id of the member or device."""
     with_invitees: bool = False
+    """Whether to also revoke everybody who joined through that member."""
     now: bool = False
+    """Whether to respond immediately, without predicting which files would be lost."""
 
 
 class Revoking(Struct, frozen=True):
-    """As in the preview, with the ids of the `devices` that it named: if others would leave, nothing is done.
-
-    `stolen` also changes the network's secret. Unless `stolen` or `now`, last copies are fetched first, and nothing is
-    done if more than `lose` files and versions may be lost nevertheless.
-    """
+    """A request to revoke a member or a device, after a preview."""
 
     id: Id
+    """The full id of the member or device."""
     devices: tuple[Id, ...]
+    """The ids of the devices that the preview listed. If any other device would be revoked, nothing is done."""
     with_invitees: bool = False
+    """Whether to also revoke everybody who joined through that member."""
     stolen: bool = False
+    """Whether the device was stolen. If so, it is revoked immediately, and the network secret is changed."""
     now: bool = False
+    """Whether to revoke immediately, without first fetching files whose last copies are on those devices."""
     lose: Annotated[int, Meta(ge=0)] | None = None
+    """The maximum number of files and versions that may be lost; otherwise nothing is done.
+
+    It does not apply with `stolen` or `now`.
+    """
 
 
 class Until(Struct, frozen=True):
-    """When this computer is back: a day, or a time such as `3w`."""
+    """A request to announce that this computer will be offline."""
 
     until: Annotated[str, Meta(min_length=1, max_length=100)]
+    """When the computer will be back: a day, or a duration such as `3w`."""
 
 
 class Card(Confidential, frozen=True):
@@ -70,9 +77,10 @@ class Card(Confidential, frozen=True):
 
 
 class Invite(Struct, frozen=True):
-    """How long an invite is good."""
+    """A request to create an invite to the network."""
 
     expires: str = "14d"
+    """How long the invite is valid."""
 
 
 @routes.add("POST", "/api/v1/invites", status=201)

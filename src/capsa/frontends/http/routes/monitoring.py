@@ -15,7 +15,7 @@ from capsa.errors import CapsaError, UnreachableError
 from capsa.frontends.http.operations import Call, Routes
 
 _HEALTH_SECONDS: Final = 5
-"""How long the node may take to say that it serves: those who ask give up soon, too."""
+"""The timeout for the node's answer to `/healthz`. It is short, because health probes give up quickly too."""
 
 MEDIA_TYPE: Final = "text/plain; version=0.0.4"
 _HEALTHS: Final = ("ok", "degraded", "alone")
@@ -53,7 +53,7 @@ async def get_metrics(call: Call) -> Response:
 
 
 def write_metrics(figures: Figures) -> str:
-    """Return the text that `/metrics` answers."""
+    """Format the node's statistics in Prometheus's text format, for `/metrics`."""
     lines: list[str] = []
 
     def add(name: str, meaning: str, *samples: tuple[dict[str, str], float]) -> None:

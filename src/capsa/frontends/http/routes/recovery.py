@@ -1,4 +1,4 @@
-"""Routes for the day after a loss: replace the lost computer, and bring its folders back. None names a local path."""
+"""Routes for recovery: replacing a lost computer, and restoring its folders. No request names a local path."""
 
 from __future__ import annotations
 
@@ -19,41 +19,50 @@ routes = Routes()
 
 
 class Computers(Struct, frozen=True):
-    """The owner's other computers that nothing has replaced."""
+    """The owner's other computers that have not been replaced, and that this computer could replace."""
 
     computers: tuple[Computer, ...]
 
 
 class LostComputer(Struct, frozen=True):
-    """A computer of the owner, by its whole id."""
+    """A request to replace one of the owner's computers that is lost."""
 
     id: Id
+    """The full id of the lost computer."""
 
 
 class Folder(Struct, frozen=True):
-    """A backed-up folder, by its key."""
+    """A reference to a backed-up folder."""
 
     key: str
+    """The stored path of the folder."""
 
 
 class PausedFolder(Struct, frozen=True):
-    """A paused folder, by its key. With `wait`, its restore waits for holders that are offline."""
+    """A request to restore a lost computer's folder, whose backup is paused."""
 
     key: str
+    """The stored path of the folder."""
     wait: bool = False
+    """Whether to wait for offline computers that hold needed data."""
     device: Id | None = None
-    """A computer that this one need not have replaced. Its folder is restored, and no backup is resumed."""
+    """The id of a computer whose folder is only restored, without resuming its backup.
+
+    It need not have been replaced.
+    """
 
 
 class Resuming(Struct, frozen=True):
-    """A backed-up folder, by its key; `anyway`: although files are missing in it."""
+    """A request to resume a paused backup."""
 
     key: str
+    """The stored path of the backed-up folder."""
     anyway: bool = False
+    """Whether to resume the backup even if files are missing from the local folder."""
 
 
 class RestoreJobs(Struct, frozen=True):
-    """The last job of each folder, since the node started."""
+    """The last restore job of each folder since the node started."""
 
     restorations: tuple[RestoreJob, ...]
 
@@ -118,6 +127,6 @@ async def dismiss_backup(call: Call, body: Folder) -> None:
 
 
 def restorations_of(call: Call) -> Restorations:
-    """Return the jobs of the node that is asked."""
+    """Return the server's queue of restore jobs."""
     restorations: Restorations = call.request.app.state.restorations
     return restorations

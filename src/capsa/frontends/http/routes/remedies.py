@@ -1,4 +1,4 @@
-"""Routes for the web UI's banner, and for the remedies that its buttons carry out."""
+"""Routes for the web UI's health banner, and for the suggested fixes that its buttons run."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ routes = Routes()
 
 
 class BannerMessage(Struct, frozen=True):
-    """A message of the health status with its advice, and the `buttons` that follow this advice."""
+    """One message of the web UI's health banner, with its advice and the buttons for following that advice."""
 
     text: str
     buttons: tuple[Button, ...]
@@ -42,24 +42,25 @@ class Banner(Struct, frozen=True):
 
     safety: Safety
     messages: tuple[BannerMessage, ...]
-    """The worst problem first; if there is none, where the files are."""
+    """The current problems, the worst first. If there are none, a message says where the files are stored."""
     drilled: datetime | None
     """When a drill passed last."""
 
 
 class ChosenRemedy(Struct, frozen=True):
-    """The remedy of a button that the user has pressed."""
+    """A request to run the suggested fix of a button in the health banner."""
 
     remedy: Remedy
+    """The fix to run, exactly as the banner's button gives it."""
     confirmed: tuple[str, ...] = ()
-    """The lines `to_confirm` of the previous answer, once the user has agreed to them."""
+    """The warnings in `to_confirm` of the previous response, once the user has confirmed them."""
 
 
 class RemedyOutcome(Struct, frozen=True):
-    """What the web UI shows after it has sent a remedy."""
+    """The response to running a suggested fix: warnings to confirm first, or a link to the fix's progress."""
 
     to_confirm: tuple[str, ...] = ()
-    """The warnings that the remedy would end. If there are any, nothing was done yet."""
+    """The warnings that the fix would clear, which the user must confirm. If there are any, nothing was done yet."""
     link: str = ""
     """The view that shows the progress of the work that has begun."""
 
@@ -103,7 +104,7 @@ async def follow_remedy(call: Call, body: ChosenRemedy) -> RemedyOutcome:
 
 
 async def _sync_targets(call: Call, *, check: bool) -> RemedyOutcome:
-    """Begin to update every target that is not unplugged; with `check`, read all of it first."""
+    """Start updating every backup target that is not unplugged. With `check`, verify all their data first."""
     targets = await ask_targets(await call.connection(keys=False), look=True)
     if not (available := [target for target in targets if not target.is_unplugged]):
         raise RefusedError("No backup disk is plugged in.", "Plug one in, and try again.")
@@ -114,7 +115,8 @@ async def _sync_targets(call: Call, *, check: bool) -> RemedyOutcome:
 
 
 async def _acknowledge_late_backups(call: Call, confirmed: Collection[str]) -> RemedyOutcome:
-    """End the warnings of the first folder that has a late backup.
+    """Clear the warnings of the first folder with a late backup: a replaced computer's backup that arrived after a
+    restore.
 
     The health status is made without the keys, so its remedy has a placeholder instead of that folder's name.
     """
@@ -125,7 +127,7 @@ async def _acknowledge_late_backups(call: Call, confirmed: Collection[str]) -> R
 
 
 async def _acknowledge(call: Call, topic: Topic, folder: str, confirmed: Collection[str]) -> RemedyOutcome:
-    """End the warnings of a topic if the user has confirmed them all; otherwise return them for a question."""
+    """Clear a topic's warnings if the user has confirmed them all; otherwise return them for confirmation."""
 
     async def confirm(lines: Sequence[str]) -> None:
         if not set(confirmed).issuperset(lines):

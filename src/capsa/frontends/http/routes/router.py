@@ -1,4 +1,4 @@
-"""Routes for the way between households: the router's forwarded port, and a card with new addresses."""
+"""Routes for connectivity between households: port forwarding on the router, and reconnecting with a contact card."""
 
 from __future__ import annotations
 
@@ -15,16 +15,19 @@ routes = Routes()
 
 
 class RouterChange(Struct, frozen=True):
-    """`map_port` allows the present router, or none. `host` is a name of dynamic DNS, or empty. Others stay."""
+    """A request to change the settings for port forwarding. Omitted fields stay unchanged."""
 
     map_port: bool | None = None
+    """Whether to ask the current router to forward the node's port."""
     host: str | None = None
+    """This computer's dynamic DNS name; empty to remove the name."""
 
 
 class PastedCard(Confidential, frozen=True):
-    """A text with a contact card or an invite of this network."""
+    """A request to connect to the members whose addresses are on a contact card."""
 
     card: str
+    """A text that contains a contact card or an invite of this network."""
 
 
 class Reached(Struct, frozen=True):

@@ -1,4 +1,4 @@
-"""Routes that find files, and add up what they take."""
+"""Routes that search for files, and that report the disk usage of folders."""
 
 from __future__ import annotations
 
@@ -14,41 +14,58 @@ routes = Routes()
 
 
 class Search(Struct, frozen=True):
-    """Words of names; go on at `after`, the `next` of the last answer, which may have found nothing yet."""
+    """The query and pagination for a search in file names."""
 
     text: str
+    """The words to look for in the names."""
     after: str = ""
+    """The position at which to continue. Pass the `next` of the previous response, even if that had no results."""
     limit: int = 200
+    """The maximum number of results."""
 
 
 class Find(Struct, frozen=True):
-    """What files are looked for, as `capsa find` has it; go on at `after`, the `next` of the last answer."""
+    """The filters and pagination for finding files, as in `capsa find`."""
 
     pattern: str = ""
+    """A word in the file's name, or a pattern as in `.gitignore`."""
     type: str = ""
+    """The type of the files to find: `file`, `link`, `folder`, or a media type such as `image`."""
     newer: str = ""
+    """Find only files modified since this day or time, or within this duration."""
     older: str = ""
+    """Find only files modified before this day, time or age."""
     larger: str = ""
+    """Find only files larger than this size, such as `10MB`."""
     smaller: str = ""
+    """Find only files smaller than this size."""
     prefix: str = ""
+    """Find only paths that begin with this prefix."""
     at: str = ""
+    """The snapshot to search, given by its name, a day or a time."""
     deleted: bool = False
+    """Whether to find only removed files."""
     after: str = ""
+    """The position at which to continue. Pass the `next` of the previous response."""
     limit: Annotated[int, Meta(ge=1, le=1000)] = 200
+    """The maximum number of results."""
 
 
 class FoundFiles(Struct, frozen=True):
-    """Files, removed ones too, and folders, whose keys end with `/`; `next` is where it goes on, if it does."""
+    """One page of search results, including removed files. The paths of folders end with `/`."""
 
     files: tuple[FoundFile, ...]
     next: str | None = None
+    """The value to pass as `after` for the next page; null on the last page."""
 
 
 class Measured(Struct, frozen=True):
-    """The folder to measure, by default everything, and how many levels of folders to list."""
+    """The options for a report of disk usage."""
 
     prefix: str = ""
+    """The stored folder to measure; by default, all files."""
     depth: int = 1
+    """The number of levels of subfolders to list."""
 
 
 @routes.add("GET", "/api/v1/search")

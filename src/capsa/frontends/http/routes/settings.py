@@ -1,4 +1,4 @@
-"""Routes for settings: of this computer, its passphrase and its keys for programs, and the owner's copies."""
+"""Routes for this computer's settings, passphrase and access keys, and for the owner's number of copies."""
 
 from __future__ import annotations
 
@@ -31,22 +31,26 @@ routes = Routes()
 
 
 class CopyNumber(Struct, frozen=True):
-    """On how many other computers each file is kept."""
+    """A request to change the number of remote copies."""
 
     copies: int
+    """The number of other computers on which each file is stored."""
 
 
 class AlertTest(Struct, frozen=True):
-    """The service that is to get a test."""
+    """A request to send a test notification."""
 
     service: Service
+    """The alerting service to test."""
 
 
 class NewPassphrase(Confidential, frozen=True):
-    """The `new` passphrase, null for none, and the `old` one if there is one."""
+    """A request to set, change or remove the passphrase."""
 
     new: str | None
+    """The new passphrase, or null to store the keys unencrypted."""
     old: str = ""
+    """The current passphrase, if the keys have one."""
 
 
 class PassphraseReset(Confidential, frozen=True):
@@ -66,34 +70,39 @@ class PassphraseSet(Struct, frozen=True):
 
 
 class Unattended(Confidential, frozen=True):
-    """The passphrase, and the `place` from which the node may open the keys."""
+    """A request to let the node unlock the keys by itself, for scheduled backups."""
 
     passphrase: str
+    """The passphrase that protects the keys on this computer."""
     place: Place
+    """Where to save the secret with which the node unlocks the keys."""
 
 
 class ProgramKeys(Struct, frozen=True):
-    """The keys for programs, the oldest first."""
+    """The access keys for S3, WebDAV and HTTP clients, the oldest first."""
 
     keys: tuple[KeyFacts, ...]
 
 
 class WantedKey(Struct, frozen=True):
-    """A key for one `folder`, or with null for all, and what it `can` do but lock."""
+    """A request to create an access key."""
 
     name: str
+    """A name for the access key, such as the name of the program that uses it."""
     folder: str | None
+    """The folder to which the access key is limited, or null for all folders."""
     can: frozenset[Right]
+    """The permissions of the access key. The permission `lock` cannot be granted here."""
 
 
 class MadeKey(KeyFacts, frozen=True):
-    """A new key with its `secret`, and the addresses of S3 and WebDAV if these are on."""
+    """A newly created access key, with its secret and the URLs of the S3 and WebDAV servers if they are enabled."""
 
     secret: str
     s3: str | None
     dav: str | None
     warnings: tuple[str, ...]
-    """Name the backed-up folders that the key can only read."""
+    """Warnings about backed-up folders that the access key can read but not write."""
 
     __repr__ = Confidential.__repr__
 

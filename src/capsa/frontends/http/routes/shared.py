@@ -1,4 +1,4 @@
-"""Routes for files that others share: a cap opens one, and is in no URL. Also store a file under another key."""
+"""Routes that open, download and copy files which other members share. A cap is secret, and never appears in a URL."""
 
 from __future__ import annotations
 
@@ -30,55 +30,55 @@ routes = Routes()
 
 
 class OpenCap(Confidential, frozen=True):
-    """A cap that another member shared."""
+    """A request to open a shared file or folder."""
 
     cap: str
+    """The cap (share token) that another member has sent."""
 
 
 class SharedFile(Struct, frozen=True):
-    """A file that a cap opened; its content is at `/api/v1/shared/ID` until the node ends.
-
-    The cap of a `folder` is downloaded as an archive.
-    """
+    """A shared file that was opened with a cap. Its content is at `/api/v1/shared/ID` until the node stops."""
 
     id: str
     name: str
     size: int
     media_type: str
     folder: bool = False
+    """Whether the cap refers to a folder, which is downloaded as an archive."""
 
 
 class Show(Struct, frozen=True):
-    """With `download`, the browser saves it."""
+    """The options for fetching a shared file."""
 
     download: bool = False
+    """Whether a browser should save the file instead of displaying it."""
 
 
 class CopyFile(Struct, frozen=True):
-    """A file by key or cap, by default its newest version, and the key to store it under.
-
-    With `only_new`, nothing is stored where that key holds a file.
-    """
+    """A request to store a copy of one of your files, or of a shared file."""
 
     source: str
+    """The stored path or the cap of the file to copy."""
     to: str
+    """The stored path for the copy."""
     version: str | None = None
+    """The number or id of the version to copy; by default, the newest."""
     only_new: bool = False
+    """Whether to refuse if a file exists at the destination."""
 
     def __repr__(self) -> str:
         return f"CopyFile(to={self.to!r})"
 
 
 class SharedFiles:
-    """The caps that were opened last, by ids that may be seen."""
+    """The most recently opened caps (share tokens), by random ids that are safe to put into URLs."""
 
     def __init__(self, entropy: Entropy) -> None:
-        """Know none."""
         self._entropy = entropy
         self._files: dict[str, tuple[SharedFile, str]] = {}
 
     def add(self, cap: str, name: str, size: int, media_type: str) -> SharedFile:
-        """Remember a cap, and return its file."""
+        """Register a cap under a new random id, and return the shared file's description with that id."""
         while len(self._files) >= _OPEN_MAX:
             del self._files[next(iter(self._files))]
         file = SharedFile(self._entropy.take(16).hex(), name, size, media_type)
@@ -86,7 +86,7 @@ class SharedFiles:
         return file
 
     def find(self, identifier: str) -> tuple[SharedFile, str]:
-        """Return a file and its cap; `NotFoundError`."""
+        """Return the shared file with this id and its cap; raise `NotFoundError` if the id is unknown."""
         if identifier not in self._files:
             raise NotFoundError("This shared file is not open any more.", "Paste its text again.")
         return self._files[identifier]

@@ -22,38 +22,48 @@ class Snapshots(Struct, frozen=True):
 
 
 class NewSnapshot(Struct, frozen=True):
-    """A snapshot of the folder `prefix`, by default of everything."""
+    """A request to create a snapshot."""
 
     prefix: str = ""
+    """The stored folder to take a snapshot of; by default, all files."""
     name: str = ""
+    """An optional name for the snapshot."""
 
 
 class Between(Struct, frozen=True):
-    """Two times, and which files to compare: those whose keys begin with `prefix`, behind the key `start_after`."""
+    """The query for comparing the stored files at two times."""
 
     before: str
+    """The earlier time or snapshot."""
     after: str = "now"
+    """The later time or snapshot, or `now` for the current files."""
     prefix: str = ""
+    """Compare only paths that begin with this prefix."""
     start_after: str = ""
+    """List only paths after this path. Pass the `next` of the previous response."""
     limit: Annotated[int, Meta(ge=1, le=_LINES_MAX)] = _LINES_MAX
+    """The maximum number of changes."""
 
 
 class Changes(Struct, frozen=True):
-    """The files that differ; `next` is where it goes on, if it does."""
+    """One page of the files that differ between two snapshots."""
 
     changes: tuple[Change, ...]
     next: str | None = None
+    """The value to pass as `start_after` for the next page; null on the last page."""
 
 
 class BringBack(Struct, frozen=True):
-    """A file or a folder, by default everything, and the time that it is to be as `at`."""
+    """A request to revert stored files to their versions of an earlier time."""
 
     at: str
+    """The time or snapshot to revert to."""
     key: str = ""
+    """The stored path of the file or folder to revert; by default, all files."""
 
 
 class BroughtBack(Struct, frozen=True):
-    """The files that were stored again: those that were not as they had been."""
+    """The files that were reverted to an earlier version. Files that had not changed since then are not listed."""
 
     files: tuple[StoredFile, ...]
 

@@ -1,4 +1,4 @@
-"""Routes for this computer's targets. They name its paths and copy all its files, so they are `local`."""
+"""Routes for this computer's backup targets. They name local paths and copy all files, so they need a local session."""
 
 from __future__ import annotations
 
@@ -27,15 +27,21 @@ routes = Routes()
 
 
 class TargetPlace(Struct, frozen=True):
-    """A folder of this computer, or a remote location. The rest is for a bucket; `credentials` is a file's path."""
+    """The location of a backup target."""
 
     place: str
+    """The absolute path of a local folder, or a remote location such as `s3://BUCKET/PREFIX`."""
     endpoint: str = ""
+    """For a bucket, the URL of the S3 service; by default, Amazon's."""
     region: str = ""
+    """For a bucket, its region, if the service needs one."""
     credentials: str = ""
+    """For a bucket, the absolute path of a file with its access key."""
 
     def read(self) -> tuple[str, BucketArguments]:
-        """Return the place and its service as `capsa.api` takes them; `UsageError` unless the paths are absolute."""
+        """Return the normalised location and its bucket options for `capsa.api`; raise `UsageError` for a relative
+        path.
+        """
         bare = self.place.strip().strip("'\"“”")
         if not looks_remote(bare) or bare.startswith("file:"):
             place = str(typed_folder(self.place))
@@ -48,26 +54,35 @@ class TargetPlace(Struct, frozen=True):
 
 
 class NewTarget(TargetPlace, frozen=True):
-    """A place, the `name` of its target, and for how many days a new target keeps removed files."""
+    """A request to add a backup target."""
 
     name: str = ""
+    """A name for the target; by default, the name of its folder."""
     bin_days: int | None = None
+    """The number of days for which a new target keeps removed files."""
     parity: bool | None = None
-    """Whether a folder gets parity. By default a new target does, and a known one keeps its setting."""
+    """Whether a folder gets parity data against bad sectors.
+
+    By default, a new target does, and others are unchanged.
+    """
 
 
 class TargetToSync(Struct, frozen=True):
-    """A target, by its name or id. With `check`, all of it is read, and damaged blocks are written again."""
+    """A request to update a backup target."""
 
     name: str
+    """The name or id of the target."""
     check: bool = False
+    """Whether to verify all data on the target, and rewrite damaged blocks."""
 
 
 class TargetToRemove(Struct, frozen=True):
-    """A target, by its name or id. With `force`, data that is only there is given up if it cannot be fetched."""
+    """A request to stop using a backup target."""
 
     name: str
+    """The name or id of the target."""
     force: bool = False
+    """Whether to remove the target even if data that only it holds cannot be fetched."""
 
 
 class TargetList(Struct, frozen=True):
@@ -77,7 +92,7 @@ class TargetList(Struct, frozen=True):
 
 
 class TargetSpaces(Struct, frozen=True):
-    """The space of the disks and shares that are present."""
+    """The size and free space of the connected disks and network shares that are backup targets."""
 
     spaces: tuple[TargetSpace, ...]
 
@@ -180,7 +195,10 @@ async def get_target_space(call: Call) -> TargetSpaces:
 
 
 def begin_sync(call: Call, target: str, *, check: bool) -> TargetJob:
-    """Start the job that updates a target, and reads all of it first if `check` is set."""
+    """Start a background job that updates a backup target.
+
+    With `check`, the job first verifies all the target's data.
+    """
 
     async def work(count: Callable[[int], None]) -> str:
         [update] = await call.client.sync_targets(target, check=check, progress=count)

@@ -1,4 +1,4 @@
-"""The route for small pictures of photos."""
+"""The route for the thumbnails of photos."""
 
 from __future__ import annotations
 
@@ -16,11 +16,14 @@ routes = Routes()
 
 
 class WhichPicture(Struct, frozen=True):
-    """The photo's `version`, or the time `at` which it was there. A `large` picture has up to 1,600 pixels a side."""
+    """The options for fetching a photo's thumbnail."""
 
     version: str | None = None
+    """The number or id of the photo's version; by default, the newest."""
     at: str | None = None
+    """The time or snapshot whose version of the photo to use."""
     large: bool = False
+    """Whether to return a large preview, of up to 1,600 pixels a side."""
 
 
 @routes.add("GET", "/api/v1/thumbnails/{key:path}", gives=MEDIA_TYPE)

@@ -1,21 +1,25 @@
-"""Routes that store files: uploads that go on where the connection broke, batches of small files, and empty folders.
+r"""Routes that store files: resumable uploads, batches of small files, and empty folders.
 
-How a browser stores a file: `POST /api/v1/uploads` with its key, size and time (`new Date(file.lastModified)`), which
-answers with the upload's id and offset: 0, or where the same file stopped before, also after a reload. Then `PATCH
-/api/v1/uploads/ID` with `Upload-Offset` and `file.slice(offset, offset + 64 MiB)`, again and again; the answer to the
-last one says `stored`. After an error of the network, `GET` says where to go on; a 409 says so, too, in
-`Upload-Offset`. After a 404 begin anew: what is stored already is not stored twice. Send two or three files at once.
+A browser uploads two or three files at a time, each in these steps:
 
-Key and size alone do not tell a file from another. Without a time, the answer has a new id and the offset of the
-earlier upload, and the first `PATCH` from there proves by `Upload-SHA256` that the bytes before it are its file's.
+1. It sends `POST /api/v1/uploads` with the file's path, size and time (`new Date(file.lastModified)`). The response has
+   the upload's id and offset. The offset is 0, or the point at which the same file stopped earlier, even before a
+   reload.
+2. It repeats `PATCH /api/v1/uploads/ID` with `Upload-Offset` and `file.slice(offset, offset + 64 MiB)`. The last
+   response has the field `stored`.
+3. After a network error, `GET` returns the offset to continue at, and so does `Upload-Offset` in a 409 response. After
+   a 404, the upload must start again, but data that is already stored is not stored twice.
 
-Headers and problems are those of draft-ietf-httpbis-resumable-upload-11. The client tells the size at the beginning.
+A path and a size do not identify a file. Without a time, the response therefore has a new id with the earlier upload's
+offset, and the first `PATCH` must prove with `Upload-SHA256` that the earlier bytes belong to its file.
 
-Files of less than 1 MiB go in batches, up to 1,000 and 8 MiB at once, since each put writes and syncs the catalog:
-`POST /api/v1/files` with the list of files as one line of JSON, then their bytes, one after the other. In a browser:
+The headers and errors follow draft-ietf-httpbis-resumable-upload-11. The client must give the size at the start.
+
+Files below 1 MiB are sent in batches of up to 1,000 files and 8 MiB, because each request writes and syncs the catalog.
+The body of `POST /api/v1/files` is one line of JSON that lists the files, followed by their contents:
 
     const list = files.map((file) => ({key: …, size: file.size, modified: new Date(file.lastModified)}));
-    fetch("/api/v1/files", {method: "POST", body: new Blob([JSON.stringify(list), "\\n", ...files])});
+    fetch("/api/v1/files", {method: "POST", body: new Blob([JSON.stringify(list), "\n", ...files])});
 """
 
 from __future__ import annotations
@@ -45,31 +49,36 @@ _PROBLEMS: Final = "https://iana.org/assignments/http-problem-types#"
 
 FILES_MAX: Final = 1000
 SIZE_MAX: Final = 8 * 1024 * 1024
-"""Bytes of all files of a request."""
+"""The maximum total size of the files in one batch upload, in bytes."""
 _LIST_MAX: Final = 2 * 1024 * 1024
 _SILENCE_SECONDS: Final = 30.0
-"""How long a request may keep its place without sending anything."""
+"""The idle timeout of a batch upload, which occupies one of a few slots while it is being received."""
 
 routes = Routes()
 
 
 class NewUpload(Keep, frozen=True, kw_only=True):
-    """A file to upload, of `size` bytes. Without `wait`, it is done when it is safe on this computer."""
+    """A request to start a resumable upload."""
 
     key: str
+    """The stored path for the file."""
     size: Annotated[int, Meta(ge=0, lt=10**_DIGITS_MAX)]
+    """The file's size in bytes."""
     wait: bool = False
+    """Whether to wait for the remote copies. Otherwise the upload is done once the file is stored on this computer."""
 
 
 class UploadState(Struct, frozen=True):
-    """An upload: `offset` is where to go on, `stored` is set when all is done."""
+    """The progress of a resumable upload."""
 
     id: str
     key: str
     size: int
     offset: int
+    """The byte offset at which the upload continues."""
     modified: datetime | None = None
     stored: StoredFile | None = None
+    """The stored file once the upload is complete; until then, null."""
 
 
 class UploadList(Struct, frozen=True):
@@ -79,16 +88,17 @@ class UploadList(Struct, frozen=True):
 
 
 class WrongOffset(Problem, frozen=True):
-    """An upload goes on at another byte."""
+    """The error response to upload data that was sent at the wrong offset. It gives the expected offset."""
 
     expected: int = field(default=0, name="expected-offset")
     provided: int = field(default=0, name="provided-offset")
 
 
 class NewFolder(Struct, frozen=True):
-    """A folder without files."""
+    """A request to create an empty folder."""
 
     key: str
+    """The stored path for the folder."""
 
 
 @routes.add("POST", "/api/v1/folders", status=201)
@@ -190,7 +200,7 @@ async def end_upload(call: Call) -> Response:
 
 
 def uploads_of(call: Call) -> Uploads:
-    """Return the uploads of the home that a call is about."""
+    """Return the server's registry of resumable uploads."""
     return cast(Uploads, call.request.app.state.uploads)
 
 
@@ -224,13 +234,17 @@ def _answer(upload: Upload, status: int, offset: int | None = None) -> Response:
 
 
 class KeepSeveral(Keep, frozen=True):
-    """How to store files, as for one. Without `wait`, they are done when they are safe on this computer."""
+    """The options for storing a batch of small files."""
 
     wait: bool = False
+    """Whether to wait for the remote copies.
+
+    Otherwise the response comes once the files are stored on this computer.
+    """
 
 
 class SmallFile(Struct, frozen=True):
-    """A file whose bytes follow the list."""
+    """One file in the JSON list that precedes the contents in a batch upload."""
 
     key: str
     size: Annotated[int, Meta(ge=0, le=SIZE_MAX)]
@@ -245,7 +259,7 @@ class Failure(Struct, frozen=True):
 
 
 class Together(Struct, frozen=True):
-    """What became of each file."""
+    """The result of a batch upload: the files that were stored, and the files that failed."""
 
     stored: tuple[StoredFile, ...]
     failed: tuple[Failure, ...]
@@ -282,7 +296,7 @@ async def _read(request: Request) -> bytearray:
 
 
 def _split(data: bytearray) -> list[NewFile]:
-    """Return the files that were sent."""
+    """Split the body of a batch upload into its files, according to the JSON list in its first line."""
     end = data.find(b"\n")
     try:
         listed = decode_strictly(bytes(data[: max(end, 0)]), list[SmallFile])
