@@ -96,7 +96,7 @@ class Troubles:
         return bool(names)
 
     async def pass_days(self, how: Command, medium: Medium, chance: random.Random) -> bool:
-        """Let the period of the targets' bins pass, or so many days that targets are overdue."""
+        """Advance the clocks until the targets' bins have expired, or sometimes until the targets are overdue."""
         self._cast.sleep(chance.choice((2, 2, 20)) * DAY)
         return True
 
