@@ -63,9 +63,10 @@ class Archive:
 async def find_archive(
     connection: CommandContext, asked: Sequence[str], *, at: str | None = None, lenient: bool = False
 ) -> Archive:
-    """Find keys, paths in one published folder, or the cap of a shared one; `NotFoundError` unless all exist.
+    """Prepare a ZIP archive of stored paths, of paths in one published folder, or of a shared folder's cap.
 
-    A `lenient` archive does without the files that cannot be read.
+    Raises `NotFoundError` if a path does not exist. If `lenient` is set, unreadable files are left out instead of
+    failing.
     """
     if not asked:
         raise UsageError("Nothing was chosen.", "Name a file or a folder.")
@@ -87,5 +88,5 @@ async def find_archive(
 
 
 def _folder_around(paths: Sequence[str]) -> str:
-    """Return the innermost folder that has all these keys in it."""
+    """Return the deepest folder that contains all the given paths."""
     return commonprefix(list(paths)).rpartition(SEPARATOR)[0]  # noqa: RUF071 - it is cut at a separator

@@ -1,4 +1,4 @@
-"""Back up folders of this computer without being asked how, and see what became of them."""
+"""Schedule backups with default settings, and report their state, for the web UI."""
 
 from __future__ import annotations
 
@@ -46,7 +46,10 @@ from capsa.core.text.times import moment
 from capsa.errors import NotFoundError, RefusedError, UsageError
 
 _EVERY_S: Final = 3600
-"""Not at night: a laptop is off then. A run that finds no change makes no snapshot."""
+"""The interval of backups that are scheduled in the web UI, in seconds.
+
+They run hourly instead of nightly, because a laptop is off at night. A backup that finds no change makes no snapshot.
+"""
 _RULES: Final = default_rules(_EVERY_S)
 _NAMES_TRIED: Final = 20
 
@@ -69,21 +72,23 @@ class BackupOrigin(Struct, frozen=True):
 
 
 class LocalBackup(Struct, frozen=True):
-    """A `folder` that is backed up under `key`, by a `schedule`; `keeps` says how long deleted files stay.
-
-    It had so many `files` when it was stored `last`. `problem` says what failed then, or since.
-    """
+    """One of this computer's scheduled backups, as the web UI shows it."""
 
     key: str
+    """The folder's stored path."""
     folder: str
     state: Literal["idle", "waiting", "running", "stopped"]
     schedule: str
     keeps: str
+    """A sentence that says how long deleted files are kept."""
     last: datetime | None
+    """The time of the last backup."""
     files: int
+    """The number of files in the last backup."""
     problem: str
+    """What failed in the last backup or in later attempts; empty if nothing did."""
     size: int | None = None
-    """The bytes of the `files`; None until a run has counted them."""
+    """The total size of the files in bytes; None until a backup has counted it."""
     runs: tuple[BackupRun, ...] = ()
     """The latest runs, the oldest first."""
     local_copy: bool = True
@@ -91,18 +96,19 @@ class LocalBackup(Struct, frozen=True):
 
 
 class LocalBackups(Struct, frozen=True):
-    """This computer's backups, usual folders that are `offered` for one, and what a new one `keeps`.
-
-    The node may be able to open the keys `unattended`, and to show `notifications`. `changes` says that unusually many
-    files went or changed, until the owner confirms that.
-    """
+    """This computer's scheduled backups, with the other facts that the web UI shows about them."""
 
     folders: tuple[LocalBackup, ...]
     offered: tuple[str, ...]
+    """The standard folders, such as Pictures, that are suggested because they are not backed up yet."""
     keeps: str
+    """A sentence that says how long a new backup would keep deleted files."""
     unattended: bool
+    """Whether the node can unlock the keys without asking for the passphrase."""
     notifications: bool
+    """Whether the node can show desktop notifications."""
     changes: str
+    """A warning that unusually many files were deleted or changed, until the owner acknowledges it."""
     running: tuple[BackupProgress, ...] = ()
     """The backups that run now, also those of folders without a schedule."""
     lost_catalogs: str = ""
@@ -121,7 +127,7 @@ async def list_local_backups(connection: CommandContext) -> LocalBackups:
 
 
 async def list_origins(connection: CommandContext) -> tuple[BackupOrigin, ...]:
-    """Return the keys that any of the owner's computers has backed up, as the snapshots tell."""
+    """Return the stored paths that any of the owner's computers has backed up, according to the snapshots."""
     backups = [one for one in await find_snapshots(connection) if one.run and one.run.owns]
     stored_paths = sorted({one.prefix for one in backups})
     latest = (last_backup(one for one in backups if one.prefix == stored_path) for stored_path in stored_paths)
@@ -171,10 +177,11 @@ def _describe_keeping(rules: KeepRules | None, bin_days: int) -> str:
 
 
 async def add_backup(connection: CommandContext, folder: str, *, keep_all: bool = False) -> str:
-    """Have the node back up a folder every hour, beginning now; return its key. A stopped backup goes on.
+    """Schedule an hourly backup of a folder, starting now, and return its stored path.
 
-    Raises `RefusedError` if it lies in a backup or waits to be restored, `NoWayError` if the keys would be locked.
-    With `keep_all`, a new schedule forgets no snapshots.
+    If the folder has a stopped backup, that backup is resumed. If `keep_all` is set, a new schedule never deletes
+    snapshots. Raises `RefusedError` if the folder is part of another backup or has yet to be restored, and `NoWayError`
+    if the node could not unlock the keys.
     """
     job, is_new = await _find_rule(connection, folder)
     if not is_new:
@@ -184,7 +191,10 @@ async def add_backup(connection: CommandContext, folder: str, *, keep_all: bool 
 
 
 async def preview_backup(connection: CommandContext, folder: str) -> RetentionPreview:
-    """Return which existing snapshots the keep rules of `add_backup` would forget; refuse the folders that it does."""
+    """Return the existing snapshots that the retention policy of `add_backup` would delete.
+
+    Refuses the same folders as `add_backup`.
+    """
     job, is_new = await _find_rule(connection, folder)
     return await preview_retention(connection, job) if is_new else RetentionPreview()
 
@@ -215,7 +225,7 @@ async def _find_rule(connection: CommandContext, folder: str) -> tuple[BackupSet
 
 
 async def _free_stored_path(connection: CommandContext, path: Path, taken: set[str]) -> str:
-    """Return the folder's name; with that of this computer, and then a number, if a folder or a program has it."""
+    """Choose an unused stored path for a folder: its name, followed if necessary by the computer's name or a number."""
     name = part_of(path.name)
     computer = part_of((await connection.roster()).device_name(connection.home.node).replace(SEPARATOR, "-"))
     for stored_path in (
@@ -231,7 +241,7 @@ async def _free_stored_path(connection: CommandContext, path: Path, taken: set[s
 
 
 def back_up_soon(root: Path, stored_path: str) -> None:
-    """Have the node back up one of its folders within seconds; `NotFoundError`."""
+    """Ask the node to run a scheduled backup now. Raises `NotFoundError` if the folder has no schedule."""
     if not any(job.key == stored_path for job in read_settings(root).scheduled):
         raise NotFoundError(f"{stored_path} is not backed up from this computer.")
     request_run(root, stored_path)

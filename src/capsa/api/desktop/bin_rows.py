@@ -22,44 +22,48 @@ from capsa.core.files.restore_paths import Selection
 
 
 class BinRow(Struct):
-    """A removed file, or a folder of which nothing is left; the `key` of that ends in a slash.
-
-    Its `files` have `size` bytes, and the last was `removed` then. All stay at least `until` then, if that is known.
-    `state` is whole, partly, gone or unknown.
-    """
+    """One row in the web UI's bin: a removed file, or a folder that was removed completely."""
 
     key: str
+    """The stored path. A folder's path ends in a slash."""
     state: str
+    """How much can be restored: `whole`, `partly`, `gone` or `unknown`."""
     files: int = 0
     size: int = 0
+    """The total size of the files in bytes."""
     removed: datetime | None = None
+    """When the last of the files was removed."""
     until: datetime | None = None
+    """The time until which all the files can be restored, if known."""
 
 
 class BinRows(Struct, frozen=True):
-    """Rows in the order of their keys; `next` is where it goes on, if it does."""
+    """One page of the bin's rows, sorted by path."""
 
     rows: tuple[BinRow, ...]
     next: str | None = None
+    """The value to pass as `after` to get the next page; None on the last page."""
     silent: tuple[str, ...] = ()
-    """The names of the computers that did not answer, and may have more."""
+    """The names of the computers that did not answer, and may have more removed files."""
 
 
 class TakenBack(Struct):
-    """So many `files` are back under `key`; `failed` ones are not, the first by this `failure`.
-
-    `path` is where a file or folder of a backup was written to the disk.
-    """
+    """The result of restoring a file or folder from the bin."""
 
     key: str
+    """The stored path under which it was restored."""
     files: int = 0
+    """The number of restored files."""
     failed: int = 0
+    """The number of files that could not be restored."""
     failure: str = ""
+    """The error message of the first file that failed."""
     path: str = ""
+    """The local path to which the files were written, if they belong to a backed-up folder."""
 
 
 async def list_rows(connection: CommandContext, folder: str = "", *, after: str = "", limit: int) -> BinRows:
-    """List what was removed in a folder, by default anywhere."""
+    """Return one page of the removed files and folders under a folder, by default of the whole bin."""
     contents, prefix = await connection.contents(), Selection.of(folder).prefix
     rows, last, silent = list[BinRow](), "", set[str]()
     async for entry in list_bin(connection, prefix_spellings(prefix), after, on_silent=silent.update):
@@ -77,7 +81,7 @@ async def list_rows(connection: CommandContext, folder: str = "", *, after: str 
 
 
 async def _row_path(contents: CatalogView, entry: BinDetails, prefix: str) -> str:
-    """Return the outermost folder below a prefix that went with a version, or else its own key."""
+    """Return the path of the row for a removed file: its topmost removed folder below the prefix, or its own path."""
     for folder in folders_of(entry.key):
         if len(folder) >= len(prefix) and not await contents.is_folder(folder):
             return folder + SEPARATOR
@@ -94,10 +98,10 @@ def _add(row: BinRow, entry: BinDetails) -> None:
 
 
 async def take_back(connection: CommandContext, row: str, *, to_disk: bool = False) -> TakenBack:
-    """Restore what has the key of a row, with all versions; beside what has taken its name, as `NAME (restored)`.
+    """Restore a file or folder from the bin with all its versions. `row` is the path of its `BinRow`.
 
-    With `to_disk`, what belongs to a backup of this computer is also written into its folder.
-    Raises `NotFoundError` if nothing is left of it.
+    If the name is in use again, it is restored as `NAME (restored)`. If `to_disk` is set, files that belong to a backup
+    of this computer are also written into the local folder. Raises `NotFoundError` if nothing can be restored.
     """
     Selection.check_named(row)
     contents, is_folder = await connection.contents(), row.endswith(SEPARATOR)
@@ -115,7 +119,7 @@ async def take_back(connection: CommandContext, row: str, *, to_disk: bool = Fal
 
 
 async def undo_removal(connection: CommandContext, stored_paths: Sequence[str]) -> TakenBack:
-    """Restore exactly these files with all versions: what left their folder before stays in the bin."""
+    """Restore exactly the given files, with all versions. Files that were removed earlier stay in the bin."""
     await _count(
         restore(connection, [spellings(stored_path) for stored_path in stored_paths], history=True),
         done := TakenBack(""),
@@ -124,7 +128,7 @@ async def undo_removal(connection: CommandContext, stored_paths: Sequence[str]) 
 
 
 async def _count(results: AsyncIterator[object], done: TakenBack) -> list[str]:
-    """Add results to `done`; return the keys that are stored again."""
+    """Add the results of a restore to the totals in `done`, and return the restored paths."""
     restored = []
     async for result in results:
         if isinstance(result, StoredFile):

@@ -1,4 +1,4 @@
-"""The disk space of backups: what the local copy takes, how it is switched off, and what is free on targets."""
+"""Measure the disk space of the local copy and of targets, and switch the local copy on or off."""
 
 from __future__ import annotations
 
@@ -52,10 +52,10 @@ async def measure_local_copy(connection: CommandContext) -> LocalCopy:
 
 
 async def switch_local_copy(connection: CommandContext, path: str, *, keep: bool) -> None:
-    """Have a scheduled backup run with `--local-copy yes` or `no` from now on.
+    """Set whether a scheduled backup keeps a local copy from now on.
 
     Nothing is deleted here. The node soon starts a backup, which drops only data that is verified to be elsewhere.
-    Raises `NotFoundError` if the key has no running schedule, and `RefusedError` if no other place has backups.
+    Raises `NotFoundError` if the folder has no active schedule, and `RefusedError` if no other place has backups.
     """
     if not any(job.key == path for job in read_settings(connection.home.root).scheduled):
         raise NotFoundError(f"{path} is not backed up from this computer.")

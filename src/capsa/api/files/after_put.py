@@ -1,7 +1,7 @@
-"""What may follow a put of folders: a snapshot of them, and a mirror, which removes what is no longer in them.
+"""The optional steps after folders are stored: making a snapshot, and mirroring local deletions.
 
-A mirror compares all folders first, then makes a snapshot, and only then removes anything. A process that dies between
-leaves the rest to the next put.
+Mirroring first compares all folders, then makes a snapshot, and only then removes files. If the process dies in
+between, the next put finishes the work.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ from capsa.core.text.quantities import count_of
 from capsa.errors import CapsaError, NotFoundError, RefusedError, SurpriseError, UnreachableError, from_wire
 
 Before: TypeAlias = Callable[[], Awaitable[None]]
-"""Makes a snapshot of all that is to be removed; raises `CapsaError` if it cannot."""
+"""A callback that makes a snapshot before files are removed, and raises `CapsaError` if it cannot."""
 
 
 async def finish_put(
@@ -47,11 +47,13 @@ async def finish_put(
     mirror: MirrorLimit | None = None,
     dry_run: bool = False,
 ) -> AsyncIterator[Snapshot | RemovedFile | FailedFile | SkippedFile]:
-    """Yield each snapshot that is made, and each key that is taken out of the view, as `Mirror.carry_out` does.
+    """Mirror deletions and make snapshots after a put, and yield each snapshot and each removed file.
 
-    There is one of all that is stored before anything goes, and with `snapshot` one of what the put has found.
-    A key that stays since another computer stored it is skipped, for a reason of `capsa.client.puts.mirror.Staying`.
-    Raises as `Mirror.carry_out`; the snapshot is made all the same. A `dry_run` only yields the keys.
+    Before any file is removed, a snapshot of the stored files is made. If `snapshot` is set, a snapshot of the files
+    that the put found is made too, even if mirroring raises an error of `Mirror.carry_out`.
+
+    A file that is kept because another computer stored it is yielded as skipped, with a reason from
+    `capsa.client.puts.mirror.Staying`. A dry run only yields the files.
     """
     made: list[Snapshot] = []
     reported = gone = 0
@@ -99,7 +101,7 @@ async def finish_put(
 
 
 class Mirror:
-    """Takes out of the view what is no longer in some folders."""
+    """Removes stored files that no longer exist in their local folders, like `rsync --delete`."""
 
     def __init__(
         self,
@@ -111,10 +113,11 @@ class Mirror:
         *,
         track: Callable[[str, str], Sequence[str]] = lambda folder, stored_path: (),
     ) -> None:
-        """Prepare it for the folders of a put that has ended, on the computer that replaces these `predecessors`.
+        """Prepare to mirror the deletions in the folders of a finished put.
 
-        Without a `limit` all may go. `on_gone` is given the keys that are to go, before any does. `track` returns
-        the former paths of a folder.
+        `limit` restricts how many files may be removed; None allows all. `predecessors` are the computers that this
+        computer replaces. `on_gone` receives the files to remove before any is removed. `track` returns a folder's
+        former local paths.
         """
         self._files = files
         self._on_gone = on_gone
@@ -140,14 +143,17 @@ class Mirror:
         ]
 
     def preview(self) -> AsyncIterator[Removed | SkippedFile]:
-        """Yield the keys that would go, and those that stay; raise `RefusedError` if these are too many."""
+        """Yield the missing files that would be removed or kept. Raises `RefusedError` if too many would be removed."""
         return self._compare([], preview=True)
 
     async def carry_out(self, before: Before) -> AsyncIterator[Removed | SkippedFile]:
-        """Remove what is gone, and yield each key, with an error if it is retained and stays.
+        """Remove the stored files that were deleted locally, and yield each.
 
-        Raises `RefusedError`, with nothing removed, if it is too much, and what `before` raises. Raises
-        `CopiesPendingError` at the end if keys stay, since the snapshots that show them have fewer copies.
+        A retained file stays, and has an error.
+
+        `before` is called first to make a snapshot. Nothing is removed if that fails, or if there are too many
+        deletions (`RefusedError`). Raises `CopiesPendingError` at the end if files were kept because their snapshots
+        have too few copies yet.
         """
         going: list[int] = []
         async for staying in self._compare(going):
@@ -168,7 +174,10 @@ class Mirror:
             raise CopiesPendingError(len(waiting))
 
     async def _compare(self, going: list[int], *, preview: bool = False) -> AsyncIterator[Removed | SkippedFile]:
-        """Count what goes in each folder, and yield what stays; in a `preview`, the others, too."""
+        """Append each folder's number of deleted files to `going`, and yield the missing files that will be kept.
+
+        If `preview` is set, the files to remove are yielded too.
+        """
         if len(self._unstored) >= UNSTORED_MAX:
             raise RefusedError(
                 "Too many files could not be stored, so --mirror removed nothing.",
@@ -193,14 +202,14 @@ class Mirror:
 
 
 async def find_waiting(gate: ReleaseGate, views: Sequence[PathView]) -> set[str]:
-    """Return the keys that cannot be removed yet: a snapshot or a renamed file needs their copies."""
+    """Return the paths that cannot be removed yet, because a snapshot or a renamed file depends on their copies."""
     versions = [version for view in views for version in view.versions]
     waiting = (await gate.check(versions)).waiting if versions else set()
     return {version.key for version in versions if version.claim in waiting}
 
 
 class CopiesPendingError(UnreachableError):
-    """Deleted files are not removed yet, since that would cost their snapshots or new names copies."""
+    """Deleted files must stay listed until the snapshots or renamed files with their content are fully replicated."""
 
     def __init__(self, files: int) -> None:
         stay = count_of(files, "deleted file stays", "deleted files stay")
@@ -212,7 +221,11 @@ class CopiesPendingError(UnreachableError):
 
 
 async def _remove(mirror: FolderMirror, most: int, gate: ReleaseGate, waiting: set[str]) -> AsyncIterator[Removed]:
-    """Look again, since a snapshot takes its time, and remove at most so many keys; note those that are `waiting`."""
+    """Remove a folder's deleted files, and add the paths that cannot be removed yet to `waiting`.
+
+    The folder is compared again, because it may have changed while the snapshot was made. Raises `RefusedError` if the
+    number of deleted files now exceeds `most`.
+    """
     left = most
     async for share in mirror.shares():
         left -= len(share.gone)
@@ -229,7 +242,7 @@ async def _remove(mirror: FolderMirror, most: int, gate: ReleaseGate, waiting: s
 
 
 def _check(folder: StoredFolder, gone: int, files: int, limit: MirrorLimit) -> None:
-    """Raise `RefusedError` if so many files may not go."""
+    """Raise `RefusedError` if the number of deleted files exceeds the limit, or the folder is suspiciously empty."""
     name = shown(folder.folder)
     if gone > FEW and folder.is_empty:
         raise RefusedError(

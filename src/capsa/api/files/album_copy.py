@@ -1,4 +1,4 @@
-"""Store what another member publishes among the owner's own files, encrypted anew, so that it outlives the album.
+"""Copy another member's published files into the owner's files, re-encrypted so that they outlive the album.
 
 The content of such copies, and of copies of shared files, is marked as foreign: it is never decoded as an image.
 """
@@ -34,15 +34,15 @@ from capsa.errors import CapsaError, IntegrityError, UsageError
 
 _FILES_TOGETHER: Final = 256
 _SIZE_TOGETHER: Final = 16 * 1024 * 1024
-"""Bytes of files that are held in memory, to be recorded at once. A larger file is streamed."""
+"""The maximum bytes of files that are buffered in memory and stored as one batch. A larger file is streamed."""
 _PIECE_SIZE: Final = 1024 * 1024
 
 
 async def save_published(connection: CommandContext, source: str, target: str) -> int:
-    """Copy a published file or folder to the key `target`, without links; return how many of its files are there.
+    """Copy a published file or folder to the stored path `target`, and return its number of files.
 
-    A file whose name is taken by other bytes gets a number: `sea (2).jpg`. A repeat stores only what is missing. The
-    error of a damaged or refused file is raised after the rest is stored.
+    Symbolic links are skipped. If a name is taken by different content, a number is added: `sea (2).jpg`. Repeating the
+    call stores only the missing files. The error of a damaged or refused file is raised after the others are stored.
     """
     target = check_new_path(target)
     album = await open_published(connection, source)
@@ -65,7 +65,7 @@ async def save_published(connection: CommandContext, source: str, target: str) -
 async def as_foreign(
     connection: CommandContext, pieces: AsyncIterable[bytes], thumbnail: Cap | None = None
 ) -> AsyncIterator[bytes]:
-    """Pass another member's file on to a put, and mark it as foreign before the put can record it."""
+    """Pass through the bytes of another member's file, and mark them as untrusted before a put can commit them."""
     digest = blake3()
     async for piece in pieces:
         digest.update(piece)
@@ -76,7 +76,7 @@ async def as_foreign(
 async def _free_stored_path(
     own: CatalogView, wanted: str, version: VersionEntry, planned: dict[str, VersionEntry]
 ) -> str | None:
-    """Return the key for a copy; None if one is stored already."""
+    """Return an unused stored path for a copy of a file; None if an identical copy is stored already."""
     path, stored_path, numbers = PurePosixPath(wanted), wanted, count(2)
     while (there := planned.get(stored_path) or (await own.look_up(stored_path)).current) or await own.is_folder(
         stored_path

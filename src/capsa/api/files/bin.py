@@ -46,31 +46,33 @@ from capsa.errors import CapsaError, NotFoundError, RefusedError, UnreachableErr
 
 _LOOK_SECONDS: Final = 30.0
 _Found: TypeAlias = VersionEntry | FailedFile | SkippedFile
-"""A removed version to restore, or why a key has none."""
+"""A removed version to restore, or the reason why a path has none."""
 
 
 class BinDetails(TrashEntry, frozen=True, kw_only=True):
-    """A removed version with its `blocks`: so many are `here`, and so many only `elsewhere`.
-
-    `silent` nodes did not answer. `seconds_left` is the time up to `until`; a `hidden` version has no end.
-    """
+    """A removed version in the bin, with the availability of its blocks."""
 
     kind: str
     media_type: str
     blocks: int
     here: int
+    """The number of the version's blocks that are on this computer."""
     elsewhere: int
+    """The number of the version's blocks that only other computers have."""
     silent: int
+    """The number of nodes that did not answer."""
     seconds_left: float | None
+    """The seconds until the version expires from the bin, if known."""
     hidden: bool = False
+    """Whether the version is only hidden by a delete marker, and therefore does not expire."""
 
 
 async def list_bin(
     connection: CommandContext, prefix: Spellings, after: str = "", *, on_silent: OnSilent = lambda names: None
 ) -> AsyncIterator[BinDetails]:
-    """Yield the removed versions that may still be restored, by their keys, from behind `after` on.
+    """Yield the removed versions that may still be restored, sorted by path and starting after the path `after`.
 
-    `on_silent` gets the names of the computers that did not answer, and may have more.
+    `on_silent` receives the names of the computers that did not answer, and may have more removed versions.
     """
     contents, now = await connection.contents(), connection.clock.now()
     begin = await contents.spelling(prefix, prefix=True)
@@ -96,24 +98,29 @@ async def list_bin(
 
 
 class EmptiedBin(Struct, frozen=True):
-    """What emptying this computer's bin did: so many `blocks` and `bytes` went, and `freed` bytes of the disk.
-
-    `unfinished` bytes were left by interrupted puts, and `left` blocks could not be deleted yet. `loss` counts this
-    owner's removed versions that could be restored before; None if the keys are locked, or that takes too long.
-    `members` names the others whose removed files were here: this computer was a way back for them.
-    """
+    """The result or the preview of emptying this computer's bin."""
 
     blocks: int = 0
+    """The number of deleted blocks."""
     bytes: int = 0
+    """The total size of the deleted blocks."""
     unfinished: int = 0
+    """The deleted bytes that interrupted puts had left behind."""
     freed: int = 0
+    """The bytes of disk space that were freed."""
     left: int = 0
+    """The number of blocks that could not be deleted yet."""
     loss: Loss | None = None
+    """The effect on your removed versions that were restorable; None if the keys are locked or counting timed out."""
     members: tuple[str, ...] = ()
+    """The names of the other members who can no longer restore their removed files from this computer."""
 
 
 async def empty_bin(connection: CommandContext, *, preview: bool = False) -> EmptiedBin:
-    """Delete all in this computer's bin, of all owners; with `preview`, only find the loss. Asks for no passphrase."""
+    """Permanently delete everything in this computer's bin, including other members' removed files.
+
+    If `preview` is set, only the loss is computed. This never asks for the passphrase.
+    """
     loss, members = None, list[str]()
     with suppress(CapsaError):
         shares = (await connection.link.ask(DescribeBin(), BinShares)).owners
@@ -139,11 +146,13 @@ async def restore(
     progress: Progress = ignore_progress,
     begin: Callable[[str], None] = lambda path: None,
 ) -> AsyncIterator[StoredDetails | FailedFile | SkippedFile]:
-    """Restore a removed version of each key, by default the newest; one that fails does not stop the rest.
+    """Restore files from the bin, by default their newest removed versions, and yield each result.
 
-    With `recursive`, the one key is a prefix, and older versions come back, too: files of which no node has data are
-    skipped, and `NotFoundError` is raised if no other is left. With `history`, older versions come back without it.
-    `to` takes the place of the key or prefix. `begin` is called with a key of each batch.
+    A file that fails does not stop the others. `to` is a new path for the file or folder. `history` also restores older
+    versions. `begin` is called with the first path of each batch.
+
+    If `recursive` is set, the single path is a folder, and older versions are restored too. Files of which no node has
+    any data are skipped, and `NotFoundError` is raised if no other file is left.
     """
     paths = await find_paths(connection, asked)
     contents, files = await connection.contents(), connection.files()
@@ -180,7 +189,7 @@ async def restore(
 async def _restore_older(
     connection: CommandContext, contents: CurrentContents, newest: Sequence[RestoreRequest], progress: Progress
 ) -> AsyncIterator[Stored]:
-    """Restore the other removed versions of these keys, as far as the bins have them, below the `newest`."""
+    """Restore the older versions of files whose newest version was just restored, as far as the bins have them."""
     targets = {one.version.key: one.path for one in newest}
     views = await contents.look_up_all(targets)
     older = [one for view in views.values() for one in removed_versions_of(view, contents)[:0:-1]]
@@ -202,14 +211,14 @@ async def restore_at(
     on_added: Callable[[int], None] | None = None,
     confirm_removal: ConfirmRemoval | None = None,
 ) -> AsyncIterator[StoredDetails | FailedFile | Snapshot | RemovedFile]:
-    """Restore every version and every snapshot that a folder, or everything, had at a time; yield those that lacked.
+    """Restore the missing versions and snapshots that a folder, by default everything, had at a time, and yield each.
 
-    With a `holder`, only the computer of that name is believed about what arrived when. Raises `NotFoundError` if no
-    computer goes back so far, or nothing was stored there.
+    If `holder` names a computer, only its record of the earlier state is trusted. Raises `NotFoundError` if no computer
+    has a catalog of that age, or if the folder was not stored then.
 
-    `on_added` is told how many files were added since. They stay, unless `confirm_removal` is given: then they are
-    moved to the bin as by `remove_added`. That needs a named folder, and raises `RefusedError` if the folder overlaps
-    a backup or could not be restored in full.
+    `on_added` is called with the number of files that were added since. They are kept, unless `confirm_removal` is
+    given: then `remove_added` moves them to the bin. That needs a named folder, and raises `RefusedError` if the folder
+    overlaps a backup or could not be restored completely.
     """
     before = at.timestamp() + 1 if isinstance(at, datetime) else parse_moment(at, connection.clock.now())
     if before is None:
@@ -272,12 +281,12 @@ async def _check_may_remove_from(connection: CommandContext, folder: str) -> Non
 
 
 def _rename(path: str, old: str, new: str) -> str:
-    """Return a key with `new` in the place of the key or folder `old`; `UsageError` if that is not valid."""
+    """Return a path with its prefix `old` replaced by `new`. Raises `UsageError` if the result is invalid."""
     return check_new_path(new) if path == old else check_path(f"{new}/{path.removeprefix(Selection(old).prefix)}")
 
 
 async def _find(contents: CurrentContents, paths: Sequence[str], version: str | None) -> AsyncIterator[list[_Found]]:
-    """Yield a removed version of each key, in batches that are recorded together."""
+    """Yield the removed version to restore for each path, in batches that are committed together."""
     for some in batched(paths, RESTORED_MAX):
         views = await contents.look_up_all(some)
         batch: list[_Found] = []
@@ -290,7 +299,10 @@ async def _find(contents: CurrentContents, paths: Sequence[str], version: str | 
 
 
 async def _find_under(connection: CommandContext, contents: CurrentContents, path: str) -> AsyncIterator[list[_Found]]:
-    """Yield the hidden or else the newest removed version of each key of a folder that has no other now, in batches."""
+    """Yield, in batches, the version to restore for each deleted file in a folder.
+
+    That is the version under a delete marker if there is one, and otherwise the newest removed version.
+    """
     views = (view async for view in contents.scan_folder(path) if view.hidden or (view.removed and not view.versions))
     async for some in abatched(views, RESTORED_MAX):
         if hidden := [view.hidden for view in some if view.hidden]:

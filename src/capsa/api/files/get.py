@@ -1,4 +1,4 @@
-"""Fetch files and folders, by key or by cap."""
+"""Download files and folders, given by stored path or by cap."""
 
 from __future__ import annotations
 
@@ -43,20 +43,19 @@ if TYPE_CHECKING:
 
 
 class FetchedDetails(FetchedFile, frozen=True):
-    """A file, link or empty folder (`kind`) that was fetched in so many `seconds`; `place` is its path as given.
-
-    A folder with files comes only for what it is `lacking`, and not `is_counted`.
-    """
+    """The result of downloading a file, link or folder, with extra fields for the command line."""
 
     place: str = ""
+    """The local path, beginning with the destination as the user gave it."""
     kind: str = ""
     seconds: float = 0.0
     is_counted: bool = True
+    """Whether this counts as a file. False for a non-empty folder, which is reported only for missing metadata."""
 
 
 @dataclass(frozen=True, slots=True, repr=False)
 class Download:
-    """A stored file that was found, with its root page; `path` is None if it was asked for by its cap."""
+    """A stored file that is ready to be downloaded. Its stored path is None if it was given by a cap."""
 
     path: str | None
     cap: Cap
@@ -71,7 +70,7 @@ class Download:
         overwrite: bool,
         progress: Progress,
     ) -> Path:
-        """Fetch it, or a `span` of its bytes, completely or not at all; return where it is."""
+        """Write the file, or the byte range `span`, to the local disk atomically, and return its path."""
         path = self._place(target)
         if _is_behind_stub(path):
             raise OnlineOnlyError(path)
@@ -79,7 +78,7 @@ class Download:
         return path
 
     def _place(self, target: str | os.PathLike[str] | None) -> Path:
-        """Return the path as given; in a folder, or without a path, the file keeps its own name."""
+        """Return the local destination path. If the target is a folder or None, the file keeps its own name."""
         path = Path(target or "")
         if path.is_dir():
             return path / own_name(self.root, self.path or "")
@@ -94,14 +93,14 @@ class Download:
 
 
 def parse_source(text: str) -> Spellings | Cap:
-    """Return a cap, or the spellings of a key; `UsageError`."""
+    """Parse an argument as a cap, or else as a stored path with its Unicode spellings. Raises `UsageError`."""
     return parse_cap(text) if looks_like_cap(text) else spellings(text)
 
 
 async def find_file(
     connection: CommandContext, asked: Spellings | Cap, version: str | None, *, workers: ThreadWorkers | None = None
 ) -> Download:
-    """Find the file of a cap, or a version of a key, and read its root page; `NotFoundError`."""
+    """Look up a file by cap, or by path and version, and prepare its download. Raises `NotFoundError`."""
     if isinstance(asked, Cap):
         stored_path, cap = None, asked
     else:
@@ -120,7 +119,7 @@ async def get_file(
     overwrite: bool,
     progress: Progress,
 ) -> FetchedFile:
-    """Find a file by key or cap, and fetch it as `Download.save` does."""
+    """Download a file, given by its stored path or a cap, to the local disk atomically."""
     file = await find_file(connection, parse_source(what), version)
     path = await file.save(target, overwrite=overwrite, progress=progress)
     return FetchedFile(
@@ -129,13 +128,13 @@ async def get_file(
 
 
 async def open_file(connection: CommandContext, what: str, version: str | None) -> AsyncStoredFile:
-    """Open a stored file for reading, by key or cap."""
+    """Open a file for reading, given by its stored path or a cap."""
     file = await find_file(connection, parse_source(what), version, workers=connection.file_workers)
     return AsyncStoredFile(file.reader, file.root, connection.room)
 
 
 async def read_details(connection: CommandContext, stored_path: str) -> FileDetails:
-    """Return what only the root page of a file's current version tells."""
+    """Return a file's privacy setting, number of copies and link target. This reads its first block."""
     version = await find_version(connection, spellings(stored_path))
     root = await connection.reader(listed=True).open(version.cap)
     private = is_private(connection.keys.convergence, root, version.cap)
@@ -158,14 +157,16 @@ async def get_folder(
     progress: Progress,
     begin: Callable[[str], None] = lambda stored_path: None,
 ) -> AsyncGenerator[FetchedDetails | FailedFile, None]:
-    """Fetch all that lies under a key, or a folder shared by its cap; a file that fails does not stop the rest.
+    """Download a folder, given by its stored path or a cap, and yield the result for each file.
 
-    `all_links` also makes links that lead out of the folder, and is refused for another member's. `begin` is called
-    with the folder's key; in `target` it has this `name`, by default its own. `numeric_ids` and `privileged` as in
-    `AttributeRules`; another member's attributes are never restored. Close the generator to end early.
+    A file that fails does not stop the others. Close the generator to stop early.
 
-    With a `prefetcher`, this is one round of a restore: it skips the files of earlier rounds, and notes there, instead
-    of yielding, the files that need a holder who is offline.
+    `all_links` also creates links that point outside the folder; it is refused for another member's folder. `name`
+    renames the folder inside `target`. `begin` is called with the folder's stored path. See `AttributeRules` for
+    `numeric_ids` and `privileged`; the attributes of another member's files are never restored.
+
+    If `prefetcher` is given, this is one round of a restore. It skips the files of earlier rounds. Files that need an
+    offline holder are recorded in the prefetcher instead of being yielded.
     """
     contents: CatalogView
     if isinstance(asked, Cap):
@@ -225,7 +226,9 @@ async def get_folder(
 async def _open_origins(
     connection: CommandContext, shown: CatalogView, order: RestoreOptions
 ) -> RestoredOrigins | None:
-    """Return the notes on restored files of the owner's other computers; None if there never were any."""
+    """Return a recorder of where other computers' files are restored to; None if the owner never had another
+    computer.
+    """
     journal = Journal(connection.link, connection.keys, connection.entropy)
     current = shown if isinstance(shown, CurrentContents) else await connection.contents()
     roster, home = await connection.roster(), connection.home
@@ -236,7 +239,7 @@ async def _open_origins(
 
 
 def _prefixes_of(folder: Path) -> list[str]:
-    """Return how paths in a folder begin, as given and absolute. Joining text costs far less than joining paths."""
+    """Return a folder's given and absolute paths as string prefixes, because joining strings is faster than `Path`."""
     return [str(path / "name").removesuffix("name") for path in (folder, folder.absolute())]
 
 

@@ -20,7 +20,10 @@ _PATHS_MAX: Final = 4
 
 
 def track_folder(connection: CommandContext, folder: str, stored_path: str) -> list[str]:
-    """Note, encrypted, where a folder is now; return the paths that it has left, as `FolderPlace` spells them."""
+    """Record a folder's current local path, and return the former paths from which it was moved.
+
+    The record is encrypted. Paths are in the format of `FolderPlace`.
+    """
     if (status := status_of(folder)) is None:
         return []
     place, notes = Mounts(folder).top, StateFiles(connection.home.root)

@@ -1,4 +1,4 @@
-"""Copy and move files and folders within a home."""
+"""Copy and move stored files and folders to other stored paths."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ from capsa.errors import RefusedError, UsageError
 
 
 class CopiedDetails(CopiedFile, frozen=True):
-    """A file that was copied or moved, with the nodes that have copies and are `away`."""
+    """The result of copying or moving a file. `away` lists the holders of its copies that are offline."""
 
     away: tuple[AwayLine, ...] = ()
 
@@ -43,7 +43,7 @@ async def copy_or_move(
     make_way: MakeWay | None = None,
     name_form: bytes | None = None,
 ) -> AsyncIterator[CopiedDetails]:
-    """Copy or move a file or a folder, and yield each file; the keys are as `find_ends` takes them."""
+    """Copy or move a stored file or folder, and yield the result for each file. `find_ends` resolves the paths."""
     contents = await connection.contents()
     found, path = await find_ends(contents, source, target)
     chosen = None if version is None else pick(await contents.look_up(found), version)
@@ -60,9 +60,10 @@ async def copy_or_move(
 
 
 async def find_ends(contents: CatalogView, source: str, target: str) -> tuple[str, str]:
-    """Return the key that is copied or moved, and its new one; a `target` that ends in a slash, or `.`, is a folder.
+    """Resolve the source and the destination of a copy or move to stored paths.
 
-    Both are looked up in all their spellings, so that two spellings of one name are one key.
+    A destination that ends in a slash, or is `.`, is the folder to copy into. Different Unicode spellings of a name
+    resolve to the same path.
     """
     if not source or not target:
         raise UsageError("A path is empty.", "Name a file or a folder.")
@@ -74,7 +75,11 @@ async def find_ends(contents: CatalogView, source: str, target: str) -> tuple[st
 
 
 async def check_route(connection: CommandContext, route: Route) -> bool:
-    """Return whether a route moves published folders. Raise as `Route.check`, and if that would publish other files."""
+    """Validate a copy or move, and return whether it moves published folders.
+
+    Raises the errors of `Route.check`, and `RefusedError` if the move would publish files that exist at the
+    destination.
+    """
     route.check()
     if not route.move:
         return False

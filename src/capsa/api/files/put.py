@@ -44,37 +44,45 @@ _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 
 
 class PutArguments(TypedDict, total=False):
-    """How a file is stored, and kept."""
+    """The options for storing a file."""
 
     copies: int
-    """Wanted on other nodes; by default as many as the network wants, or as the version before has, if more."""
+    """The number of remote copies. The default is the network's setting, or the previous version's number if higher."""
     retain: str | timedelta | datetime | None
-    """For how long, or until when, it cannot be removed: `10y`, `2036-01-31`, or as Python has it."""
+    """How long, or until when, the file cannot be removed: `10y`, `2036-01-31`, a timedelta or a datetime."""
     private: bool
-    """Encrypt it with a key of its own, so that equal files look different; by default if the version before is."""
+    """Encrypt the file with a key of its own, so that equal files look different.
+
+    Defaults to the previous version's.
+    """
     new_version: bool
-    """Add a version where the key holds other bytes, times or permissions; else other bytes are a `RefusedError`."""
+    """Add a version if the content, times or permissions differ.
+
+    Without it, different content raises `RefusedError`.
+    """
     wait: bool
-    """Return when the copies are made, which is the default; else once the file is safe on this computer."""
+    """Whether to wait for the remote copies (the default), or to return once the file is stored on this computer."""
     needs_holder: bool
     """Store nothing, and raise `UnreachableError`, if the network has other computers and none of them takes a copy."""
 
 
 class PutFolderArguments(PutArguments, total=False):
-    """How a folder is stored, and what follows."""
+    """The options for storing a folder, in addition to those for a file."""
 
     snapshot: bool
-    """Make a snapshot of it when all is stored."""
+    """Make a snapshot of the folder after storing it."""
     mirror: bool | int | str
-    """Take out of the current view what is no longer in the folder; a number, or a share such as `30%`, may go."""
+    """Remove stored files that no longer exist locally. A number, or a share such as `30%`, limits the removals."""
 
 
 class NewFile(Struct, frozen=True):
-    """Bytes in memory that are to be stored under a key; the file keeps the time when it was `modified`, else now."""
+    """A file in memory, to be stored by `write_several`."""
 
     key: str
+    """The path under which to store the file."""
     data: bytes
     modified: datetime | None = None
+    """The modification time; by default the current time."""
 
 
 async def put_sources(
@@ -88,10 +96,11 @@ async def put_sources(
     begin: Callable[[str], None] = lambda stored_path: None,
     before_removal: BeforeRemoval | None = None,
 ) -> AsyncIterator[PutResult]:
-    """Store all sources, and yield each file once it is durable and recorded; one that fails does not stop the rest.
+    """Store files, folders and streams, and yield each file once it is durable and in the catalog.
 
-    `expected` is asked about the version under the sources' key when that is recorded. `begin` is called with the key
-    of each file that is read, on any thread. `capsa.api.files.after_put` has what may follow a put of folders.
+    A file that fails does not stop the others. `expected` is a condition on the destination's current version, which is
+    checked at the commit. `begin` is called, on any thread, with the path of each file that is read. Mirroring and
+    snapshots are in `capsa.api.files.after_put`.
     """
     options = await _for_network(connection, options)
     files, run = connection.files(), PutRun(sources, options, begin=begin, before_removal=before_removal)
@@ -134,14 +143,17 @@ def _is_alone(stored: StoredFile) -> bool:
 
 
 async def _for_network(connection: CommandContext, options: PutOptions) -> PutOptions:
-    """Return options that need no holder while this is the network's only computer: else nothing could be stored."""
+    """Return the options with `needs_holder` off if the network has no other computer, since every put would fail."""
     if options.needs_holder and (await connection.link.ask(Greet(), Greeted)).members < 2:
         return replace_options(options, needs_holder=False)
     return options
 
 
 def make_put_options(now: float, options: PutArguments, known: type = PutArguments) -> PutOptions:
-    """Return what a put is asked for; `UsageError` on those that no file can have, or that are not `known`."""
+    """Validate the keyword arguments of a put, and convert them to `PutOptions`.
+
+    Raises `UsageError` for an invalid value, or for a name that the TypedDict `known` does not have.
+    """
     check_keywords(options, known.__annotations__)
     until, slack = _until(options.get("retain"), now)
     if options.get("needs_holder") and not options.get("wait", True):
@@ -178,7 +190,7 @@ async def put_file(
     put_options: PutOptions,
     progress: Progress,
 ) -> StoredFile:
-    """Store one file under a key, by default its name; raise its error if it fails."""
+    """Store one local file, by default under its own name, and raise its error if it fails."""
     path = in_disk_case(os.fspath(path))
     if is_folder(path):
         raise UsageError(f"{path} is a folder.", "Use put_folder.")
@@ -195,7 +207,7 @@ async def write(
     modified: datetime | None = None,
     expected: Expected | None = None,
 ) -> StoredFile:
-    """Store bytes, or all that a reader gives, under a key."""
+    """Store bytes, an open binary file or an asynchronous stream as a file."""
     stored_path, mtime_ns = check_new_path(stored_path), _nanoseconds(modified)
     async with AsyncExitStack() as stack:
         if isinstance(data, bytes | bytearray | memoryview):
@@ -275,10 +287,11 @@ async def put_folder(
     exclude: Sequence[str],
     progress: Progress,
 ) -> AsyncIterator[StoredFile | FailedFile | SkippedFile | RemovedFile]:
-    """Store all that lies in a folder; a file that fails does not stop the rest.
+    """Store a local folder recursively, and yield each result. A file that fails does not stop the others.
 
-    With `new_version`, files that became folders make way, and are reported as removed, as is what leaves the view
-    because of `mirror`. Raises `RefusedError` after all others if too much would.
+    With the option `new_version`, stored files that have become folders are removed. They are yielded as `RemovedFile`,
+    like the files that the option `mirror` removes. Raises `RefusedError` at the end if mirroring would remove too many
+    files.
     """
     snapshot, mirror = options.get("snapshot", False), _limit_of(options.get("mirror", False))
     put_options = make_put_options(connection.clock.now(), options, PutFolderArguments)
@@ -301,7 +314,7 @@ async def put_folder(
 
 
 def _limit_of(mirror: bool | int | str) -> MirrorLimit | None:
-    """Return how much may leave the view; None if nothing is to."""
+    """Convert the `mirror` option to a limit on removed files; None if mirroring is off."""
     if isinstance(mirror, bool):
         return MirrorLimit() if mirror else None
     return parse_mirror_limit(str(mirror))

@@ -1,7 +1,7 @@
-"""One put of many files, on top of `FileWriter.put`.
+"""Store many files in one operation, and cope with changes on the disk during it.
 
-It reads a file again that changed while it was read, lists a folder again that changed meanwhile, moves to the bin
-what a file has replaced on the disk, and notes where each file was found, for a later mirror.
+On top of `FileWriter.put`, this rereads files and rescans folders that changed meanwhile. If a file has become a folder
+or the reverse, the old entry moves to the bin. Each file's local origin is recorded, for later mirroring.
 """
 
 from __future__ import annotations
@@ -43,47 +43,51 @@ from capsa.errors import (
 from capsa.runtime import Lane
 
 AGAIN_MAX: Final = 1000
-"""Files that are read again, at the end, since they changed while they were read. A backup has no such limit."""
+"""The maximum number of files that a put retries because they changed while being read. Backups have no limit."""
 _LOCKED_PAUSE_S: Final = 2.0
 """The pause before locked files are tried again. A virus scanner releases a file within moments."""
 _WALKS_MAX: Final = 3
-"""How often a put for a snapshot lists the folders that keep changing."""
+"""The maximum number of scans of folders that keep changing during a put that makes a snapshot."""
 
 UNSTORED_MAX: Final = 10_000
 """How many failed files are remembered."""
 
 
 class StoredDetails(StoredFile, frozen=True):
-    """A file that was stored in so many `seconds`, with the nodes that have copies and are `away`.
-
-    `redated`: its time was out of range, and the nearest one is stored. Unless `local`, only other computers have it.
-    """
+    """The result of storing a file, with extra fields for the command line."""
 
     away: tuple[AwayLine, ...] = ()
+    """The holders of the file's copies that are offline."""
     seconds: float = 0.0
     redated: bool = False
+    """Whether the modification time was out of range, so that the nearest valid time was stored."""
     local: bool = True
+    """Whether this computer keeps a local copy."""
 
 
 class PlannedFile(Struct, frozen=True):
-    """A file that a dry run found: `what` is new, unchanged or changed; the rest as in `StoredFile`."""
+    """A file that the dry run of a put has found."""
 
     path: str
     size: int
     what: str
+    """How the file compares with the stored version: `new`, `unchanged` or `changed`."""
     metadata_changed: bool
 
 
 PutResult: TypeAlias = StoredDetails | PlannedFile | FailedFile | SkippedFile | RemovedFile
-"""What a put reports of a file. A removed one made way for others."""
+"""The result of a put for one file. A `RemovedFile` was removed because its path clashed with a new file."""
 
 
 BeforeRemoval: TypeAlias = Callable[[str], Awaitable[None]]
-"""Called with a key before it makes way, with all that lies under it; they stay if it raises `IncompleteError`."""
+"""A callback that runs before a stored file or folder is removed because its path clashes with a new file.
+
+It receives the path, and can prevent the removal by raising `IncompleteError`.
+"""
 
 
 def result_of(stored: Stored, seconds: float = 0.0) -> StoredDetails | FailedFile:
-    """Return the result for a file that was stored in so many seconds, or failed."""
+    """Convert the outcome of storing a file to a success or failure result. `seconds` is how long it took."""
     if stored.error is not None:
         return FailedFile(stored.path, stored.error)
     fields = asdict(stored_file_of(stored))
@@ -91,7 +95,7 @@ def result_of(stored: Stored, seconds: float = 0.0) -> StoredDetails | FailedFil
 
 
 def stored_or_raise(result: PutResult) -> StoredFile:
-    """Return the result for a single file as the clients do; raise its error if it failed."""
+    """Convert a put's result for one file to the public `StoredFile`, or raise its error if it failed."""
     if isinstance(result, FailedFile):
         raise result.error
     assert isinstance(result, StoredFile)
@@ -99,7 +103,10 @@ def stored_or_raise(result: PutResult) -> StoredFile:
 
 
 class PutRun:
-    """One put. It reports a folder that has files only if that failed."""
+    """One operation that stores a set of files and folders, and reports a result for each file.
+
+    A non-empty folder gets a result only if storing its metadata failed.
+    """
 
     def __init__(
         self,
@@ -109,7 +116,7 @@ class PutRun:
         begin: Callable[[str], None] = lambda path: None,
         before_removal: BeforeRemoval | None = None,
     ) -> None:
-        """Prepare it; `begin` is called with the key of each file that is read."""
+        """Prepare the put. `begin` is called with the stored path of each file that is read."""
         self._sources = sources
         if sources.findings is None:  # a watched folder is put many times
             sources.placeholders.clear()
@@ -117,13 +124,13 @@ class PutRun:
         self._begin = begin
         self._before_removal = before_removal
         self._aside: deque[PutResult] = deque()
-        """What is to be reported besides the files that are put."""
+        """Queued results for skipped, failed and removed files, to be yielded between those of the stored files."""
         self._begun: dict[str, tuple[float, Job]] = {}
-        """Since when, by key; of those files alone that are neither done nor untouched."""
+        """The start time and the job of each file that has been opened but is not finished, by stored path."""
         self._again: list[Job] = []
         self._has_locked = False
         self._folders: set[str] = set()
-        """Folders with files, of which only time and permissions are on their way."""
+        """The non-empty folders whose times and permissions are being stored."""
         self._origins = _OriginNotes(sources.unstored)
 
     async def put(self, files: FileWriter, progress: Progress) -> AsyncIterator[PutResult]:
@@ -138,7 +145,7 @@ class PutRun:
             found = self._sources.find()
 
     def _changes(self) -> Iterable[Found]:
-        """Return the changes that a scan has found; without one, all that a walk finds."""
+        """Return the files to store: the changes from an incremental scan if there is one, or else all files."""
         scan = self._sources.findings and self._sources.findings.scan
         return scan.changes if scan and scan.changes is not None else self._sources.find()
 
@@ -168,7 +175,7 @@ class PutRun:
                 yield self._result(stored)
 
     async def _put(self, files: FileWriter, jobs: Iterable[Job], progress: Progress) -> AsyncIterator[Stored]:
-        """Store files, and have the home remember where they were found."""
+        """Store files, and record in the journal which local path each came from."""
         async for stored in files.put(map(self._expected, jobs), self._options, progress=progress):
             await self._origins.note(stored, files.journal)
             self._note(stored.path, stored.error, stored.first_claim)
@@ -215,14 +222,18 @@ class PutRun:
         return result_of(stored, 0.0 if begun is None else round(time.monotonic() - begun[0], 3))
 
     def _way(self, files: FileWriter, *, dry_run: bool = False) -> WayMaker:
-        """Return what removes keys in the way of others; only files found in folders prove that they replaced them."""
+        """Return the object that removes stored entries whose paths clash with new files.
+
+        Only a file found by scanning a folder may cause a removal, since only that proves that the old entry is gone
+        from the disk.
+        """
         may_replace = (
             self._sources.lies_in_folder if self._options.new_version and self._sources.replaces else lambda _: False
         )
         return WayMaker(files.remover, may_replace, self._aside.append, dry_run=dry_run, before=self._before_removal)
 
     def _jobs(self, walked: Iterable[Found]) -> Iterator[Job]:
-        """Yield the files that are found, and put everything else aside."""
+        """Yield a job for each scanned entry to store, and queue the results of skipped and failed entries."""
         for found in walked:
             if isinstance(found, Skipped):
                 self._aside.append(SkippedFile(found.path, found.what))
@@ -240,19 +251,19 @@ class PutRun:
                 yield self._watched(found)
 
     def _jobs_of(self, paths: Collection[str]) -> Iterator[Job]:
-        """Find the files of these keys again."""
+        """Scan the sources again, and return the jobs for the given stored paths."""
         sources = replace(self._sources, findings=None)  # this walk must not hide a change from the next one
         return self._jobs(one for one in sources.find() if isinstance(one, Job) and one.path in paths)
 
     def _is_reported(self, path: str, error: CapsaError | None) -> bool:
-        """Whether to report a key: a folder only if it failed, and its files do not report the same."""
+        """Whether to yield a result for a path: for a non-empty folder, only an error that its files do not report."""
         if path not in self._folders:
             return True
         self._folders.discard(path)
         return error is not None and not isinstance(error, RefusedError)
 
     def _takes_again(self, stored: Stored) -> bool:
-        """Whether a file changed while it was read and is to be read once more, later."""
+        """Queue a file for a retry if it changed while being read, and return whether it was queued."""
         changed = isinstance(stored.error, ChangedError) and stored.path in self._begun
         are_too_many = len(self._again) >= AGAIN_MAX and not self._sources.takes_changing
         if not changed or not self._begun[stored.path][1].repeatable or are_too_many:
@@ -278,7 +289,7 @@ class PutRun:
 
 
 class WayMaker:
-    """Moves a stored file to the bin that has become a folder on the disk, and a folder that has become a file."""
+    """Resolves path clashes: if a stored file is now a folder or the reverse, it moves the old entry to the bin."""
 
     def __init__(
         self,
@@ -289,7 +300,11 @@ class WayMaker:
         dry_run: bool = False,
         before: BeforeRemoval | None = None,
     ) -> None:
-        """Ask `may_replace` whether other keys may go for a file's key; call `report` for each that goes, or would."""
+        """Set the callbacks that permit and report removals.
+
+        `may_replace` decides whether the new file at a path may displace stored entries. `report` is called for each
+        entry that is removed, or would be in a dry run.
+        """
         self._remover = remover
         self._may_replace = may_replace
         self._report = report
@@ -298,7 +313,7 @@ class WayMaker:
         self._tried: dict[str, CapsaError | None] = {}
         self._files: set[str] = set()
         self._folders: list[tuple[str, str]] = []
-        """What keeps a folder's metadata out, and the folder."""
+        """For each folder whose metadata could not be stored: the clashing path, and the folder's path."""
 
     @property
     def paths(self) -> set[str]:
@@ -308,7 +323,7 @@ class WayMaker:
 
     @property
     def admitted_folders(self) -> set[str]:
-        """Return the folders whose metadata was kept out by a key that has made way since."""
+        """Return the folders whose metadata can now be stored, because the clashing entry was removed."""
         cleared = self._cleared
         return {folder for place, folder in self._folders if place in cleared}
 
@@ -317,10 +332,10 @@ class WayMaker:
         return {place for place, error in self._tried.items() if error is None}
 
     async def left_of(self, path: str, error: CapsaError | None, *, of_folder: bool = False) -> CapsaError | None:
-        """Return why a file still cannot be stored, after other keys made way for it; None if it can.
+        """Try to resolve a file's path clash by removing the old entries, and return the remaining error, or None.
 
-        What is retained makes no way, and then nothing else does. Nor does anything for the metadata `of_folder`s:
-        none of the files in it may be readable.
+        If one of the entries is retained, none is removed. Nor is anything removed for a folder's metadata
+        (`of_folder`), because all files in that folder may be unreadable.
         """
         if not isinstance(error, ClashError) or not self._may_replace(path):
             return error
@@ -343,12 +358,12 @@ class WayMaker:
         return self._tried[place]
 
     async def _remove_file(self, path: str) -> CapsaError | None:
-        """Remove a key alone: another device, or another command, may have stored files under it meanwhile."""
+        """Remove only the file at a path: another computer or command may have stored files below it meanwhile."""
         error = await self._report_all(self._remover.preview([path]) if self._dry_run else self._remover.remove([path]))
         return None if isinstance(error, NotFoundError) else error  # it made way for another command
 
     async def _remove_folder(self, path: str) -> CapsaError | None:
-        """Remove a key and all that lies under it, if all of it can be removed."""
+        """Remove a stored folder recursively, provided that all its files can be removed. Return the error, if any."""
         selection = Selection(path)
         if self._dry_run:
             return await self._report_all(self._remover.preview_under(selection))
@@ -358,7 +373,7 @@ class WayMaker:
         return await self._report_all(self._remover.remove_under(selection))
 
     async def _report_all(self, removals: AsyncIterator[Removed]) -> CapsaError | None:
-        """Report the keys that go, up to the first error, and return that."""
+        """Report each removed file until a removal fails, and return that error, if any."""
         async for removed in removals:
             if removed.error is not None:
                 return removed.error
@@ -367,22 +382,22 @@ class WayMaker:
 
 
 class _OriginNotes:
-    """Collects the origins of stored files, and has the home's journal remember them, many at a time."""
+    """Records in the journal, in batches, which local path each stored file came from."""
 
     def __init__(self, unstored: set[tuple[int, int]]) -> None:
-        """Add size and time of each file that fails to `unstored`."""
+        """Use the set `unstored` to collect the size and modification time of each file that fails."""
         self._under_way: dict[str, Job] = {}
         self._new: list[Origin] = []
         self._unchanged: list[Origin] = []
         self._unstored = unstored
 
     def expect(self, job: Job) -> None:
-        """Note that a file is on its way."""
+        """Remember a file's local path until its result arrives."""
         if job.place and not job.folder_metadata:
             self._under_way[job.path] = job
 
     async def note(self, stored: Stored, journal: Journal) -> None:
-        """Note what became of a file."""
+        """Queue a stored file's origin for the journal, or remember the size and time of a file that failed."""
         job = self._under_way.pop(stored.path, None)
         if job is None or stored.is_origin_noted:
             return
@@ -396,7 +411,7 @@ class _OriginNotes:
             await self.flush(journal)
 
     async def flush(self, journal: Journal) -> None:
-        """Have the journal remember what it does not know yet; on a full disk, the next put does."""
+        """Write the queued origins that are new to the journal. If the disk is full, the next put writes them."""
         unchanged, new = self._unchanged, self._new
         self._unchanged, self._new = [], []
         known = await journal.came_from(unchanged)

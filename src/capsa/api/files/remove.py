@@ -20,7 +20,7 @@ from capsa.errors import CapsaError, IntegrityError, NotFoundError, SurpriseErro
 
 
 class Removal:
-    """One removal of files, of one version of a file or, if `recursive`, of all that lies under prefixes."""
+    """An operation that moves files, one version of a file, or whole folders to the bin."""
 
     def __init__(
         self,
@@ -32,7 +32,7 @@ class Removal:
         from_snapshots: bool = False,
         only_hidden: bool = False,
     ) -> None:
-        """Take keys as they were typed; raise `UsageError` if the arguments make no sense together."""
+        """Take the paths as the user typed them. Raises `UsageError` if the options contradict each other."""
         for path in paths:
             Selection.check_named(path)
         refuse_caps(*paths)
@@ -51,9 +51,9 @@ class Removal:
         self._dry_run = dry_run
         self._from_snapshots = from_snapshots
         self.shown = ShownPaths([], [])
-        """The snapshots that showed the files, if `run` looked for them."""
+        """The snapshots that contained the removed files, if `run` searched for them."""
         self.withheld = False
-        """Whether no other member has the new catalog, so that the copies stay for now."""
+        """Whether the removed files' copies are not released yet, because no other member has the updated catalog."""
 
     async def run(
         self,
@@ -62,10 +62,11 @@ class Removal:
         expected: Expected | None = None,
         on_unreadable: Callable[[CapsaError], None] | None = None,
     ) -> AsyncIterator[RemovedFile | FailedFile]:
-        """Remove the files, and yield each; one that fails, or a prefix without files, does not stop the rest.
+        """Remove the files, and yield each result. A failure, or a folder without files, does not stop the others.
 
-        `expected` is asked about each key or prefix itself: a folder has no version. With `on_unreadable`, the
-        snapshots are searched first, and it is called if one cannot be read; with `from_snapshots` that is raised.
+        `expected` is a condition on the current version of each given path; a folder has no version. If `on_unreadable`
+        is given, the snapshots are searched for the files first, and it receives the error if a snapshot is unreadable.
+        With `from_snapshots`, that error is raised.
         """
         paths, prefixes = await find_paths(connection, self._paths), await find_paths(connection, self._prefixes)
         ranges = [*map(PathRange.only, paths), *(some for prefix in prefixes for some in PathRange.of_folder(prefix))]
@@ -115,7 +116,7 @@ class Removal:
 async def remove(
     connection: CommandContext, path: str, *, version: str | None, recursive: bool, expected: Expected | None
 ) -> list[RemovedFile]:
-    """Run a `Removal` of one key or prefix, or raise its first error. If one file is retained, none is removed."""
+    """Move a file or folder to the bin, and raise the first error. If any file is retained, none is removed."""
     removal = Removal([path], version=version, recursive=recursive)
     if version is None and not recursive:
         [stored] = await find_paths(connection, [spellings(path)])

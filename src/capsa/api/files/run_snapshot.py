@@ -1,4 +1,4 @@
-"""The snapshot that a run over a folder makes: it shows what the run found, and records how it went."""
+"""Make the snapshot at the end of a backup or put, with the files that it found and a record of its problems."""
 
 from __future__ import annotations
 
@@ -61,7 +61,7 @@ _CHECK_EXCLUSIONS: Final = "Check the exclusions." + at_terminal(
 
 
 class RunSnapshot:
-    """The next snapshot of one folder of some sources, which note their findings. Begin with `open`."""
+    """Builds a folder's snapshot from the files that a backup or put has found. Create it with `open`."""
 
     def __init__(
         self, connection: CommandContext, sources: PutSources, path: str, before: StoredSnapshot | None
@@ -82,7 +82,7 @@ class RunSnapshot:
         self._continues: tuple[RunMark, ...] = ()
         """The folder's version vector when the run began."""
         self.away: list[str] = []
-        """The keys of the disks in the folder that are not mounted, and keep their files."""
+        """The stored paths of mount points in the folder whose disks are absent. Their files stay in the snapshot."""
         self.interims: list[StoredSnapshot] = []
         """The interim snapshots that this one replaces."""
         self._is_interim = self._is_acknowledged = self._follows_interim = self._lacks_later = False
@@ -97,10 +97,11 @@ class RunSnapshot:
         interim: bool = False,
         acknowledged: bool = False,
     ) -> RunSnapshot:
-        """Find the snapshot before, and the disks that it had and that are away now.
+        """Prepare a snapshot: find the folder's previous snapshot, and the disks that are no longer mounted in it.
 
-        Unless this one is `interim`, it is compared with the last regular snapshot. If the owner `acknowledged` all
-        changes, the folder may be empty, and disks that are away do not keep their files.
+        A regular snapshot is compared with the last regular snapshot; an `interim` snapshot, with the last of either
+        kind. `acknowledged` means that the owner has confirmed all changes: the folder may be empty, and the files of
+        absent disks count as deleted.
         """
         stored_path, here = sources.stored_path_of(path), connection.home.node
         own = (await connection.roster()).predecessors(here) | {here}
@@ -121,7 +122,9 @@ class RunSnapshot:
         return run
 
     async def check_not_emptied(self, *, nearly: bool = True) -> None:
-        """Raise `RefusedError` if the folder has lost all its files, or `nearly`, as when its disk is not mounted.
+        """Raise `RefusedError` if the folder has lost all its files, as happens when its disk is not mounted.
+
+        If `nearly` is set, the loss of nearly all files is refused too.
 
         The same goes for a source that is a single file and has lost its content, and for a folder that a new
         marker of `--exclude-if-present` excludes completely.
@@ -162,7 +165,9 @@ class RunSnapshot:
         return not await self._count(1, with_folders=False)
 
     def _check_has_content(self, before: StoredSnapshot, remedy: Hint) -> None:
-        """Refuse the two kinds of emptied sources that still have a file: a single file, and a folder with a marker."""
+        """Raise `RefusedError` if a single-file source has become empty, or a new marker file excludes the whole
+        folder.
+        """
         path, size = Path(self._path), before.record.size
         if (status := status_of(path)) and stat.S_ISREG(status.st_mode):
             has_shrunk = status.st_size < min(size, EMPTY_OUTPUT_SIZE_MAX)
@@ -208,7 +213,10 @@ class RunSnapshot:
         return count
 
     async def compare(self, *, verbose: bool = False) -> Tally:
-        """Count what the put has found to be different; `ChangedError` if the folder itself went meanwhile."""
+        """Count the changes since the previous snapshot.
+
+        Raises `ChangedError` if the folder vanished during the put.
+        """
         began, now = self._findings.mounts[self._path], Mounts(self._path)
         if began.top != now.top or not (self._sources.streams or status_of(self._path)):
             raise ChangedError(f"{shown(self._path)} vanished while it was read.", "Is its disk mounted?")
@@ -230,7 +238,10 @@ class RunSnapshot:
         return await count(CatalogView(self._connection.link, {}))
 
     async def pin_before(self) -> Snapshot | None:
-        """Keep the snapshot before from all rules; one of another computer as a copy, since only that may change it."""
+        """Pin the previous snapshot, so that no retention policy deletes it.
+
+        Another computer's snapshot is copied instead, because only that computer may change it.
+        """
         if (before := self.before) is None:
             return None
         async with snapshot_service(self._connection) as service:
@@ -258,7 +269,7 @@ class RunSnapshot:
             await write_checkpoint(connection.files().recorder, self.stored_path)
 
     def record(self, *, owns: bool) -> RunRecord:
-        """Return what the snapshot is to say of its run."""
+        """Return the snapshot's record of this backup run, such as its source folder, exclusions and unread files."""
         findings, prefix = self._findings, self.stored_path + SEPARATOR
 
         def within(stored_paths: set[str]) -> list[str]:
@@ -307,7 +318,9 @@ class RunSnapshot:
         )
 
     def _shown(self, view: PathView) -> Sequence[VersionEntry]:
-        """Return what the run read under a key, even if another command or computer has stored a version since."""
+        """Return the versions of a path to include in the snapshot: those that this run read, even if newer ones
+        exist.
+        """
         self._last_change = max(self._last_change, view.lamport)
         entries = [one for one in current_of(view) if self._shows(one)]
         for place, entry in enumerate(entries):
@@ -320,10 +333,10 @@ class RunSnapshot:
         return sorted(entries, key=lambda one: one.dot) if len(entries) > 1 else entries
 
     def _shows(self, version: VersionEntry) -> bool:
-        """Whether a version was found, or is carried over.
+        """Whether a version belongs in the snapshot, because this run found it or it is carried over.
 
-        Besides unread files, that is so for those that a restore has yet to write, and for a file with the size and
-        time of one that was not stored: it may have been renamed.
+        Unreadable files are carried over, and so are files that an unfinished restore has yet to write. So is a file
+        with the size and time of a file that failed, because it may have been renamed.
         """
         findings, sources = self._findings, self._sources
         if findings.shows(version):
@@ -339,7 +352,7 @@ class RunSnapshot:
         return is_carried
 
     def _may_be_in_cloud(self, version: VersionEntry) -> bool:
-        """Whether a version may have become a placeholder. A file that is still on the disk was excluded instead."""
+        """Whether a missing file may have become a cloud placeholder. If it is still on the disk, it was excluded."""
         placeholders = self._findings.placeholders
         if not placeholders.may_be_renamed(version):
             return False
@@ -349,9 +362,11 @@ class RunSnapshot:
         return status_of(Path(self._path, name_of(within)), follow=False) is None
 
     def is_needed_at_once(self, tally: Tally) -> bool:
-        """Whether the snapshot before, with the files that were stored since, would restore the folder wrongly.
+        """Whether a snapshot is needed now, because the previous one plus the newer files would restore the wrong
+        state.
 
-        That is so if a file is gone, such as the journal of a database, or if other files are unread or marked.
+        That is the case if a file was deleted, such as a database's journal, or if the sets of unreadable or changing
+        files differ.
         """
         now, before = self.record(owns=True), (self.before and self.before.run) or RunRecord(b"")
         return tally.gone > 0 or self._lacks_later or (now.unread, now.changing) != (before.unread, before.changing)

@@ -18,11 +18,12 @@ from capsa.errors import RefusedError, UsageError
 
 
 class SharedPath(Struct, frozen=True):
-    """A file or a `folder`, and the `cap` that lets members read it: a secret."""
+    """A shared file or folder, with the secret cap that lets members read it."""
 
     path: str
     cap: str
     folder: bool
+    """Whether the path is a folder."""
 
     def __repr__(self) -> str:
         return f"SharedPath(key={self.path!r})"
@@ -31,7 +32,10 @@ class SharedPath(Struct, frozen=True):
 async def share(
     connection: CommandContext, asked: Spellings, *, folders: bool = False, at: str | None = None
 ) -> SharedPath:
-    """Return the cap of the file that a connection shows; with `folders` also of a folder, as it is or was `at`."""
+    """Return a cap with which other members can read a stored file.
+
+    If `folders` is set, a folder can be shared too, in its current state or as of the time `at`.
+    """
     contents = await connection.shown()
     path = await contents.spelling(asked)
     if not path:
@@ -52,5 +56,5 @@ async def share(
 
 
 async def view_shared(connection: CommandContext, cap: Cap) -> CommandContext:
-    """Return a connection that shows a shared folder; raises `RefusedError` for the cap of a file."""
+    """Return a context that lists and reads a shared folder. Raises `RefusedError` for the cap of a file."""
     return replace(connection, view=await open_shared(connection.link, connection.reader(), cap))

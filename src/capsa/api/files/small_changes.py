@@ -1,6 +1,6 @@
-"""Small writes and removals of one file, which share their commit with those that arrive at the same time.
+"""A fast path for writing or removing one small file, with a group commit for concurrent changes.
 
-Only the plain cases are done here. For all others, nothing is returned, and the caller takes the general way.
+It handles only the simple cases. Otherwise the functions return None, and the caller uses the general code.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ async def write_small(
     mtime_ns: int | None,
     expected: Expected | None,
 ) -> StoredFile | None:
-    """Store bytes that fit into a root page, under a new key or as a new version with other content."""
+    """Store a new or changed file that is small enough to be inlined; None if this fast path does not apply."""
     if len(data) > INLINE_SIZE_MAX or not options.wait:
         return None
     check_put_path(path)
@@ -57,7 +57,7 @@ async def write_small(
 
 
 async def remove_plainly(connection: CommandContext, path: str, expected: Expected | None) -> RemovedFile | None:
-    """Remove a file that has few versions."""
+    """Remove a file with few versions in a group commit; None if this fast path does not apply."""
     seen = await _look(connection, path, expected)
     if seen is None or not 0 < len(seen.versions) <= REMOVES_MAX:
         return None
@@ -76,7 +76,10 @@ async def remove_plainly(connection: CommandContext, path: str, expected: Expect
 
 
 async def _look(connection: CommandContext, path: str, expected: Expected | None) -> PathView | None:
-    """Return the view of a key, unless the catalog has gaps or forks; `SurpriseError` if it is not as expected."""
+    """Return a path's versions; None if the catalog is incomplete or forked.
+
+    Raises `SurpriseError` if the current version fails the condition `expected`.
+    """
     if not (contents := await connection.contents()).is_plain:
         return None
     view = await contents.look_up(path)

@@ -1,4 +1,4 @@
-"""The sources of a put: the files, folders and streams that were named, and the keys that they get."""
+"""The inputs of a put: the local files, folders and streams, and the stored paths that they get."""
 
 from __future__ import annotations
 
@@ -36,25 +36,26 @@ class InputStream(Readable, Protocol):
 
 
 class PutSources(Struct, frozen=True):
-    """Paths, with what lies in them if they are folders, and `streams` that are ready to be put.
-
-    `stored_path` takes the place of the name that a path has. Folders outside the `borders` are not entered.
-    """
+    """The local files, folders and streams that a put stores, with the rules for scanning them."""
 
     paths: Sequence[str] = ()
     stored_path: str | None = None
     exclusions: Exclusions = field(default_factory=lambda: Exclusions((), ()))
     borders: ScanLimits = field(default_factory=ScanLimits)
+    """The limits that keep the scan out of certain folders, such as data directories and virtual file systems."""
     one_file_system: bool = False
     streams: Sequence[Job] = ()
     unstored: set[tuple[int, int]] = field(default_factory=set)
-    """Size and time of the files that a put did not store: a mirror keeps what may be their earlier names."""
+    """The size and modification time of each file that failed.
+
+    Mirroring keeps missing files that match, because they may have been renamed to the failed file.
+    """
     findings: Findings | None = None
-    """Where a put notes what it meets, if a snapshot is to show just that."""
+    """The record of the files that the put finds, from which a snapshot is made; None if no snapshot is wanted."""
     replaces: bool = True
-    """Whether a stored file makes way for a folder that has its name now, and the reverse."""
+    """Whether a stored file is removed when a folder has taken its name, and the reverse."""
     takes_changing: bool = False
-    """Whether a file that changes in its second reading, too, is stored as read, and noted in the `findings`."""
+    """Whether a file that still changes during its second read is stored anyway, and marked as changing."""
     _placeholders: Placeholders = field(default_factory=Placeholders)
 
     @property
@@ -63,7 +64,7 @@ class PutSources(Struct, frozen=True):
         return self.findings.placeholders if self.findings else self._placeholders
 
     unfinished: HashSet = field(default_factory=HashSet)
-    """The keys that an unfinished restore is to write. The times and permissions of its folders are not stored."""
+    """The paths that an unfinished restore has yet to write. The metadata of its folders is not stored."""
 
     @property
     def size(self) -> int | None:
@@ -78,11 +79,11 @@ class PutSources(Struct, frozen=True):
         return [self.stored_path_of(path) for path in self.paths]
 
     def stored_path_of(self, path: str) -> str:
-        """Return the key of one of the paths."""
+        """Return the stored path for one of the local source paths."""
         return stored_path_of(path) if self.stored_path is None else self.stored_path
 
     def find(self, select: Select = select_all) -> Iterator[Found]:
-        """Yield all files to put, finding each when it is asked for; of folders, those that are selected."""
+        """Scan the sources lazily, and yield each file to store. `select` filters the contents of folders."""
         yield from self.streams
         for path in self.paths:
             try:
@@ -91,7 +92,9 @@ class PutSources(Struct, frozen=True):
                 yield Stored(part_of(Path(path).name) or shown(path), error=error)
 
     def lies_in_folder(self, stored_path: str) -> bool:
-        """Whether a file was found in a folder, or is the source of a backup, rather than named to a put."""
+        """Whether a stored path comes from scanning a folder or from a backup, instead of being an argument of a
+        put.
+        """
         prefixes = [self.stored_path_of(path) for path in self.paths if self.borders.specials or is_folder(path)]
         return any(not prefix or f"{stored_path}/".startswith(f"{prefix}/") for prefix in prefixes)
 
@@ -114,10 +117,10 @@ class PutSources(Struct, frozen=True):
             yield _job_of(path, stored_path, AttributeReader(self.exclusions.warn))
 
     def borders_of(self, folder: Path) -> ScanLimits:
-        """Return the borders of the folder's tree.
+        """Return the limits for scanning a folder, such as the file systems to skip.
 
-        Raises `RefusedError` for what the kernel makes up, and for a home of capsa with what lies in it: storing makes
-        it grow.
+        Raises `RefusedError` for a virtual file system, and for any part of a capsa data directory, which would grow
+        while it is stored.
         """
         real, device = folder.resolve(), read_status(folder).st_dev
         if device in self.borders.made_up:
@@ -141,10 +144,10 @@ def make_sources(
     streams: Sequence[Callable[[], InputStream]] = (),
     snapshot: bool = False,
 ) -> PutSources:
-    """Return the sources of a put that skips these `homes` of capsa; `streams` open late, and need a `stored_path`.
+    """Build the sources of a put from local paths or streams. `homes` are the data directories to skip.
 
-    With `snapshot` they note their findings. Raises `UsageError` for an invalid pattern, and for two paths that would
-    get the same keys.
+    Streams are opened lazily, and need an explicit stored path. If `snapshot` is set, the put records which files it
+    finds. Raises `UsageError` for an invalid pattern, or if two sources would get the same stored path.
     """
     if stored_path is None:
         _check_apart(paths)
@@ -166,9 +169,10 @@ def _open_stream(open_: Callable[[], InputStream]) -> StreamSource:
 
 
 def _check_apart(paths: Sequence[str]) -> None:
-    """Raise `UsageError` if two different files or folders have one key; that of a folder may be empty: `.` has none.
+    """Raise `UsageError` if two different local files or folders would get the same stored path.
 
-    The same one given twice is no clash. What cannot be read, or has no key, fails by itself when its turn comes.
+    The contents of `.` are stored at the top level, so they can clash too. Naming a source twice is allowed. Unreadable
+    sources and invalid names are ignored here, because they fail later.
     """
     taken: dict[str, str] = {}
     for path in paths:
@@ -185,7 +189,7 @@ def _check_apart(paths: Sequence[str]) -> None:
 
 
 def _check_same(one: str, other: str, stored_path: str) -> None:
-    """Raise `UsageError` unless one of both is missing, or they are the same."""
+    """Raise `UsageError` if two local paths with the same stored path both exist and are different files."""
     found = {folder_id(Path(path)) for path in (one, other)} - {None}
     if len(found) > 1:
         where = f"as {stored_path}" if stored_path else "under the same paths"
@@ -198,13 +202,13 @@ def _check_same(one: str, other: str, stored_path: str) -> None:
 
 
 def stored_path_of(path: str) -> str:
-    """Return the key of a file, and what those of a folder's files begin with: its name; nothing for `.` and `/`."""
+    """Return the default stored path of a local file or folder: its name, or an empty string for `.` and `/`."""
     named = Path(path)
     return own_part(named.resolve() if named.name == ".." else named)
 
 
 def _job_of(path: str, stored_path: str, reader: AttributeReader) -> Job:
-    """Return a file that was named itself, as one to be put: a link that was named is followed."""
+    """Return the job that stores a file which the user named directly. A symbolic link is followed."""
     found = status_of(path)
     if found is None:
         return Job(stored_path, partial(FileSource, Path(path)))

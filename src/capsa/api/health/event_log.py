@@ -84,7 +84,7 @@ class Life:
 
 
 async def _log_events(look: _Look, show: _Show | None) -> None:
-    """Log what is new once a minute, until cancelled."""
+    """Poll the node's state once a minute, and log new events, until cancelled."""
     events = EventLog()
     while True:
         await asyncio.sleep(LOOK_SECONDS)
@@ -100,6 +100,6 @@ async def _log_events(look: _Look, show: _Show | None) -> None:
 
 
 def _log_entry(entry: Entry) -> None:
-    """Log one sentence, and its facts for those who read the log with a program."""
+    """Log an event's message, with its structured fields for log processors."""
     level = logging.WARNING if entry.urgent else logging.INFO
     _log.log(level, "%s", entry.text, extra={"facts": entry.facts})

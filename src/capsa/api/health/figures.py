@@ -1,4 +1,4 @@
-"""Samples of a running node, and the figures that `top`, `/metrics` and the page make of them."""
+"""The metrics of a running node, for `capsa top`, `/metrics` and the web UI."""
 
 from __future__ import annotations
 
@@ -24,25 +24,25 @@ from capsa.platform.space import available_space
 from capsa.runtime import Lane
 
 _PATIENCE_SECONDS: Final = 2.0
-"""For the verdict of a sample."""
+"""The time limit for reading the catalog to compute the health status in a sample of metrics."""
 
 
 class NodeFigures(Struct, frozen=True):
-    """Another node: since it last answered `silent_seconds` have passed, None if it never did.
-
-    `sent` and `received` are bytes of blocks that went to and came from it since this node started.
-    """
+    """The metrics of another node, as the local node sees it."""
 
     node: str
     name: str
     state: str
     silent_seconds: float | None
+    """The seconds since that node last answered; None if it never did."""
     sent: int
+    """The bytes of blocks sent to that node since the local node started."""
     received: int
+    """The bytes of blocks received from that node since the local node started."""
 
 
 class TargetFigures(Struct, frozen=True):
-    """A target that can have parity. The fields mean the same as those of `Target`."""
+    """The parity metrics of a backup target. `Target` documents the fields."""
 
     id: str
     name: str
@@ -51,31 +51,35 @@ class TargetFigures(Struct, frozen=True):
 
 
 class Figures(Struct, frozen=True):
-    """This computer's node. `failure` says how its disk failed, if it did; `full`: the disk takes nothing new.
-
-    `missing_copies` are those of files that it stored, and `missing_bytes` what is still to be sent for them. Others
-    take `used` of the `capacity` bytes that it offers them. The disk has `disk_size` bytes, `disk_free` of them free.
-    """
+    """The metrics of this computer's node, for monitoring."""
 
     health: str
     failure: str
+    """A description of the disk's failure; empty if the disk works."""
     full: bool
+    """Whether the disk is too full to accept new data."""
     blocks: int
     bytes: int
     damaged: int
     missing_copies: int
+    """The number of missing copies of stored files."""
     missing_bytes: int
+    """The bytes that remain to be sent for the missing copies."""
     capacity: int
+    """The bytes that this node offers to other members."""
     used: int
+    """The bytes that other members use on this node."""
     disk_size: int
+    """The size of the disk in bytes."""
     disk_free: int
+    """The free bytes on the disk."""
     nodes: tuple[NodeFigures, ...]
     safety: Safety
     targets: tuple[TargetFigures, ...] = ()
 
 
 class Flow(Struct, frozen=True):
-    """Bytes of files a second to a node and from it, in the last seconds."""
+    """The current rates of file data sent to and received from another node, in bytes per second."""
 
     node: str
     sending: int
@@ -83,9 +87,9 @@ class Flow(Struct, frozen=True):
 
 
 class Traffic(Struct, frozen=True):
-    """Bytes of blocks that were received from a node and sent to it since this one started.
+    """The bytes of blocks exchanged with another node since the local node started, and the current rates.
 
-    The rates, in bytes a second, are None in the first sample.
+    The rates are in bytes per second, and are None in the first sample.
     """
 
     received: int = 0
@@ -93,12 +97,12 @@ class Traffic(Struct, frozen=True):
     receiving: float | None = None
     sending: float | None = None
     copies: int = 0
-    """Blocks of files stored from this home that were sent to it."""
+    """The number of blocks of this computer's files that were replicated to that node."""
     under_way: int = 0
 
 
 class Sample(Struct, frozen=True):
-    """This node and its network at one moment."""
+    """One measurement of the local node's status, peers, traffic and disk space."""
 
     at: float
     node: bytes
@@ -117,7 +121,7 @@ class Sample(Struct, frozen=True):
 
 
 class Sampler:
-    """Takes samples of a home's node; rates come from the samples before."""
+    """Samples the local node's metrics, and computes transfer rates from successive samples."""
 
     def __init__(self, connection: CommandContext) -> None:
         self._connection = connection
@@ -125,7 +129,7 @@ class Sampler:
         self._asked = False
 
     async def take(self) -> Sample:
-        """Ask the node."""
+        """Query the node, and return a new sample of its metrics."""
         connection, link = self._connection, self._connection.link
         assessment = await assess(connection, _PATIENCE_SECONDS)
         peers, unfinished = await ask_peers(link), await ask_unfinished(link)
@@ -145,7 +149,7 @@ class Sampler:
         )
 
     async def measure(self, nodes: Iterable[bytes] = ()) -> dict[bytes, Traffic]:
-        """Return the traffic with all nodes that had some, and with these."""
+        """Return the traffic by node id. The given nodes are included even if they had no traffic."""
         lines = {node: NodeTransfers(node, 0, 0, 0, 0, 0, 0, 0, 0) for node in nodes}
         lines |= {line.node: line for line in await ask_transfers(self._connection.link)}
         now = asyncio.get_running_loop().time()
@@ -167,7 +171,7 @@ class Sampler:
 
 
 async def ask_figures(connection: CommandContext) -> Figures:
-    """Return the figures of the home's node."""
+    """Return the local node's current metrics."""
     sample = await Sampler(connection).take()
     status, examined = sample.status, await connection.link.ask(Examine(), Examined)
     return Figures(
@@ -199,7 +203,10 @@ def _figures_of(peer: PeerLine, traffic: Traffic) -> NodeFigures:
 
 
 async def watch_traffic(connection: CommandContext, interval: float) -> AsyncIterator[tuple[Flow, ...]]:
-    """Yield the flows whenever they changed, looking every `interval` seconds: first none, and none once all rest."""
+    """Yield the transfer rates whenever they change, polling every `interval` seconds.
+
+    The result is empty at first, and whenever all transfers have ended.
+    """
     sampler, before = Sampler(connection), None
     while True:
         flows = tuple(
@@ -214,12 +221,12 @@ async def watch_traffic(connection: CommandContext, interval: float) -> AsyncIte
 
 
 async def find_failure(connection: CommandContext) -> str:
-    """Return in a sentence why the home's node cannot serve; nothing if it can."""
+    """Return a sentence that says why the local node cannot serve requests, or an empty string if it can."""
     return (await ask_status(connection.link)).failure
 
 
 async def check_room(connection: CommandContext, size: int) -> None:
-    """Raise `NoSpaceError` if this computer's disk certainly has no room for a new file of so many bytes."""
+    """Raise `NoSpaceError` if a new file of `size` bytes certainly does not fit on this computer's disk."""
     status = await ask_status(connection.link)
     disk = await connection.workers.run(Lane.READ, available_space, connection.home.root)
     if status.full or size > disk.free:

@@ -1,6 +1,6 @@
-"""Report problems and events on the desktop.
+"""Show problems and events as desktop notifications, and trigger remote alerts.
 
-The look for problems runs in a process of its own, and so does the one that sends `alerts`.
+The health checks for both run in separate processes.
 """
 
 from __future__ import annotations
@@ -35,13 +35,13 @@ def notifier_of(root: Path, settings: HomeSettings) -> str | None:
 
 
 async def notify_if_wanted(root: Path, settings: HomeSettings) -> None:
-    """Look for problems, and show them."""
+    """Check the node's health and show problems on the desktop, if notifications are enabled."""
     if program := notifier_of(root, settings):
         await look_in_process(root, program, LOOK_S)
 
 
 async def alert_if_wanted(root: Path, settings: HomeSettings) -> None:
-    """Look for problems, and tell the ntfy topic or ping the healthcheck URL."""
+    """Check the node's health and report to the ntfy topic or the healthcheck URL, if either is configured."""
     if (to := Destinations.of(settings)).urls:
         await look_in_process(root, to, LOOK_S)
 
@@ -63,9 +63,10 @@ async def show_event(root: Path, settings: HomeSettings, text: str) -> None:
 
 
 async def look_in_process(root: Path, to: str | Destinations, passed_s: float) -> None:
-    """Look once, in a process of its own: the verdict reads the catalog, and an idle node is to stay small.
+    """Run one health check in a child process, which sends the alerts that are due.
 
-    Alarms go `to` a program that shows notifications, or to the URLs of alerts.
+    The check reads the catalog, so a separate process keeps an idle node's memory small. `to` is the desktop
+    notification program, or the alert URLs. `passed_s` is the time since the last check.
     """
     order = msgspec.json.encode((os.fsencode(root), to, passed_s))
     process = await start_python(order, "-m", "capsa.api.health.alarms")
@@ -76,7 +77,7 @@ async def look_in_process(root: Path, to: str | Destinations, passed_s: float) -
 
 
 def notification(program: str, alarm: Alarm) -> list[str]:
-    """Return the command that shows an alarm. A problem stays on the screen until it is clicked, where that can be."""
+    """Return the command that shows an alarm on the desktop. If possible, a problem stays until it is clicked."""
     is_over, text = alarm.event is AlarmEvent.OVER, " ".join(alarm.message.split())[:_LENGTH_MAX]
     title = "capsa: a problem is resolved" if is_over else "capsa: your files need attention"
     return notification_command(program, title, text, Urgency.LOW if is_over else Urgency.CRITICAL)

@@ -45,7 +45,7 @@ from capsa.core.text.times import moment
 
 
 class PeerCounts(Struct, frozen=True):
-    """How many other nodes answer, have been silent for a while, and for long."""
+    """The numbers of other nodes that are online (alive), recently silent (suspect), and long silent (gone)."""
 
     alive: int
     suspect: int
@@ -53,34 +53,35 @@ class PeerCounts(Struct, frozen=True):
 
 
 class RepairWork(Struct, frozen=True):
-    """Bytes of missing copies that the node has still to send, and the time that takes, if it can be told."""
+    """The bytes of missing copies that the node has yet to send, and the estimated seconds for that, if known."""
 
     bytes: int
     seconds: int | None
 
 
 class SlowedMember(Struct, frozen=True):
-    """A member who asked more of this computer than members may, and kinds of that `work`."""
+    """A member whom this computer rate-limits for making too many requests."""
 
     owner: str
     name: str
     work: tuple[str, ...]
+    """The kinds of work for which the member exceeded the limit."""
 
 
 class JoinedCopies(Struct, frozen=True):
-    """Whether two copies of this home are still being joined, and when such were joined last."""
+    """The state of merging the catalogs of a data directory that was cloned, for example by a disk image."""
 
     joining: bool
+    """Whether a merge is in progress."""
     joined: datetime | None
+    """When the last merge happened, if any did."""
 
 
 class BucketUsage(Struct, frozen=True):
-    """What this node asked of its bucket in a `month` (YYYY-MM, UTC), repeats included.
-
-    `upkeep_` is the share of scrubbing and compaction, and `budget_` their limit. `spool_bytes` wait to be uploaded.
-    """
+    """The node's requests and traffic to its storage bucket in one month, including retries."""
 
     month: str
+    """The month in UTC, as YYYY-MM."""
     puts: int
     gets: int
     lists: int
@@ -88,21 +89,21 @@ class BucketUsage(Struct, frozen=True):
     uploaded_bytes: int
     downloaded_bytes: int
     upkeep_requests: int
+    """The number of requests that scrubbing and compaction made."""
     upkeep_bytes: int
+    """The bytes that scrubbing and compaction transferred."""
     budget_requests: int
+    """The monthly limit on requests for scrubbing and compaction."""
     budget_bytes: int
+    """The monthly limit on bytes for scrubbing and compaction."""
     spool_bytes: int
+    """The bytes that are waiting to be uploaded."""
     bytes: int
-    """About what the bucket holds, with deleted blocks whose space is not freed yet."""
+    """The approximate size of the bucket's data, including deleted blocks whose space is not freed yet."""
 
 
 class Status(Struct, frozen=True):
-    """This computer's node: `health` is ok, degraded or alone, and `reasons` say why it is not ok.
-
-    `reachable` from outside is yes, no or unknown. Copies on `distrusted` nodes do not count, `refusing` ones have no
-    more space, and older ones that it `waits_for` keep newer formats from being used. This computer may have `left` the
-    network. `safety`, `sentence` and `advice` are those of `Health`.
-    """
+    """The status of this computer's node, as `capsa status` shows it."""
 
     node: str
     owner: str
@@ -110,7 +111,9 @@ class Status(Struct, frozen=True):
     running: bool
     admitted: bool
     health: str
+    """The node's health: `ok`, `degraded` or `alone`."""
     reasons: tuple[str, ...]
+    """The reasons why the health is not `ok`."""
     blocks: int
     bytes: int
     underreplicated: int
@@ -119,37 +122,46 @@ class Status(Struct, frozen=True):
     suspect: int
     gone: int
     kept: tuple[KeptFolder, ...]
+    """This computer's scheduled backups."""
     peers: PeerCounts
     listening: tuple[str, ...]
     reachable: str
+    """Whether the node can be reached from outside: `yes`, `no` or `unknown`."""
     repair: RepairWork
     distrusted: tuple[NamedNode, ...]
+    """The nodes whose copies are not counted, because they are not trusted to have them."""
     refusing: tuple[NamedNode, ...]
+    """The nodes that refuse new copies for lack of space."""
     waits_for: tuple[NamedNode, ...]
+    """The outdated nodes that must be updated before newer formats can be used."""
     missed: int
     damaged: int
     disk_failure: str | None
     version: str | None
     as_of: datetime
     left: bool
+    """Whether this computer has left the network."""
     copied: JoinedCopies
     slowed: tuple[SlowedMember, ...]
     watched: tuple[WatchedFolder, ...]
     safety: Safety
+    """Whether your files are safe, as in `Health`."""
     sentence: str
+    """The reason for the health status, as in `Health`."""
     advice: str
+    """What to do about a problem, as in `Health`."""
     backups: tuple[Backup, ...] = ()
-    """The kept folders of the owner's other computers, as they were last seen with open keys."""
+    """The backed-up folders of your other computers, as of the last time that the keys were unlocked."""
     drilled: datetime | None = None
     """When a drill passed last."""
     bin_days: int | None = None
     """For how many days this computer keeps removed files of all owners."""
     shortest_bin_days: int | None = None
-    """The fewest days of any other computer with copies of this owner's files: so long is the way back."""
+    """The shortest time, in days, for which any other computer with your copies keeps removed files."""
     router: Router | None = None
     paused_until: datetime | None = None
     bucket: BucketUsage | None = None
-    """None if the store is on this computer's disk."""
+    """The usage of the node's storage bucket; None if the node stores its blocks on the local disk."""
     s3: str | None = None
     """The URL at which the running node answers S3 requests; None if it does not."""
     dav: str | None = None
@@ -162,10 +174,11 @@ class Status(Struct, frozen=True):
 
 
 class StatusReport(Struct, frozen=True):
-    """A status with what takes longer to find out. `keys` is None if the keystore cannot be read."""
+    """The node's status, with the extra details that `capsa status` prints."""
 
     status: Status
     keys: KeysState | None
+    """The lock state of the owner's keys; None if the keystore cannot be read."""
     care: CareReply
     away: tuple[AwayLine, ...]
     """The nodes of `Status.offline`, with their blocks and the absence that they announced."""
@@ -181,7 +194,7 @@ async def read_status(connection: CommandContext) -> Status:
 
 
 async def read_report(connection: CommandContext) -> StatusReport:
-    """Return the status, and how the keys and the store are."""
+    """Return the node's status, together with the state of the keys and of the block store."""
     found = await assess(connection)
     status = await _ask_status(connection, found)
     care = await ask_care(connection.link)
@@ -196,7 +209,7 @@ async def _ask_status(connection: CommandContext, found: Assessment) -> Status:
 
 
 def status_of(assessment: Assessment, home: DataDirectory, now: float, version: str = "") -> Status:
-    """Return a verdict and the node's reply as programs see them."""
+    """Convert a health assessment to the public `Status`."""
     health_status, reply = assessment.health_status, assessment.facts.status
     s3, dav = ((reply.serving and saved_address(home.root, name)) or None for name in ("s3", "dav"))
     return Status(
@@ -248,9 +261,9 @@ def status_of(assessment: Assessment, home: DataDirectory, now: float, version: 
 
 
 async def watch_events(connection: CommandContext, interval: float, *, begin: bool) -> AsyncIterator[Event]:
-    """Report what changes from now on: files, nodes that come and go, missing copies, the health of this node.
+    """Poll the node, and yield an event when files, peers, missing copies or the health status change.
 
-    To `begin`, the first event is `status`, with the health as it is.
+    If `begin` is set, the first event has the kind `status`, and reports the current health.
     """
     states = {peer.node: peer.state for peer in await ask_peers(connection)}
     before, heads = await read_status(connection), await ask_heads(connection.link)

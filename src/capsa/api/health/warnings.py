@@ -46,7 +46,7 @@ class Topic(Enum):
     """A group of warnings that the owner acknowledges together. No topic implies another."""
 
     CHANGES = auto()
-    """What happened to the files of a folder: mass changes, files that a backup missed, and late backups."""
+    """Warnings about a folder's files: mass changes, files that a backup missed, and late backups."""
     CONFLICTS = auto()
     LOST_CATALOGS = auto()
     UNREADABLE_RECORDS = auto()
@@ -78,17 +78,17 @@ class WarningKind:
         self.records = records
         """The warning's records in the data directory."""
         self.check = check
-        """Returns the findings of the readable records in a data directory. That takes no keys."""
+        """A function that returns the warnings in a data directory's readable records. It needs no unlocked keys."""
 
     async def describe(self, connection: CommandContext, folder: str) -> list[str]:
         """Return a line for each thing that `acknowledge` would accept now."""
         return []
 
     async def acknowledge(self, connection: CommandContext, folder: str, outcome: Acknowledged) -> None:
-        """End the warnings durably, and complete the `outcome`. Repeating that does no harm."""
+        """Dismiss the warnings permanently, and record in `outcome` what was dismissed. Safe to repeat."""
 
     async def rebuild(self, connection: CommandContext) -> None:
-        """Record what the catalog can tell in place of unreadable records, before these are discarded."""
+        """Reconstruct unreadable warning records from the catalog, as far as possible, before they are discarded."""
 
 
 class _FolderRecord(Protocol):
@@ -157,7 +157,7 @@ class _LateBackups(WarningKind):
 
 
 class _MassChanges(WarningKind):
-    """The comparison of all files with those of a day or two ago, and the snapshots that backups have pinned."""
+    """Warnings that unusually many files changed within a day or two, and the snapshots pinned because of that."""
 
     topic = Topic.CHANGES
 
@@ -230,7 +230,7 @@ class _BadSectors(WarningKind):
 
 
 class _UnreadableRecords(WarningKind):
-    """The records of all other kinds that cannot be read. Acknowledging discards them, and ends their precautions."""
+    """Warnings that a health record is unreadable. Acknowledging discards the record, and lifts its safeguards."""
 
     topic = Topic.UNREADABLE_RECORDS
 

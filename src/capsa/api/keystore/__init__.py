@@ -1,4 +1,4 @@
-"""The owner's keys: `unlock` them, give them a `new_passphrase`, keep them in the `keychain`, print them as a `kit`.
+"""Manage the owner's keys: unlock them, change their passphrase, use the keychain, and make the recovery kit.
 
 May use, of the packages beside it: `home`, `members`.
 """

@@ -1,4 +1,4 @@
-"""Hold the owner's keys for a program between its calls, for as long as it may have them."""
+"""Cache the owner's unlocked keys between a client's calls, until they expire or are locked."""
 
 from __future__ import annotations
 
@@ -21,20 +21,22 @@ from capsa.core.keys import OwnerKeys
 from capsa.runtime import loop_time
 
 _IDLE_SECONDS: Final = 5.0
-"""After which lent keys are dropped: the owner may lock them at any moment."""
+"""The idle time after which keys borrowed from the node are dropped, since the owner may lock them at any time."""
 _FACTS_SECONDS: Final = 5.0
 
 
 class Opening(Struct, frozen=True):
-    """Keys, and for how many `seconds` they may be used; those that are `lent`, only while the node keeps them open."""
+    """The owner's unlocked keys, with the conditions for caching them."""
 
     keys: OwnerKeys
     lent: bool = False
+    """Whether the keys were borrowed from the node, and may be used only while the node keeps them unlocked."""
     seconds: float = inf
+    """For how long the keys may be cached."""
 
 
 class HeldKeys:
-    """The keys of one connection, with all that was read by them."""
+    """A cache of one client's unlocked keys, and of the catalog data that was decrypted with them."""
 
     def __init__(self, connection: CommandContext, open_keys: Callable[[CommandContext], Awaitable[Opening]]) -> None:
         self._locked = connection
@@ -46,10 +48,10 @@ class HeldKeys:
         self._until = inf
         self._asked_at = -inf
         self._stamps: dict[str, object] = {}
-        """Of the files whose change ends the keys: the keystore, and the settings that name a passphrase file."""
+        """The inode, time and size of each file whose change invalidates the cached keys: keystore and settings."""
         self._timer: asyncio.TimerHandle | None = None
         self.connection = SharedAnswer(self._find)
-        """Returns the connection with its keys; raises `LockedError`."""
+        """A coroutine function that returns the context with unlocked keys, or raises `LockedError`."""
 
     def drop(self) -> None:
         """Forget the keys until they are needed again."""
@@ -59,7 +61,7 @@ class HeldKeys:
         self._locked.catalog.clear()
 
     async def refresh(self) -> None:
-        """Learn the owner's number of copies again: it may change while a program runs."""
+        """Reload the owner's desired number of copies from the node, because it may change while a program runs."""
         facts, known = await self._locked.link.ask(Greet(), Greeted), self._locked.facts
         self._asked_at = loop_time()
         if facts.copy_rule != known.copy_rule:

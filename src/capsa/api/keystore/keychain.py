@@ -60,7 +60,7 @@ def forget_keys(home: DataDirectory, find: FindKeychain = system_keychain) -> No
 
 
 def recall_keys(home: DataDirectory, find: FindKeychain = system_keychain) -> bytes | None:
-    """Return the owner's entropy if the keychain has it and is open. It asks for nothing."""
+    """Return the owner's master secret from the keychain, without prompting; None if it is absent or locked."""
     try:
         with _as_refusal():
             if find is system_keychain and not is_keychain_unlocked():

@@ -1,7 +1,7 @@
-"""The recovery kit of a home's owner, and whether its words were tried.
+"""Make the recovery kit, and track whether the owner has confirmed the recovery words.
 
-recovery.tried   since when it is known that the owner has the recovery words at hand
-kit.card         the contact card on the kit that was made last
+In the data directory, `recovery.tried` records when the owner typed the words correctly, and `kit.card` is the contact
+card of the last printed kit.
 """
 
 from __future__ import annotations
@@ -36,7 +36,10 @@ _CARD_FILE: Final = "kit.card"
 
 
 async def make_kit(connection: CommandContext, unlocker: Unlocker, *, to_print: bool = True) -> Kit:
-    """Return the kit of the home's owner, with the contact card as it is now; note the card of one `to_print`."""
+    """Return the recovery kit, with the recovery words and the current contact card.
+
+    If `to_print` is set, the card is saved so that drills can test it later.
+    """
     home = connection.home
     entropy, card = await unlocker.reveal(home, connection.link), await make_contact_card(connection)
     name = home.name
@@ -59,7 +62,7 @@ async def make_kit(connection: CommandContext, unlocker: Unlocker, *, to_print: 
 
 
 async def try_printed_card(connection: CommandContext) -> str:
-    """Dial the other computers on the kit that was made last; return what `capsa.core.drill.Drill.kit` says."""
+    """Test the contact card of the last printed kit: `reachable`, `unreachable`, `outdated` or `unknown`."""
     noted = await connection.workers.run(Lane.DISK, read_note, connection.home.root, _CARD_FILE)
     try:
         card = parse_card(noted.decode(errors="replace"))
@@ -74,7 +77,7 @@ async def try_printed_card(connection: CommandContext) -> str:
 
 
 def read_own_words(home: DataDirectory, text: str, hint: Hint = _USE_OWN_WORDS) -> bytes:
-    """Return the owner's entropy from a text with the recovery words, such as a recovery kit.
+    """Return the owner's master secret from a text with the recovery words, such as a recovery kit.
 
     Raises `UsageError` if the words are mistyped. For the words of another owner, that error has the given `hint`.
     """
@@ -85,14 +88,14 @@ def read_own_words(home: DataDirectory, text: str, hint: Hint = _USE_OWN_WORDS) 
 
 
 def check_words(home: DataDirectory, text: str, clock: Clock) -> None:
-    """Note that the owner has the recovery words; `UsageError` if those in a text are mistyped, or another owner's."""
+    """Verify typed recovery words, and record the success. Raises `UsageError` if they are not the owner's."""
     read_own_words(home, text, advise("Print your own with `capsa kit`."))
     with suppress(OSError):
         note_tried(home.root, clock)
 
 
 def are_words_of(kit: Kit, typed: Mapping[int, str]) -> bool:
-    """Whether these are recovery words, each at its place, counted from 1."""
+    """Whether some typed words match the kit's recovery words. `typed` maps positions, from 1, to words."""
     places = range(1, len(kit.words) + 1)
     return bool(typed) and all(
         place in places and kit.words[place - 1] == word.strip().lower() for place, word in typed.items()
@@ -100,7 +103,7 @@ def are_words_of(kit: Kit, typed: Mapping[int, str]) -> bool:
 
 
 def note_tried(root: Path, clock: Clock) -> None:
-    """Remember that the owner has the words."""
+    """Record that the owner has just confirmed the recovery words."""
     write_file(root / _TRIED_FILE, rfc3339(clock.now()).encode())
 
 
@@ -115,7 +118,7 @@ def were_words_shown(root: Path) -> bool | None:
 
 
 def tried_at(root: Path) -> datetime | None:
-    """Return when the owner has shown to have the words; None if never."""
+    """Return when the owner last confirmed the recovery words; None if never."""
     with suppress(OSError, ValueError):
         return datetime.fromisoformat((root / _TRIED_FILE).read_text())
     return None

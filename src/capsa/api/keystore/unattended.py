@@ -1,4 +1,7 @@
-"""The ways in which a node opens the owner's keys while no person is there, each only if the owner chose it."""
+"""Unlock the owner's keys without user interaction: with a passphrase file, a credential or the keychain.
+
+Each method is used only if the owner has set it up.
+"""
 
 from __future__ import annotations
 
@@ -42,7 +45,10 @@ WAYS: Final = platform_wording(
     ),
 )
 _LONG_ENOUGH_S: Final = 7 * 86400
-"""An owner who unlocked the keys for longer has chosen to do that again and again."""
+"""Keys that stay unlocked for longer than this suffice to schedule backups.
+
+An owner who chooses such a long time is assumed to unlock the keys again regularly.
+"""
 _GIVEN_FILE: Final = "unattended"
 
 
@@ -65,9 +71,10 @@ class _FileUnlocker(Unlocker):
 
 
 async def open_unattended(connection: CommandContext) -> OwnerKeys:
-    """Return the owner's keys as a program gets them, else by a file or a credential, else from the keychain.
+    """Unlock the owner's keys without prompting, and return them.
 
-    Raises `LockedError` if nothing opens them; its message says why a file did not.
+    This tries `CAPSA_PASSPHRASE` or the running node, then the systemd credential, the passphrase file and the
+    keychain. Raises `LockedError` if none works; its message says why a file failed.
     """
     home = connection.home
     try:
@@ -85,11 +92,11 @@ async def open_unattended(connection: CommandContext) -> OwnerKeys:
 
 
 class StaleFileError(LockedError):
-    """The file or credential that is to open the keys is missing, or has another passphrase."""
+    """The passphrase file or systemd credential is missing, or has the wrong passphrase."""
 
 
 def passphrase_file(home: DataDirectory) -> Path | None:
-    """Return the file that the owner chose to open the keys, if any."""
+    """Return the configured passphrase file, if any."""
     named = settings_or_defaults(home.root).passphrase_file
     return Path(named) if named else None
 
@@ -100,7 +107,7 @@ def _credential() -> Path | None:
 
 
 def note_given(root: Path) -> None:
-    """Note in the home whether this process, its node, was given the passphrase by its environment or a credential."""
+    """Record in the data directory whether this node process got a passphrase from its environment or systemd."""
     with suppress(OSError):
         if os.environ.get(VARIABLE) or _credential():
             write_unsynced(root / _GIVEN_FILE, b"")
@@ -114,7 +121,7 @@ def was_node_given_passphrase(home: DataDirectory) -> bool:
 
 
 def has_own_way(home: DataDirectory) -> bool:
-    """Whether the node opens the keys without `capsa unlock` and the keychain. The passphrase is not tried."""
+    """Whether the node has a passphrase file, or was started with a passphrase. The passphrase is not verified."""
     file = passphrase_file(home)
     return was_node_given_passphrase(home) or (file is not None and os.path.exists(file))  # noqa: PTH110
 
@@ -134,7 +141,7 @@ async def can_service_open(home: DataDirectory) -> bool:
 
 
 async def can_open_unattended(connection: CommandContext, *, verify: bool = False) -> bool:
-    """Whether scheduled backups will find the keys open, or have a way to open them.
+    """Whether scheduled backups will find the keys unlocked, or can unlock them without prompting.
 
     With `verify`, a passphrase file counts only if it has the right passphrase. That check takes a tenth of a second.
     """
@@ -151,13 +158,13 @@ async def check_unattended(connection: CommandContext) -> None:
 
 
 class NoWayError(LockedError):
-    """The node has no lasting way to open the keys."""
+    """The node has no permanent way to unlock the keys, as scheduled backups require."""
 
 
 async def choose_passphrase_file(home: DataDirectory, file: str | os.PathLike[str] | None) -> None:
-    """Let the node open the keys with the passphrase in a file from now on; with None, no longer.
+    """Set the file from which the node reads the passphrase, or unset it with None.
 
-    Raises `LockedError` if it does not open them, `RefusedError` if other users can read it.
+    Raises `LockedError` if the file has the wrong passphrase, and `RefusedError` if other users can read it.
     """
     if file is not None:
         path = absolute(file)
@@ -174,7 +181,7 @@ async def choose_passphrase_file(home: DataDirectory, file: str | os.PathLike[st
 
 
 def _uses_saved_file(home: DataDirectory) -> bool:
-    """Whether the node's passphrase file is the one that capsa saves, by whichever path the home was opened."""
+    """Whether the configured passphrase file is the one that capsa itself saves in the data directory."""
     file = passphrase_file(home)
     return file is not None and os.path.realpath(file) == os.path.realpath(home.root / SAVED_FILE)
 
@@ -185,7 +192,7 @@ def _delete_saved_if_unused(home: DataDirectory) -> None:
 
 
 async def save_passphrase(home: DataDirectory, passphrase: str) -> None:
-    """Write the passphrase into the home, and let the node open the keys with it."""
+    """Save the passphrase in a file in the data directory, so that the node can unlock the keys with it."""
     try:
         await asyncio.to_thread(write_file, home.root / SAVED_FILE, passphrase.encode())
     except OSError as error:

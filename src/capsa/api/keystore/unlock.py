@@ -1,4 +1,4 @@
-"""Open the owner's keys of a home, have its node keep them open for a while, and change their passphrase."""
+"""Unlock the owner's keys, have the node keep them unlocked for a while, and change their passphrase."""
 
 from __future__ import annotations
 
@@ -35,22 +35,22 @@ from capsa.runtime import Lane, Workers
 VARIABLE: Final = "CAPSA_PASSPHRASE"
 
 Passphrase: TypeAlias = str | Callable[[], str] | None
-"""A passphrase, or what asks for one; it is called only where it is needed, on a thread."""
+"""A passphrase, or a function that prompts for it. The function is called in a thread, and only if needed."""
 OPEN_SECONDS_MAX: Final = KEYS_SECONDS_MAX
-"""For how long a node keeps keys open at most."""
+"""The longest time for which a node keeps the keys unlocked."""
 
 
 def only_unlocked() -> str:
-    """Be the passphrase of a program that may use keys only while the home's node keeps them open."""
+    """Raise `LockedError` instead of prompting. Pass this as the passphrase to use only already unlocked keys."""
     raise LockedError(
         "The keys are locked.", advise("Give the passphrase, or run `capsa unlock`.", web="Give the passphrase.")
     )
 
 
 class Unlocker:
-    """Opens the owner's keys: with a passphrase that was given, else as the node keeps them open, else by asking.
+    """Unlocks the owner's keys with a given passphrase, or else gets them from the node, or else prompts.
 
-    It is an `Unlock`. A face with other sources of passphrases overrides `given` and `ask`.
+    It implements `Unlock`. A frontend with other sources of passphrases overrides `given` and `ask`.
     """
 
     def __init__(self, passphrase: Passphrase = None) -> None:
@@ -60,7 +60,10 @@ class Unlocker:
         return OwnerKeys.from_entropy(await self.reveal(home, link))
 
     async def reveal(self, home: DataDirectory, link: ControlClient | None = None) -> bytes:
-        """Return the owner's entropy, from which all keys come; without a link the node is not asked."""
+        """Return the owner's master secret, from which all keys are derived.
+
+        The node is asked only if `link` is given.
+        """
         keystore = home.keystore()
         if isinstance(keystore, OpenKeystore):
             return keystore.reveal(home.owner)
@@ -73,7 +76,7 @@ class Unlocker:
             return await self.ask(home, keystore, workers)
 
     async def given(self, workers: Workers) -> Sequence[str]:
-        """Return what may be the passphrase, the likeliest first; nothing if it has to be asked for."""
+        """Return the candidate passphrases that are known without prompting, the likeliest first."""
         known = (os.environ.get(VARIABLE) or None) if self._passphrase is None else self._passphrase
         return passphrases_in(known) if isinstance(known, str) else ()
 
@@ -99,12 +102,12 @@ class Unlocker:
 
 
 def unlock_with(passphrase: Passphrase) -> Unlocker:
-    """Open keys with this passphrase, else with `CAPSA_PASSPHRASE`, else as the home's node keeps them open."""
+    """Return an `Unlocker` that uses this passphrase, or else `CAPSA_PASSPHRASE`, or else the node's unlocked keys."""
     return Unlocker(passphrase)
 
 
 def are_lent(home: DataDirectory, passphrase: Passphrase) -> bool:
-    """Whether a program without a passphrase of its own has keys only as long as the home's node keeps them open."""
+    """Whether a program must borrow the unlocked keys from the node, because it lacks the required passphrase."""
     has_none = passphrase is only_unlocked or (passphrase is None and not os.environ.get(VARIABLE))
     return has_none and isinstance(home.keystore(), SealedKeystore)
 
@@ -112,9 +115,10 @@ def are_lent(home: DataDirectory, passphrase: Passphrase) -> bool:
 async def unlock_home(
     connection: CommandContext, unlocker: Unlocker, time: str, *, keychain: bool = False
 ) -> KeysState:
-    """Have the home's running node keep the keys open for so long, and the system's `keychain` until they are removed.
+    """Have the running node keep the keys unlocked for a duration such as `8h`.
 
-    The keychain needs no running node. Raises `LockedError` if the passphrase is wrong.
+    If `keychain` is set, the keys are also stored in the system's keychain until they are removed; that needs no
+    running node. Raises `LockedError` if the passphrase is wrong.
     """
     home, seconds = connection.home, parse_duration(time)
     if seconds > OPEN_SECONDS_MAX:
@@ -137,7 +141,7 @@ async def unlock_home(
 
 
 async def look_at_keys(connection: CommandContext) -> KeysState:
-    """Return whether the keys have a passphrase, and until when they are open."""
+    """Return whether the keys have a passphrase, and until when they are unlocked."""
     if isinstance(connection.home.keystore(), OpenKeystore):
         return KeysState(passphrase=False, unlocked=True)
     return _kept_for(connection, await ask_how_long(connection.link))
@@ -149,13 +153,13 @@ def _kept_for(connection: CommandContext, seconds: int) -> KeysState:
 
 
 async def stop_keeping(link: ControlClient) -> None:
-    """Have the home's node forget the keys."""
+    """Have the local node discard the unlocked keys."""
     with suppress(UnknownKindError):  # a node of an earlier version keeps none
         await link.ask(DropKeys(), Done)
 
 
 async def ask_how_long(link: ControlClient) -> int:
-    """Return for how many more seconds the home's node keeps the keys open."""
+    """Return for how many more seconds the local node keeps the keys unlocked; 0 if they are locked."""
     try:
         return (await link.ask(AreKeysKept(), KeysKept)).seconds
     except UnknownKindError:
@@ -165,9 +169,10 @@ async def ask_how_long(link: ControlClient) -> int:
 async def change_passphrase(
     home: DataDirectory, before: Keystore | None, entropy: bytes, passphrase: str | None, workers: Workers
 ) -> None:
-    """Seal the owner's keys under a new passphrase, or keep them open from now on.
+    """Encrypt the keystore with a new passphrase, or store it unencrypted if the passphrase is None.
 
-    `before` is `DataDirectory.intact_keystore` as it was read first: `RefusedError` if another process changed it meanwhile.
+    `before` is the keystore as `DataDirectory.intact_keystore` returned it earlier. Raises `RefusedError` if another
+    process has changed it since.
     """
     after: Keystore = OpenKeystore(entropy)
     if passphrase is not None:
@@ -180,7 +185,7 @@ async def change_passphrase(
 
 
 async def _take_keys(link: ControlClient) -> bytes | None:
-    """Return the owner's entropy, if the home's node keeps it open."""
+    """Return the owner's master secret from the local node; None if the node has no unlocked keys."""
     try:
         return (await link.ask(TakeKeys(), KeysTaken)).entropy or None
     except UnknownKindError:  # a node of an earlier version, which keeps none

@@ -31,9 +31,12 @@ class CopyPolicy(Struct, frozen=True):
     holders: int
     """How many other computers offer space, whether they answer or not."""
     suggested: int
-    """A higher number if enough computers are reachable and no member is recovering; otherwise `copies`."""
+    """The recommended number of copies, which is never below the current number.
+
+    It is higher only if enough computers are reachable and no member is recovering a lost computer.
+    """
     reachable: int = 0
-    """How many of the `holders` answer now."""
+    """How many of the other computers that offer space are online."""
 
 
 async def ask_copy_policy(connection: CommandContext) -> CopyPolicy:
@@ -59,9 +62,9 @@ def _is_anybody_recovering(connection: CommandContext, roster: Roster, answering
 
 
 async def set_copies(connection: CommandContext, copies: int) -> CopyPolicy:
-    """Make this number of other computers the goal for all the owner's files, stored ones too.
+    """Set the number of remote copies for all the owner's files, including those already stored.
 
-    A lower number deletes no copy that a claim names. Raises `RefusedError` for more computers than offer space.
+    Lowering it deletes no copy that a file's claim asks for. Raises `RefusedError` if too few computers offer space.
     """
     home, roster = connection.home, await connection.roster()
     sign = partial(choose_copies, connection.keys.signing, home.network)

@@ -1,6 +1,7 @@
-"""Keep a successor's disk free of the backups that are too large for it, as `--local-copy auto` does.
+"""Keep a replacement computer from fetching local copies of backups that are too large for its disk.
 
-No claim says that its home kept no copy. So the node would fetch such files, and leave no room to restore them.
+This mirrors `--local-copy auto`. Claims do not record that the lost computer kept no local copy, so the new node would
+fetch these files, and leave no space to restore them.
 """
 
 from __future__ import annotations
@@ -21,9 +22,9 @@ _SEARCH_SECONDS: Final = 600.0
 
 
 async def drop_large_local_copies(connection: CommandContext, predecessors: Container[NodeId]) -> None:
-    """Want no local copy of their largest backups, until the rest takes at most half of the free space.
+    """Drop the local copies of replaced computers' largest backups, until the rest fits in half the free space.
 
-    Files for which a further member can take this computer's place stay as they are.
+    A file is left unchanged if a further member is available to store a copy in place of this computer.
     """
     link, contents = connection.link, await connection.contents()
     if (room := await ask_room(link)) is None:

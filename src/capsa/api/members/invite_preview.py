@@ -1,4 +1,4 @@
-"""Look at an invite or a card before a home is made: whose network it is, who answers, and whether a name is taken."""
+"""Inspect an invite or a card before joining: whose network it is, whether it is reachable, and name clashes."""
 
 from __future__ import annotations
 
@@ -34,27 +34,31 @@ _SEED_SIZE: Final = 32
 
 
 class InviteFacts(Struct, frozen=True):
-    """What an invite leads to: the network's founder, until when it is good, how many copies are kept.
-
-    `reached` says whether a member answers now; if none does, `problem` and `hint` say why in plain sentences.
-    """
+    """A preview of the network to which an invite or a contact card leads."""
 
     founder: str
     expires: datetime | None
     copies: int
+    """The network's default number of remote copies."""
     reached: bool
+    """Whether any member accepted a connection."""
     problem: str = ""
+    """Why no member could be reached; empty if one was."""
     hint: str = ""
+    """What to do if no member could be reached."""
 
 
 async def try_invite(text: str) -> InviteFacts:
-    """Connect to the members that an invite names, and end that at once; `UsageError` or `RefusedError` if bad."""
+    """Describe an invite's network, and test whether a member is reachable, without using up the invite.
+
+    Raises `UsageError` or `RefusedError` if the invite is not valid.
+    """
     invite = read_invite(text)
     return await _try(invite.card, invite.grant.expires)
 
 
 async def try_card(text: str) -> InviteFacts:
-    """Do as `try_invite`, for a card or the card in an invite, which may be used or expired."""
+    """Describe a contact card's network, and test whether a member is reachable. An old invite works as a card."""
     return await _try(parse_card_or_invite(text), 0)
 
 
@@ -79,7 +83,7 @@ async def _try(card: ContactCard, expires: int) -> InviteFacts:
 
 
 def _guest(invite: Invite) -> GuestIdentity:
-    """Return a joiner with keys that are thrown away: it never asks to be admitted, so the invite stays unused."""
+    """Return a throwaway identity for querying a network. It never requests admission, so the invite stays unused."""
     entropy, now, network = SystemEntropy(), int(SystemClock().now()), invite.network
     owner, device = OwnerKeys.from_entropy(entropy.take(_SEED_SIZE)).signing, DeviceKey(entropy.take(_SEED_SIZE))
     joined = statements.join(invite.one_time, owner, network, created=now)
@@ -88,7 +92,7 @@ def _guest(invite: Invite) -> GuestIdentity:
 
 
 def explain_silence(name: str, addresses: Sequence[str]) -> tuple[str, str]:
-    """Return why no member answers at these addresses, and what to do, for people who know no addresses."""
+    """Return a non-technical explanation of why no member answers at these addresses, and advice on what to do."""
     way = (
         f"If you live in another household, ask {name} to choose “Ask the router” under Settings in capsa's web UI, "
         "and to send you a new invite."

@@ -1,6 +1,6 @@
-"""Foresee what becomes of files when nodes go for good, and fetch the last copies first.
+"""Predict which files would be lost with some nodes, and fetch their last copies beforehand.
 
-`what-if`, `revoke`, `leave --now`, `evict` and `bin empty` all tell what is found here.
+The commands `what-if`, `revoke`, `leave --now`, `evict` and `bin empty` report these predictions.
 """
 
 from __future__ import annotations
@@ -41,9 +41,9 @@ _NAMED_MAX: Final = 8
 
 
 class LossCount:
-    """Adds up what would be left of versions.
+    """Accumulates the predicted remaining copies of file versions into a `Loss`.
 
-    `holders` other computers stay that keep copies; None if this one goes.
+    `holders` is the number of remaining other computers that store copies; None if this computer is itself lost.
     """
 
     def __init__(self, *, holders: int | None = None) -> None:
@@ -53,10 +53,13 @@ class LossCount:
         """The names of the nodes that did not answer, and may have what no other node has."""
         self._targets = set[str]()
         self._names: dict[bool, dict[str, None]] = {False: {}, True: {}}
-        """Some keys without a copy, by whether they can still be read."""
+        """Example paths of files that would have no copy, grouped by whether they are still readable now."""
 
     def add(self, left: RemainingCopies, kind: str = "lost") -> None:
-        """Count one version; `kind` is the field of `Loss` for it if it has no copy, by default that of a file."""
+        """Count the remaining copies of one version.
+
+        `kind` names the field of `Loss` to increment if no copy remains. The default is the field for current files.
+        """
         copies, counts = left.copies, self._counts
         if kind == "lost":
             counts["files"] += 1
@@ -74,14 +77,14 @@ class LossCount:
                 names[copies.version.key] = None
 
     def result(self) -> Loss:
-        """Return the sums, without nodes."""
+        """Return the totals as a `Loss` whose list of nodes is empty."""
         names = tuple(self._names[False] | self._names[True])[:_NAMED_MAX]
         silent, targets = tuple(sorted(self.silent)), tuple(sorted(self._targets))
         return replace(Loss((), 0, 0, 0, 0, 0), names=names, silent=silent, targets=targets, **self._counts)
 
 
 async def foresee(connection: CommandContext, nodes: Collection[NodeId]) -> Loss:
-    """Return what would be left without some nodes: of all that any computer of this owner stored, and of others'."""
+    """Predict how losing some nodes would affect the files of all the owner's computers, and of other members."""
     link, home = connection.link, connection.home.node
     peers, contents = await ask_peers(link), await connection.contents()
     staying = [peer for peer in peers if peer.node not in nodes]
@@ -107,9 +110,10 @@ async def _add_targets(
     targets: Sequence[TargetLine],
     going: Collection[NodeId],
 ) -> Sequence[RemainingCopies]:
-    """Count these independent targets for the versions that would be left on at most one node that answers.
+    """Add the copies on backup targets to the predictions for versions that would be on at most one online node.
 
-    Beside a node, targets are further copies, and do not replace those that members should have.
+    If a node still has the version, targets count as extra copies, and do not replace the copies that members should
+    have.
     """
     versions = [left.copies.version for left in found if left.copies.present <= 1]
     if not targets or not versions:
@@ -160,7 +164,10 @@ async def _count_last_metadata(
 async def try_to_foresee(
     connection: CommandContext, nodes: Collection[NodeId], seconds: float | None = None
 ) -> Loss | None:
-    """As `foresee`; None if that fails or takes longer. A damaged catalog must not keep a computer in the network."""
+    """Predict the data loss if some nodes were gone; None if that fails or times out.
+
+    A damaged catalog must not prevent a computer's removal from the network.
+    """
     with suppress(CapsaError, TimeoutError):
         async with asyncio.timeout(seconds):
             return await foresee(connection, nodes)
@@ -168,7 +175,7 @@ async def try_to_foresee(
 
 
 async def foresee_emptying(connection: CommandContext) -> Loss:
-    """Return what would be left of this owner's removed versions in this computer's bin, once that is emptied."""
+    """Predict which of the owner's removed versions would be unrecoverable if this computer's bin were emptied."""
     link, home = connection.link, connection.home.node
     count = LossCount()
     binned = list_binned(link, await connection.contents(), now=connection.clock.now())
@@ -180,7 +187,7 @@ async def foresee_emptying(connection: CommandContext) -> Loss:
 
 
 async def _kept_versions(needed: NeededData) -> AsyncIterator[tuple[VersionEntry, str]]:
-    """Yield each version that the catalog or a snapshot shows, with the field of `Loss` that counts it."""
+    """Yield each version in the catalog or a snapshot, with the name of the field of `Loss` that would count it."""
     async for version, need in needed.distinct_versions():
         if not version.is_folder_metadata:
             yield (
@@ -192,7 +199,10 @@ async def _kept_versions(needed: NeededData) -> AsyncIterator[tuple[VersionEntry
 async def find_last_copies(
     link: ControlClient, nodes: Collection[NodeId], owners: Sequence[bytes] = ()
 ) -> tuple[tuple[LastCopies, ...], bool]:
-    """Return what only these nodes have of some other owners, by default of all; and whether all was counted."""
+    """Return how much data of each other member exists only on the given nodes, and whether the count is complete.
+
+    `owners` restricts the result to certain members.
+    """
     try:
         reply = await link.ask(FindLastCopies(tuple(sorted(nodes)), tuple(owners)), LastCopiesFound)
     except UnknownKindError:

@@ -1,4 +1,4 @@
-"""The network as this computer's node sees it; invite others, and announce an absence to them."""
+"""List peers and storage balances, make invites and contact cards, and announce absences."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ async def ask_peers(connection: CommandContext) -> list[Peer]:
 
 
 async def ask_balance(connection: CommandContext) -> Balance:
-    """Return what this computer keeps for other owners, and they for it; first those with whom it shares most."""
+    """Return how much this computer stores for each other member and the reverse, largest exchanges first."""
     reply = await connection.link.ask(AskBalance(), BalanceReply)
     lines, own = reply.owners, reply.own
     return Balance(
@@ -56,7 +56,7 @@ async def ask_balance(connection: CommandContext) -> Balance:
 
 
 async def make_contact_card(connection: CommandContext) -> ContactCard:
-    """Return the network's contact card, as this home's node knows the network now."""
+    """Return the network's contact card, with the addresses that the local node currently knows."""
     reply = await connection.link.ask(Contacts(), ContactsReply)
     # A card that is shortened for print keeps the first addresses.
     contacts = tuple(
@@ -105,17 +105,20 @@ async def make_invite(connection: CommandContext, seconds: int) -> tuple[Invitat
 
 
 class Absence(Struct, frozen=True):
-    """Until when this computer is announced to be away, None if it is not; how many other nodes were told just now."""
+    """The announcement that this computer will be offline for a while."""
 
     until: datetime | None
+    """The announced time of its return; None if no absence is announced."""
     told: int
+    """The number of other nodes that were just informed."""
 
 
 async def announce_absence(connection: CommandContext, until: str = "", *, back: bool = False) -> Absence:
-    """Announce an absence `until` a date such as `2027-08-15`, or for a duration such as `3w`; or that it is over.
+    """Announce to the network that this computer will be offline, and return the current announcement.
 
-    With neither, only return what is announced. Raises `UsageError` on another text, a past time, and one too far
-    ahead; `RefusedError` if no node runs.
+    `until` is a date such as `2027-08-15`, or a duration such as `3w`. `back` ends the absence. If neither is given,
+    nothing changes. Raises `UsageError` for a time that is invalid, past or too far ahead, and `RefusedError` if no
+    node is running.
     """
     at: int | None = 0 if back else None
     if until and not back:

@@ -23,7 +23,7 @@ INVITE_WARNINGS: Final[dict[Reach, str]] = {
     "ipv6": "This invite works from another household only if it has IPv6, and your router lets IPv6 connections in.",
     "internet": "",
 }
-"""What the person who makes an invite has to know about its reach."""
+"""The warning to show with a new invite, depending on from where its addresses can be reached."""
 
 _LOCAL_DOMAINS: Final = (".local", ".lan", ".internal", ".home.arpa")
 

@@ -27,7 +27,7 @@ _ADMISSION_SECONDS: Final = 15.0
 
 
 async def join_again(connection: CommandContext, text: str) -> None:
-    """Have a member admit this owner on the invite in a text. It stays unused if members accept this computer already.
+    """Rejoin the network with a new invite. The invite stays unused if members already accept this computer.
 
     Raises `UsageError` for an invite to another network, `RefusedError` for an expired one, and `UnreachableError` if
     the inviter does not accept this computer afterwards: members disconnect without giving a reason.
@@ -52,7 +52,7 @@ async def _is_in_own_roster(connection: CommandContext) -> bool:
 
 
 async def _seek_admission(connection: CommandContext, invite: Invite) -> None:
-    """Ask the members as a joiner. If one admits this owner, hand the admission to the home's node."""
+    """Request admission from the members on an invite, and pass the signed admission to the local node."""
     credentials = await _credentials(connection, invite)
     guest = GuestIdentity(connection.home.device(), invite.card, credentials)
     request = Admit(tuple(map(encode_signed, credentials)))

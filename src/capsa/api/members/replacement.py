@@ -1,4 +1,4 @@
-"""Make this computer the successor of one that is lost (`capsa.core.members.replacements`)."""
+"""Make this computer the replacement for a lost computer (`capsa.core.members.replacements`)."""
 
 from __future__ import annotations
 
@@ -35,21 +35,21 @@ NO_MEMBER_KNOWN: Final = advise(
 
 
 class Computer(Struct, frozen=True):
-    """Another computer of the owner, from which, or from whose predecessors, the current versions of `files` came.
-
-    `seen` is as in `MemberDevice`. One that still `answers` cannot be replaced.
-    """
+    """Another of your computers, as a candidate for being replaced by this computer."""
 
     node: str
     name: str
     seen: datetime | None
+    """When the computer last answered or stored a file; None if that is unknown."""
     files: int
+    """The number of files whose current version came from that computer, or from the computers that it replaced."""
     answers: bool
+    """Whether the computer is online, in which case it cannot be replaced."""
     revoked: bool
 
 
 class Replacement(Struct, frozen=True):
-    """The computer that this one replaces, and what its `revocation` did."""
+    """The result of replacing a lost computer: its id and name, and the effects of revoking it."""
 
     node: str
     name: str
@@ -59,7 +59,7 @@ class Replacement(Struct, frozen=True):
 
 
 async def list_replaceable(connection: CommandContext) -> list[Computer]:
-    """Return the owner's other computers that none has replaced, revoked ones too; that with the most files first."""
+    """Return the owner's other computers that are not replaced yet, including revoked ones, most files first."""
     await connection.link.ask(HearAll(), HeardAll)
     roster, devices = await _own_devices(connection)
     if not (others := [node for node in devices if roster.successor_of(node) == node != connection.home.node]):
@@ -84,7 +84,9 @@ async def find_replaced(connection: CommandContext, name: str) -> MemberDevice:
 
 
 async def replace_computer(connection: CommandContext, name: str) -> Replacement:
-    """Revoke another computer of the owner, given by name or id, and make this one its successor; a repeat goes on.
+    """Revoke a lost computer, given by name or id, and make this computer its replacement.
+
+    Repeating the call resumes an interrupted replacement.
 
     Raises `NotFoundError` for an unknown name, `UsageError` for one with several meanings, `UnreachableError` if no
     member answers, and `RefusedError` if that computer still answers, or if another one replaces it.
@@ -141,13 +143,13 @@ async def _own_devices(connection: CommandContext) -> tuple[Roster, dict[NodeId,
 
 
 async def _newest_roster(connection: CommandContext) -> Roster:
-    """Return the roster with all that the members know who answer."""
+    """Exchange updates with all online members, and return the resulting membership list."""
     await connection.link.ask(HearAll(), HeardAll)
     return await connection.roster()
 
 
 def _find(word: str, devices: Mapping[NodeId, MemberDevice], roster: Roster) -> NodeId:
-    """Return the computer that a word names. Of several that followed each other under one name, it is the last."""
+    """Return the computer with a given name or id. If it was replaced under the same name, return the latest."""
     wanted = word.strip().casefold()
     matching = [node for node, one in devices.items() if wanted and is_called(wanted, node, one.name)]
     if len({roster.successor_of(node) for node in matching}) == 1:
@@ -162,7 +164,10 @@ def _find(word: str, devices: Mapping[NodeId, MemberDevice], roster: Roster) -> 
 
 
 def _to_replace(named: NodeId, here: NodeId, revoked: Container[NodeId], roster: Roster) -> NodeId:
-    """Return the computer that holds the place of a named one; `RefusedError` if that is another that is in use."""
+    """Return the computer to revoke: the named computer, or the last in its chain of replacements.
+
+    Raises `RefusedError` if another computer that is still in use has replaced it.
+    """
     last = roster.successor_of(named)
     if last == here:
         return named

@@ -31,63 +31,72 @@ from capsa.core.text.quantities import join
 from capsa.errors import CapsaError, RefusedError, UsageError
 
 _AFTERWARDS_SECONDS: Final = 10.0
-"""How long to look for what was lost with a stolen device."""
+"""The time limit for finding out which files were lost with a stolen device, after revoking it."""
 
 
 class RevokeArguments(TypedDict, total=False):
-    """How to revoke an owner or a device.
+    """The options for revoking a member or a device.
 
-    `with_invitees` also revokes everybody who came through the owner, `stolen` changes the network's secret as well.
-    With `preview`, nothing is done. `shown` are the ids of the devices that a preview named: `RefusedError` is raised
-    if others would leave.
-
-    What only those who leave have of this owner's files is fetched first; `progress` gets the bytes. `RefusedError` is
-    raised if more than `lose` files and versions may be lost nevertheless, or if that cannot be found out. With `now`
-    or `stolen`, nothing is fetched or looked at first.
+    By default, your data that only the revoked computers have is fetched first. `now` and `stolen` skip this step and
+    the check for losses.
     """
 
     with_invitees: bool
+    """Also revoke everybody who joined through this member."""
     stolen: bool
+    """Revoke the device immediately, and also change the network's secret."""
     preview: bool
+    """Only report the consequences, and change nothing."""
     shown: Collection[str] | None
+    """The ids of the devices that a preview listed. `RefusedError` is raised if any other device would be revoked."""
     now: bool
+    """Revoke immediately, without first fetching last copies or checking for losses."""
     lose: int | None
+    """The maximum number of files and versions that may be lost.
+
+    `RefusedError` is raised if more are endangered, or if the number cannot be determined.
+    """
     progress: Callable[[int], None]
+    """A callback for the bytes of last copies that are fetched."""
 
 
 class Revocation(Struct, frozen=True):
-    """What revoking an owner, or one `device` of it, does or did.
-
-    `leaving` are the members that are none any more, `devices` those that get no connection any more. They store at
-    most `stored` bytes for others, and those copies are made again elsewhere. This computer keeps `kept_for` bytes for
-    those who leave, and they about `kept_by` for it. `staying` members were invited by the owner and stay. An owner
-    remains a member through its other `inviters`, until they revoke it, too. `final`: no invite brings this owner back.
-
-    `changed` is false if all this was done before. `told` is how many other nodes know it already, None before it is
-    carried out. `secret` is the network's new one, if it was changed because the device was stolen.
-
-    `loss` is what becomes of files, None if that is not known. `fetched` bytes of last copies came to this computer
-    first; `hindrance` says why others could not.
-    """
+    """The result or the preview of revoking a member or a device."""
 
     subject: str
+    """The id of the revoked member or device."""
     name: str
     owner: str
     device: bool
+    """Whether a single device is revoked, instead of a member."""
     leaving: tuple[Member, ...]
+    """The members who lose their membership."""
     devices: tuple[MemberDevice, ...]
+    """The devices that can no longer connect."""
     staying: int
+    """The number of members whom the revoked member invited, and who remain members."""
     stored: int
+    """An upper bound for the bytes that the revoked devices store for others. These are replicated again elsewhere."""
     kept_for: int
+    """The bytes that this computer stores for the departing members."""
     kept_by: int
+    """The approximate bytes that the departing members store for you."""
     inviters: tuple[str, ...]
+    """The member's other inviters. The membership continues until they revoke it too."""
     final: bool
+    """Whether the revocation is permanent, so that a new invite cannot undo it."""
     changed: bool
+    """Whether anything changes. False if the revocation had been done before."""
     told: int | None = None
+    """The number of other nodes that already know of the revocation; None in a preview."""
     secret: Rotation | None = None
+    """The result of changing the network's secret, if that was done because the device was stolen."""
     loss: Loss | None = None
+    """The effect on stored files; None if it is unknown."""
     fetched: int = 0
+    """The bytes of last copies that were fetched to this computer before the revocation."""
     hindrance: str = ""
+    """Why some last copies could not be fetched; empty if there was no problem."""
 
 
 async def revoke(
@@ -102,10 +111,10 @@ async def revoke(
     lose: int | None = None,
     progress: Callable[[int], None] = lambda size: None,
 ) -> Revocation:
-    """Revoke an owner or a device, given by name or id, as `RevokeArguments` says. A repeat changes nothing.
+    """Remove a member or a device, given by name or id, from the network. Repeating the call changes nothing.
 
-    Raises `NotFoundError` for an unknown name, `UsageError` for one with several meanings, `RefusedError` if this owner
-    may not, and as `rotate`.
+    `RevokeArguments` describes the options. Raises `NotFoundError` for an unknown name, `UsageError` for an ambiguous
+    name, `RefusedError` if this owner lacks the permission, and the errors of `rotate`.
     """
     if lose is not None and (now or stolen):
         raise UsageError(
@@ -172,7 +181,7 @@ async def revoke(
 
 
 def _check_not_revoked(word: str, own: Sequence[MemberEntry], peers: Mapping[bytes, PeerLine]) -> None:
-    """Raise `RefusedError` if the owner's name is also that of a revoked computer, which is what the word means."""
+    """Raise `RefusedError` if a name that matches the owner really means one of their already revoked computers."""
     devices = (device_of(device, peers, 0.0) for entry in own for device in entry.devices if device.revoked)
     if named := [one for one in devices if one.name.casefold() == word.strip().casefold()]:
         ids = join([one.node[:ID_SHOWN] for one in named])
@@ -183,7 +192,7 @@ def _check_not_revoked(word: str, own: Sequence[MemberEntry], peers: Mapping[byt
 
 
 async def _look(connection: CommandContext, plan: RevocationPlan, seconds: float | None = None) -> Loss | None:
-    """Return what a plan does to the files of those who stay."""
+    """Predict how a planned revocation affects the files of the remaining members; None if that fails."""
     loss = await try_to_foresee(connection, plan.nodes or {NodeId(plan.subject)}, seconds)
     return loss and replace(loss, others=tuple(one for one in loss.others if parse_id(one.owner) not in plan.leaving))
 
@@ -215,9 +224,10 @@ async def rotate_after(connection: CommandContext, device: str) -> Rotation | No
 
 
 async def _find_chains(connection: CommandContext, roster: Roster, word: str) -> list[bytes]:
-    """Return the ids that a word names under which other copied homes of this owner write.
+    """Return the device ids with a given prefix under which clones of the owner's data directories write catalogs.
 
-    They run no node and are in no list, but a message names one whose catalog cannot be read.
+    Such ids have no node and appear in no list, but an error message names one if its catalog is unreadable. This
+    computer's own id is excluded.
     """
     wanted = word.strip().casefold()
     found = [
@@ -256,7 +266,7 @@ async def _describe(
     entries: Sequence[MemberEntry],
     peers: Mapping[bytes, PeerLine],
 ) -> Revocation:
-    """Say what a plan does, with the bytes that are affected."""
+    """Summarize a planned revocation: the affected members and devices, and the bytes that they store."""
     now = connection.clock.now()
     members = [member_of(entry, peers, now, roster) for entry in entries]
     leaving = tuple(one for one, entry in zip(members, entries, strict=True) if entry.owner in plan.leaving)

@@ -1,4 +1,4 @@
-"""List the members of the network and their devices; find the members, devices, nodes or zones that a word names."""
+"""List the network's members and devices, and resolve typed names to members, devices, nodes or zones."""
 
 from __future__ import annotations
 
@@ -25,46 +25,46 @@ from capsa.core.text.times import moment
 from capsa.errors import NotFoundError, UsageError
 
 _NEAR_MAX: Final = 3
-"""Names that are suggested in place of an unknown one."""
+"""The maximum number of similar names to suggest for an unknown name."""
 ID_SHOWN: Final = 12
-"""Characters of an id that are enough: `capsa peers` shows so many."""
+"""The length of an abbreviated id, as `capsa peers` prints it and as commands accept it."""
 
 
 class MemberDevice(Struct, frozen=True):
-    """A device of a member, and since when it is one; `seen` is when its node last answered, None if it never did.
-
-    Another computer of this owner was also seen when it last stored something. `state` is alive, suspect or gone,
-    revoked, or unknown for a node that never told others of itself. `successor` is the id of the one that replaces it.
-    """
+    """One of a member's computers."""
 
     node: str
     name: str
     since: datetime
+    """When the device was added to the network."""
     seen: datetime | None
+    """When the device's node last answered; None if it never did. For your own computers, storing a file counts too."""
     state: str
+    """The device's state: `alive`, `suspect`, `gone`, `revoked`, or `unknown` if its node never announced itself."""
     successor: str | None = None
+    """The id of the computer that has replaced this device, if any."""
 
 
 class Member(Struct, frozen=True):
-    """An owner, who invited it (an owner's id; None for the founder), since when it is a member, and its devices.
-
-    The one who `leads` can revoke every other member.
-    """
+    """A member of the network, with their devices."""
 
     owner: str
+    """The member's id."""
     name: str
     inviter: str | None
+    """The id of the member who invited this member; None for the founder."""
     since: datetime
     revoked: bool
     devices: tuple[MemberDevice, ...]
     leads: bool = False
+    """Whether the member is the network's leader, who can revoke any other member."""
 
 
 _Seen = TypeVar("_Seen", MemberDevice, Peer)
 
 
 async def ask_members(connection: CommandContext, *, revoked: bool = False) -> list[Member]:
-    """Return the members, each behind its inviter; with `revoked`, past members and devices as well."""
+    """Return the members, each listed after their inviter. `revoked` includes former members and devices."""
     roster = await read_roster(connection.link, connection.home.network)
     peers = {peer.node: peer for peer in await ask_peers(connection.link)}
     now, stored = connection.clock.now(), await ask_last_stored(connection)
@@ -80,14 +80,17 @@ async def ask_last_stored(connection: CommandContext) -> dict[str, datetime]:
 
 
 def last_seen(computer: _Seen, stored: Mapping[str, datetime]) -> _Seen:
-    """Return a computer as seen when it last answered or `stored`: a new home has never met the one that was lost."""
+    """Return a computer with its last-seen time raised to the time when it last stored a file.
+
+    This matters after a recovery, because the new node has never been connected to the lost computer.
+    """
     return replace(computer, seen=max(filter(None, (computer.seen, stored.get(computer.node))), default=None))
 
 
 def find_subjects(word: str, entries: Sequence[MemberEntry], peers: Mapping[bytes, PeerLine]) -> list[bytes]:
-    """Return the owners and devices that a word names, in upper or lower case; past ones only if no present one is.
+    """Return the ids of the members and devices that match a name or id, ignoring case.
 
-    Raises `NotFoundError` if there is none.
+    Revoked members and devices are returned only if no current one matches. Raises `NotFoundError` if nothing matches.
     """
     wanted = word.strip().casefold()
     for subject in (one for entry in entries for one in (entry.owner, *(device.node for device in entry.devices))):
@@ -120,7 +123,7 @@ def is_called(wanted: str, identifier: bytes, name: str) -> bool:
 
 
 def member_of(entry: MemberEntry, peers: Mapping[bytes, PeerLine], now: float, roster: Roster) -> Member:
-    """Return a member as programs see it."""
+    """Convert an entry of the membership list to the public `Member`."""
     return Member(
         format_id(entry.owner),
         entry.name,
@@ -133,7 +136,7 @@ def member_of(entry: MemberEntry, peers: Mapping[bytes, PeerLine], now: float, r
 
 
 def device_of(device: DeviceEntry, peers: Mapping[bytes, PeerLine], now: float) -> MemberDevice:
-    """Return a device as programs see it, by its own name, else its owner's."""
+    """Convert a device entry to the public `MemberDevice`. A device without a name gets its owner's name."""
     peer = peers.get(device.node)
     seen = moment(now - peer.seen_seconds_ago) if peer is not None and peer.seen_seconds_ago >= 0 else None
     state = "revoked" if device.revoked else peer.state if peer is not None else "unknown"
@@ -147,9 +150,10 @@ def device_of(device: DeviceEntry, peers: Mapping[bytes, PeerLine], now: float) 
 def find_nodes(
     word: str, peers: Sequence[PeerLine], name_of: Callable[[OwnerId], str] = lambda _: ""
 ) -> list[PeerLine]:
-    """Return the nodes that a word names, in upper or lower case; by the `name_of` their owner if no node has that.
+    """Return the nodes that match the name or id of a node, a zone or an owner, ignoring case.
 
-    Raises `NotFoundError` if it names nothing, `UsageError` if it could mean different nodes.
+    `name_of` gives an owner's name, which is tried only if no node or zone has that name. Raises `NotFoundError` if
+    nothing matches, and `UsageError` if the name is ambiguous.
     """
     wanted = word.strip().casefold()
     meanings: defaultdict[tuple[str, bytes], set[bytes]] = defaultdict(set)

@@ -33,20 +33,20 @@ _NUMBER_MAX = 2**53 - 1
 
 
 class Rotation(Struct, frozen=True):
-    """The number of the network's newest secret, and how many other nodes have taken it already.
-
-    The nodes in `outdated` run a version of capsa that cannot take it: the secret before still lets them in, until the
-    change is `finished`.
-    """
+    """The result of changing the network's shared secret."""
 
     number: int
+    """The serial number of the newest secret."""
     taken: int
+    """The number of other nodes that have adopted the new secret."""
     outdated: tuple[NamedNode, ...]
+    """The nodes whose version of capsa cannot adopt the new secret."""
     finished: bool
+    """Whether the previous secret is rejected now. Until then, outdated nodes can still connect with it."""
 
 
 async def newest_secret(connection: CommandContext) -> bytes:
-    """Return the network's newest secret that this home has, for contact cards."""
+    """Return the newest network secret that the local node knows, for use in contact cards."""
     try:
         return (await connection.link.ask(ChangeSecret(), SecretChanged)).secret
     except UnknownKindError:  # the node runs an older version, and knows one secret
@@ -59,9 +59,10 @@ async def find_outdated(connection: CommandContext) -> tuple[NamedNode, ...]:
 
 
 async def rotate(connection: CommandContext, *, finish: bool = False) -> Rotation:
-    """Give the network a new secret; or `finish` an earlier change, so that older secrets let no outdated node in.
+    """Replace the network's shared secret. This needs the owner's keys.
 
-    Needs the owner's keys. Raises `RefusedError` for an owner who is no member, or has changed it too often.
+    If `finish` is set, an earlier change is finalized instead, so that outdated nodes can no longer connect with an old
+    secret. Raises `RefusedError` if the owner is not a member, or has changed the secret too often.
     """
     network, link = connection.home.network, connection.link
     if not connection.facts.admitted:
@@ -90,13 +91,16 @@ async def rotate(connection: CommandContext, *, finish: bool = False) -> Rotatio
 
 
 def newest_revocations(roster: Roster, owner: OwnerId) -> tuple[bytes, ...]:
-    """Return the digests of the revocations that count, an owner's own first: others may have signed any number."""
+    """Return the digests of the valid revocations, the owner's own first, and then the newest first.
+
+    Callers truncate the list, and other members could otherwise crowd out the owner's revocations.
+    """
     known = sorted(roster.ledger.revocations.values(), key=lambda each: (each.signer != owner, -each.body.created))
     return tuple(each.digest for each in known)
 
 
 def _check_bounds(connection: CommandContext, roster: Roster, order: SecretOrder, statements: Iterable[Signed]) -> None:
-    """Raise `RefusedError` if another change by this home's owner would not count."""
+    """Raise `RefusedError` if the owner or the network has reached the limit on changes of the secret."""
     owner = connection.home.owner
     if owner not in roster.leaders and order.changes.get(owner, 0) >= OWNER_CHANGES_MAX:
         raise RefusedError(

@@ -1,4 +1,4 @@
-"""Who leads the network, who follows, and taking over."""
+"""Hand over the leadership of the network: name the member who may take over, and carry out the takeover."""
 
 from __future__ import annotations
 
@@ -22,43 +22,44 @@ from capsa.core.signatures import Signed
 from capsa.errors import NotFoundError, RefusedError, UsageError
 
 CONFIRM_SECONDS: Final = 10.0
-"""How long taking over waits for confirmations: those of nodes that are on come at once."""
+"""How long a takeover of the leadership waits for the witnesses. Online nodes confirm immediately."""
 _LOOK_SECONDS: Final = 0.2
 
 
 class Witness(Struct, frozen=True):
-    """A member whose node confirms that the follower takes over, and whether it did; `able` if it still has a node."""
+    """A member whose node has to confirm a takeover of the network's leadership."""
 
     owner: str
     name: str
     confirmed: bool
     able: bool = True
+    """Whether the member still has a node with which to confirm."""
 
 
 class Successors(Struct, frozen=True):
-    """The owner who leads the network, and the one who may follow; None if none was named.
-
-    To take over, the follower needs confirmations by `needed` of the witnesses; `pending` if it asked for them. Nodes
-    that it `waits_for` have to be updated first.
-    """
+    """The network's leader, and the member who may take over the leadership."""
 
     leader: str
     leader_name: str
     follower: str | None
+    """The id of the member who may take over; None if the leader has named nobody."""
     follower_name: str
     witnesses: tuple[Witness, ...]
     needed: int
+    """The number of witnesses who must confirm a takeover."""
     pending: bool
+    """Whether a takeover has been requested, and is waiting for confirmations."""
     waits_for: tuple[str, ...]
+    """The names of the members whose nodes must be updated before a takeover is possible."""
 
 
 async def ask_successors(connection: CommandContext) -> Successors:
-    """Return who leads the network, and who may follow."""
+    """Return the network's leader, and the member who may take over the leadership."""
     return _successors(await read_roster(connection.link, connection.home.network))
 
 
 async def name_successor(connection: CommandContext, name: str | None) -> Successors:
-    """Name the member who may take over from this home's owner, by name or id; None takes the name back.
+    """Designate, by name or id, the member who may take over the leadership. None withdraws the designation.
 
     Raises `RefusedError` for an owner who does not lead the network, or if no third member could confirm a takeover,
     and `NotFoundError` and `UsageError` for names that mean nobody, or several members.
@@ -86,10 +87,10 @@ async def name_successor(connection: CommandContext, name: str | None) -> Succes
 
 
 async def succeed(connection: CommandContext, *, seconds: float = CONFIRM_SECONDS) -> Successors:
-    """Take over from the one who leads the network; wait so long for enough witnesses' nodes to confirm it.
+    """Take over the network's leadership, and wait a limited time for enough witnesses to confirm it.
 
-    They go on confirming afterwards, and a repeat only waits again. Raises `RefusedError` unless this home's owner is
-    the follower.
+    Witnesses can still confirm later, and repeating the call only waits again. Raises `RefusedError` unless the leader
+    has designated this owner.
     """
     roster, me = await read_roster(connection.link, connection.home.network), connection.home.owner
     check_follower(roster, me)

@@ -1,7 +1,8 @@
-"""All files and snapshots as one tree that can only be read, for a mount.
+"""A read-only file system with all files and snapshots, for `capsa mount`.
 
-The `volume` answers by paths: with `stats`, from the `shelf` of snapshots, and with bytes from `spans`. A `walk` lists
-ahead, and the `watchdog` ends waits in vain. `mount_point` prepares the folder.
+`volume` implements the operations on paths. `stats` provides file attributes, `snapshot_folders` the snapshots, and
+`spans` cached file content. `walk` prefetches listings, and `watchdog` aborts stalled requests. `mount_point` prepares
+the folder.
 
 May use, of the packages beside it: `home`, `restore`, `view`.
 """

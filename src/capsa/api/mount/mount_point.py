@@ -1,4 +1,4 @@
-"""The folder that a mount covers: make it, refuse one that it would hide something in, and clear it after a crash."""
+"""Prepare a mount point: create it, check that it is empty, and clear a stale mount after a crash."""
 
 from __future__ import annotations
 
@@ -15,12 +15,15 @@ from capsa.platform.machine.mounts import OWN_KIND, read_mounts
 from capsa.platform.space import disk_space
 
 _DEAD: Final = (errno.ENOTCONN, errno.ECONNABORTED, errno.ENXIO)
-"""What a mount answers whose process is gone; the last on macOS."""
+"""The error numbers of a stale mount whose process has died. macOS uses `ENXIO`."""
 
 
 @contextmanager
 def mount_point(typed: Path, home: Path) -> Iterator[Path]:
-    """Give the real path of an empty folder; one that had to be made is removed again. Raises `RefusedError`."""
+    """Provide the resolved path of an empty mount point, or raise `RefusedError`.
+
+    A missing folder is created, and is removed again afterwards.
+    """
     folder = Path(os.path.realpath(typed))
     if folder.is_relative_to(home.resolve()):
         raise RefusedError(f"{typed} is inside capsa's data directory.", "Choose another folder.")

@@ -1,4 +1,4 @@
-"""The snapshots of one moment, by the names of their folders."""
+"""The `snapshots/` directory of a mount, with a subfolder for each snapshot."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ _OPEN_MAX: Final = 8
 
 
 class Shelf:
-    """`scopes` has the folders, the oldest first, and `links` where each link leads; `names` is for the next shelf."""
+    """The contents of a mount's `snapshots/` directory at one time: a folder per snapshot, and symbolic links."""
 
     def __init__(
         self,
@@ -30,11 +30,17 @@ class Shelf:
     ) -> None:
         self._connection = connection
         self.names = name_folders([one for one in snapshots if not isinstance(one, UnreadableSnapshot)], names)
+        """The folder name of each readable snapshot by id.
+
+        It is passed to the next instance, so that names stay stable.
+        """
         folders = name_folders(snapshots, self.names)  # an unreadable one keeps no name: its whole id is unknown
         self.unreadable = {folders[one.id]: one for one in snapshots if isinstance(one, UnreadableSnapshot)}
         self.links = name_links(snapshots, folders)
+        """The target folder of each symbolic link, by the link's name."""
         self._shown = {folders[one.id]: [one] for one in snapshots}
         self.scopes = {folders[one.id]: Scope(one.id.encode(), one.created * 10**9) for one in snapshots}
+        """The inode namespace and the time of each snapshot folder, by name, oldest first."""
         if snapshots:
             newest = self._shown[LATEST] = select_snapshots(LATEST, latest or snapshots, "", connection.clock.now())
             self.scopes[LATEST] = Scope(LATEST.encode(), newest[-1].created * 10**9)
@@ -44,7 +50,10 @@ class Shelf:
     async def of(
         cls, connection: CommandContext, snapshots: Sequence[StoredSnapshot], names: Mapping[str, str]
     ) -> Shelf:
-        """Show these snapshots, the oldest first; some have their `names` already, by id."""
+        """Build the directory for snapshots sorted oldest first.
+
+        `names` has the folder names already assigned, by id.
+        """
         latest, readable = [], [one for one in snapshots if not isinstance(one, UnreadableSnapshot)]
         for prefix in dict.fromkeys(one.prefix for one in readable):
             series = [one for one in readable if one.prefix == prefix]
@@ -60,7 +69,7 @@ class Shelf:
                 raise NotFoundError(f"The snapshot {snapshot.id[:ID_SHOWN]} cannot be read.", hint)
 
     async def open(self, name: str) -> Tree:
-        """Return what one of the `scopes` shows."""
+        """Return the file tree of the snapshot folder with this name. The last few opened trees are cached."""
         if (tree := self._open.get(name)) is None:
             contents = await open_snapshots(self._connection.link, self._shown[name], self._connection.catalog.pages)
             if name == LATEST:

@@ -1,4 +1,4 @@
-"""Read open files at any place, from many threads: one bounded cache of plain bytes, and what is fetched ahead."""
+"""Random access to the files in a mount, with read-ahead and one bounded cache of decrypted content."""
 
 from __future__ import annotations
 
@@ -12,13 +12,13 @@ from capsa.core.ids import Buffer
 from capsa.errors import CapsaError
 
 SPAN_SIZE: Final = CHUNK_SIZE
-"""Files are fetched and cached in spans of so many bytes: for most, a span is a block."""
+"""The size in bytes of a span, the unit in which files are fetched and cached. It is usually one block."""
 CACHE_SIZE: Final = 32 * 1024 * 1024
 _SPANS_MAX: Final = 1024
 _AHEAD_MAX: Final = 16
-"""Spans that all files together have asked for before they are read."""
+"""The maximum number of spans to read ahead, shared among all open files."""
 _RUN_MAX: Final = 4
-"""Spans that are fetched together, for one walk through the file's tree."""
+"""The maximum number of consecutive spans to fetch in one traversal of a file's Merkle tree."""
 _RUNS_AT_ONCE: Final = 12
 
 _Name: TypeAlias = tuple[bytes, int]
@@ -26,23 +26,25 @@ _Run: TypeAlias = asyncio.Task[list[bytes] | CapsaError]
 
 
 class OpenFile:
-    """One version, and where its reader is: in the span `index`, with a `window` of spans to be fetched ahead."""
+    """A file version that is open in a mount, with its read-ahead state."""
 
     def __init__(self, name: bytes, root: Root) -> None:
         self.name = name
         self.root = root
         self.index = -2
+        """The index of the span (cache unit) that was read last."""
         self.window = 0
+        """The current number of spans to read ahead."""
         self.ahead: set[_Run] = set()
 
     def spans(self, offset: int, size: int) -> range:
-        """Return the spans in which these bytes lie."""
+        """Return the indices of the fixed-size spans that cover a byte range of the file."""
         stop = min(offset + size, self.root.size)
         return range(offset // SPAN_SIZE, -(-stop // SPAN_SIZE)) if offset < stop else range(0)
 
 
 class SpanCache:
-    """Its fetches are owned by `tasks`."""
+    """An LRU cache of decrypted file content in fixed-size spans, with read-ahead. Fetches run in `tasks`."""
 
     def __init__(self, reader: FileReader, tasks: asyncio.TaskGroup) -> None:
         self._reader = reader
@@ -54,7 +56,7 @@ class SpanCache:
         self._slots = asyncio.Semaphore(_RUNS_AT_ONCE)
 
     def peek(self, file: OpenFile, offset: int, size: int) -> bytes | None:
-        """Return what `read` would, if that has nothing to do. Any thread may call this."""
+        """Return a byte range from the cache if no fetch or read-ahead is needed, or else None. This is thread-safe."""
         if not file.root.entries:
             return file.root.inline[offset : offset + size]
         wanted = file.spans(offset, size)
@@ -77,7 +79,7 @@ class SpanCache:
         return b"".join(pieces)
 
     def leave(self, file: OpenFile) -> None:
-        """Fetch nothing more ahead for a file."""
+        """Cancel the read-ahead for a file."""
         self._streams.discard(file)
         file.window = 0
         for run in file.ahead:
@@ -104,7 +106,7 @@ class SpanCache:
         return span
 
     def _follow(self, file: OpenFile, index: int) -> None:
-        """Note that a span is read; if it follows the last one, fetch those behind it."""
+        """Record that a span is being read, and read ahead if the access is sequential."""
         step = index - file.index
         if step in (-1, 0):  # the kernel's own reads ahead overtake each other
             return
@@ -152,7 +154,7 @@ class SpanCache:
 
 
 class _Cutter:
-    """Cuts what is written to it into spans."""
+    """A writable sink that splits its input into pieces of `SPAN_SIZE` bytes."""
 
     def __init__(self) -> None:
         self._spans: list[bytes] = []

@@ -23,23 +23,29 @@ from capsa.platform.folders import join_device
 
 _TYPES: Final = {Kind.FILE: stat.S_IFREG, Kind.LINK: stat.S_IFLNK, Kind.FOLDER: stat.S_IFDIR}
 _UNKNOWN_MODES: Final = {Kind.FILE: 0o600, Kind.LINK: 0o777, Kind.FOLDER: 0o700}
-"""Shown while a root page cannot be had: no copy is to be more open than the original."""
+"""The permissions to show while a file's real mode cannot be fetched.
+
+They are restrictive, so that a copy from the mount is not more widely readable than the original.
+"""
 _KINDS_OF_ACCESS_MAX: Final = 1024
 
 
 class Access(Struct, frozen=True, gc=False):
-    """What many files have alike. `mode` has the type, too; `is_extended` says whether it has extended attributes."""
+    """The mode, ownership and flags of a file in a mount. Many files share one instance."""
 
     mode: int
+    """The file type and the permission bits, as in `st_mode`."""
     user: int
     group: int
     is_linked: bool = False
+    """Whether the file has several hard links."""
     device: int = 0
     is_extended: bool = False
+    """Whether the file has extended attributes."""
 
 
 class Stat(Struct, frozen=True, gc=False):
-    """The status of a path."""
+    """The result of stat(2) for a path in a mount."""
 
     inode: int
     access: Access
@@ -48,24 +54,34 @@ class Stat(Struct, frozen=True, gc=False):
 
 
 class Scope(Struct, frozen=True):
-    """One folder that shows a catalog or snapshots: inodes are its own, and folders without a time get `mtime_ns`."""
+    """A subtree of a mount with its own inode numbers: the current files, or a snapshot."""
 
     name: bytes
+    """The prefix that is hashed with each path to get its inode number."""
     mtime_ns: int
+    """The modification time for folders that have no stored time."""
 
 
 class Stats:
-    """Users and groups are those of the stored names, as after a restore; without any, those of this process."""
+    """Converts stored file metadata to stat results and extended attributes for a mount.
+
+    Stored user and group names are mapped to local accounts, as in a restore. The fallback is this process's user and
+    group.
+    """
 
     def __init__(self) -> None:
         self._accounts = Accounts()
         self._own = {Tag.USER: own_account(), Tag.GROUP: own_account(is_group=True)}
         self._stored = lru_cache(_KINDS_OF_ACCESS_MAX)(self._parse)
         self.plain = lru_cache(_KINDS_OF_ACCESS_MAX)(self._plain)
-        """Returns the access of the user's own files with a mode."""
+        """A cached function that returns an `Access` with the given mode, owned by the current user."""
 
     def of(self, scope: Scope, item: Item, root: Root | None = None) -> Stat:
-        """Return the status of an item; if it `needs_root` and none is given, a part of that is guessed."""
+        """Return the stat result of a stored file or folder.
+
+        Some files have their mode or link target only in their first block (see `needs_root`). Without `root`, these
+        values are guessed.
+        """
         version, name = item.version, item.path.encode()
         if version is None:
             return Stat(inode_of(scope.name, name), self.plain(stat.S_IFDIR | FOLDER_MODE), 0, scope.mtime_ns)
@@ -120,11 +136,14 @@ class Stats:
 
 
 def needs_root(item: Item) -> bool:
-    """Whether its status lies partly in its root page: where a link leads, and the mode of one without attributes."""
+    """Whether a stat needs the file's first block, for a link's target or for a mode that the catalog lacks."""
     version = item.version
     return version is not None and (version.kind is Kind.LINK or not attributes_of(version))
 
 
 def inode_of(scope: bytes, name: bytes) -> int:
-    """Return a number that is the same in every mount. Two of a million files share one in 1 of 10 million cases."""
+    """Return a stable inode number by hashing a path.
+
+    Among a million files, a collision has odds of 1 in 10 million.
+    """
     return int.from_bytes(blake2b(b"%b/%b" % (scope, name), digest_size=8).digest()) >> 1 or 1

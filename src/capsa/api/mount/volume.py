@@ -1,8 +1,11 @@
-"""The tree that a mount shows: `now/`, and `snapshots/` with a folder for each, links for names, and `latest`.
+"""The file system of a mount: `now/` with the current files, and `snapshots/` with a folder per snapshot.
 
-Paths begin with a slash, and have bytes that are no UTF-8 as in PEP 383. What is not there is None: a `NotFoundError`
-means a block that is lost. Where names may be missing, a listing is an error, and so is a name that is not found:
-programs such as `rsync --delete` would take a shorter listing for the truth.
+`snapshots/` also has `latest`, and links for named snapshots. Paths begin with a slash, and represent bytes that are
+not UTF-8 as in PEP 383.
+
+Methods return None for a path that does not exist; `NotFoundError` means that a block is lost. If an unreadable catalog
+may hide files, listings and failed lookups raise an error, because programs such as `rsync --delete` would trust an
+incomplete listing.
 """
 
 from __future__ import annotations
@@ -37,13 +40,16 @@ from capsa.runtime import flat_task_group
 NOW: Final = "now"
 SNAPSHOTS: Final = "snapshots"
 FRESH_SECONDS: Final = 1.0
-"""After which the node is asked whether the catalog has changed."""
+"""How long cached metadata is used before the node is asked whether the catalog has changed."""
 LISTED_MAX: Final = 2000
 _KNOWN_MAX: Final = 55_000
-"""Paths in each of the cache's two halves: together they hold a folder of 100,000, in 35 MB."""
+"""The maximum number of paths in each of the stat cache's two generations.
+
+Together they hold a folder of 100,000 files, in 35 MB.
+"""
 _UNLISTED_MAX: Final = 4000
 _DOUBT_SECONDS: Final = 10.0
-"""After which what could not be had is tried again."""
+"""The delay before metadata that could not be fetched is requested again."""
 _ROOTS_MAX: Final = 128
 _ROOTS_SIZE_MAX: Final = 2 * 1024 * 1024
 _ROOTS_SECONDS: Final = 3.0
@@ -60,7 +66,7 @@ class _Place(Struct, frozen=True):
 
 @asynccontextmanager
 async def open_volume(connection: CommandContext) -> AsyncIterator[Volume]:
-    """Give the volume of a home whose keys are open."""
+    """Provide the file system for a mount, with its background tasks running. The keys must be unlocked."""
     async with flat_task_group() as tasks:
         volume = Volume(connection, await connection.contents(), tasks)
         watching = tasks.create_task(volume.watchdog.run())
@@ -72,12 +78,15 @@ async def open_volume(connection: CommandContext) -> AsyncIterator[Volume]:
 
 
 def may_change(path: str) -> bool:
-    """Whether a file's path may stand for another version later."""
+    """Whether the content at a path in the mount can change, as under `now/` and `latest/`, unlike in a snapshot."""
     return path.startswith((f"/{NOW}/", f"/{SNAPSHOTS}/{LATEST}/"))
 
 
 class Volume:
-    """Call its coroutines while the `watchdog` is watching. They raise `CapsaError` for what cannot be read."""
+    """The read-only file system of a mount, with operations such as stat, list and open by path.
+
+    Call its coroutines inside `watchdog.watching()`. They raise `CapsaError` if data cannot be read.
+    """
 
     def __init__(self, connection: CommandContext, contents: CurrentContents, tasks: asyncio.TaskGroup) -> None:
         self._connection = connection
@@ -97,26 +106,28 @@ class Volume:
     def _show(self, contents: CurrentContents) -> None:
         self._contents, self._pages = contents, self._connection.catalog.pages
         self._gaps = dict(contents.gaps)
-        """The gaps of the catalog itself. Reading the snapshots may add others to `contents`, which hide no file."""
+        """The unreadable parts of the catalog, copied before reading snapshots adds others that hide no current
+        file.
+        """
         self._shelf: Shelf | None = None
         self._known: dict[str, Stat] = {}
         self._older: dict[str, Stat] = {}
         self._unlisted: dict[str, _Place] = {}
-        """Folders that listings have named: their own need not look for them."""
+        """Subfolders that appeared in a listing, cached by path so that listing them needs no further lookup."""
         self._walk = Walk(self._list)
         self._doubted_at = inf
 
     def incompleteness(self) -> IncompleteError | None:
-        """Return why files or snapshots may be missing now: another computer's list of files cannot be read."""
+        """Return an error if files or snapshots may be missing because another computer's catalog is unreadable."""
         gaps = self._connection.link.gaps.since(self._gap_mark)
         return incomplete(gaps, _INCOMPLETE) if gaps else None
 
     def known(self, path: str) -> Stat | None:
-        """Return the status of a path if it is at hand. Any thread may call this."""
+        """Return a path's stat result from the cache; None if it is absent or stale. This is thread-safe."""
         return self._known.get(path) or self._older.get(path) if self._time() < self._fresh_until else None
 
     def listed(self, path: str) -> Listing | None:
-        """Return the first part of a folder's listing if it is at hand. Any thread may call this."""
+        """Return the first page of a folder's listing if it was prefetched and is fresh. This is thread-safe."""
         return self._walk.listed.get(path) if self._time() < self._fresh_until else None
 
     async def stat(self, path: str) -> Stat | None:
@@ -137,7 +148,7 @@ class Volume:
         return entries.get(path)
 
     async def listing(self, path: str, start: str = "") -> Listing | None:
-        """Return the names in a folder, a part at a time; of each status, only inode and type are certain."""
+        """Return one page of a folder's entries. Only the inode and the type in each stat result are reliable."""
         await self._refresh()
         if start:
             return await self._list(path, start)
@@ -183,7 +194,7 @@ class Volume:
         return {} if (place := await self._find(path)) is None else self._stats.extended(place.item)
 
     async def open(self, path: str) -> tuple[OpenFile, Stat] | None:
-        """Open the version that a path has now, for `spans`."""
+        """Open the file at a path for reading through the `SpanCache`; None if there is no regular file."""
         await self._refresh()
         if (place := await self._find(path)) is None:
             await self._check_complete(path)
@@ -193,7 +204,10 @@ class Volume:
         return OpenFile(version.page_id, root), self._stats.of(place.scope, place.item, root)
 
     async def _check_complete(self, path: str) -> None:
-        """Raise `CapsaError` if names may be missing at or below a path. A single snapshot has a listing of its own."""
+        """Raise `CapsaError` if an unreadable catalog or snapshot may hide files at or below a path.
+
+        The folder of a single snapshot has its own listing, and does not depend on the catalog.
+        """
         top, _, rest = path[1:].partition(SEPARATOR)
         name, depends_on_catalog = rest.partition(SEPARATOR)[0], top in (NOW, SNAPSHOTS)
         if top == SNAPSHOTS and name:
@@ -251,7 +265,7 @@ class Volume:
         return None if item is None else _Place(scope, tree, item)
 
     async def _made_up(self, path: str) -> dict[str, Stat]:
-        """Return the status of a path that stands for nothing stored, maybe among others."""
+        """Return stat results by path for a virtual entry such as `/snapshots`, possibly with its siblings."""
         if path in (SEPARATOR, f"/{SNAPSHOTS}"):
             return {path: self._own(path)}
         if path in _NO_INDEX:
@@ -270,7 +284,9 @@ class Volume:
         return Stat(inode_of(b"", path.encode()), self._stats.plain(mode), 0, self._scope.mtime_ns)
 
     async def _with_roots(self, path: str, place: _Place) -> dict[str, Stat]:
-        """Return the status of an item that needs its root page, and of the next such ones: those come with it."""
+        """Return the stat result of a file whose first block must be fetched, and prefetch those of its next
+        siblings.
+        """
         stored_path, folder = place.item.path, path.rpartition(SEPARATOR)[0]
         behind = await place.tree.children(stored_path.rpartition(SEPARATOR)[0], _ROOTS_MAX, stored_path + "\0")
         named = {path: place.item} | {f"{folder}/{plain(last_part(one.path))}": one for one in behind.items}

@@ -1,4 +1,4 @@
-"""List folders ahead for a program that goes through all of them, as `find` does: one by one, each would be a wait."""
+"""Prefetch folder listings for programs such as `find`, which would otherwise wait for each folder in turn."""
 
 from __future__ import annotations
 
@@ -14,34 +14,36 @@ from capsa.api.mount.stats import Stat
 from capsa.errors import CapsaError
 
 _AHEAD_MAX: Final = 2000
-"""Names that are listed before anybody asks."""
+"""The maximum number of directory entries to prefetch."""
 _AHEAD_STEP: Final = 50
 _AHEAD_SECONDS: Final = 0.5
 _COMING_MAX: Final = 10_000
 
 
 class Listing(Struct, frozen=True):
-    """Some names of a folder; `rest` is where the listing goes on, if it does."""
+    """One page of a folder's entries in a mount."""
 
     entries: list[tuple[str, Stat]]
     rest: str | None = None
+    """The position at which the next page starts; None on the last page."""
 
     def folders(self, path: str) -> list[str]:
-        """Return the paths of the folders among them, the first last."""
+        """Return the paths of the listed subfolders in reverse order, ready to be pushed on a stack."""
         return [f"{path}/{name}" for name, found in reversed(self.entries) if S_ISDIR(found.access.mode)]
 
 
 class Walk:
-    """The longer folders are asked for depth first, the more are `listed` ahead, by path."""
+    """Detects a depth-first traversal of a mount, and prefetches more listings the longer it continues."""
 
     def __init__(self, list_folder: Callable[[str], Awaitable[Listing | None]]) -> None:
         self._list_folder = list_folder
         self._coming: list[str] = []
         self._steps = 0
         self.listed: dict[str, Listing] = {}
+        """The prefetched listings, by folder path."""
 
     async def follow(self, path: str, listing: Listing) -> None:
-        """Note that a folder was asked for which was not listed ahead."""
+        """Record a listing that was not prefetched, and prefetch the next folders if it continues a traversal."""
         coming, self._coming = self._coming[-_COMING_MAX:], []  # two walks at once get in each other's way, no more
         self._steps = self._steps + 1 if coming[-1:] == [path] else 0
         if path in coming:

@@ -1,4 +1,4 @@
-"""End waits for what does not come. A slow line is no reason: only nodes that do not answer are."""
+"""Abort a mount's requests when no node answers. Requests that are merely slow are not aborted."""
 
 from __future__ import annotations
 
@@ -15,12 +15,12 @@ from capsa.errors import CapsaError, DeadlineError
 from capsa.runtime import loop_time
 
 STALL_SECONDS: Final = 8.0
-"""How long nothing may come. The home's node starts again in less."""
+"""How long a request may wait without any data arriving. This is longer than a restart of the local node."""
 _LOOK_SECONDS: Final = 1.0
 
 
 class Watchdog:
-    """Watches while `run` runs."""
+    """Times out a mount's requests when no data is arriving. Its `run` method must be running as a task."""
 
     def __init__(self, connection: CommandContext) -> None:
         self._connection = connection
@@ -32,7 +32,7 @@ class Watchdog:
 
     @asynccontextmanager
     async def watching(self) -> AsyncIterator[None]:
-        """Raise `DeadlineError` within this context when nothing has come for `STALL_SECONDS`."""
+        """Guard a request: raise `DeadlineError` in this context if no data arrives for `STALL_SECONDS`."""
         try:
             async with asyncio.timeout(None) as deadline:
                 began = loop_time()
@@ -54,7 +54,7 @@ class Watchdog:
             ) from None
 
     async def run(self) -> None:
-        """Look once a second while requests wait, until cancelled."""
+        """Check for progress once a second while requests are waiting, and time out stalled ones, until cancelled."""
         while True:
             await self._some_wait.wait()
             await asyncio.sleep(_LOOK_SECONDS)
@@ -68,7 +68,7 @@ class Watchdog:
                     deadline.reschedule(self._gave_up_at)
 
     async def _is_moving(self) -> bool:
-        """Whether blocks or pages came since the last look, or a node that is online is sending one."""
+        """Whether any data has arrived since the last check, or a transfer from an online node is in progress."""
         link = self._connection.link
         try:
             async with asyncio.timeout(_LOOK_SECONDS):

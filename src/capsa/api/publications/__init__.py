@@ -1,4 +1,4 @@
-"""What other members may read: published `folders`, and their `renewal` after each change.
+"""Publish folders for all members to read (`folders`), and update them after each change (`renewal`).
 
 May use, of the packages beside it: `home`, `snapshots`.
 """

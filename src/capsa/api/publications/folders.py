@@ -1,4 +1,4 @@
-"""Folders that members let all others read: published, found, and kept up to date."""
+"""Publish, list, open and update the folders that all members of the network can read."""
 
 from __future__ import annotations
 
@@ -33,42 +33,43 @@ from capsa.runtime import loop_time
 
 _LOCK = "publishing"
 _NAMES_SECONDS = 2.0
-"""For how long the members' names serve to open albums: a screen of photos does that forty times."""
+"""How long the members' names are cached for opening albums. One screen of photos opens an album forty times."""
 
 
 class PublishedFolder(Struct, frozen=True):
-    """A folder that a member publishes. `path` is how to name it: `@Ann/films`; `owner` is the member's id.
-
-    `key` is what it is called in the member's own catalog. `published` is when the member last changed what it
-    publishes, by its own clock.
-    """
+    """A folder that a member has published for all members to read."""
 
     path: str
+    """The path by which members address the folder, such as `@Ann/films`."""
     member: str
     owner: str
+    """The id of the publishing member."""
     name: str
     key: str
+    """The folder's stored path in the publisher's own catalog."""
     published: datetime
+    """When the member last updated their published folders, by their own clock."""
 
 
 class Album(PublishedFolder, frozen=True):
-    """A published folder, and whether it is the owner's `own`."""
+    """A published folder, as it is listed for you."""
 
     own: bool
+    """Whether you are the folder's publisher."""
 
     @classmethod
     def of(cls, folder: PublishedFolder, owner: OwnerId) -> Album:
-        """Return a folder as this owner sees it."""
+        """Convert a published folder to an `Album`, marked as own if the given owner has published it."""
         return cls(**asdict(folder), own=folder.owner == format_id(owner))
 
 
 async def publish(
     connection: CommandContext, prefix: str, name: str = "", *, replacing: bool = True
 ) -> PublishedFolder:
-    """Let all members read a folder, as it is and as it will be, until `unpublish`; a repeat changes nothing.
+    """Let all members read a folder, including its future changes. Repeating the call changes nothing.
 
-    They name it `@MEMBER/NAME`, by default after the folder. Raises `NotFoundError` if nothing is stored there,
-    and `RefusedError` if another folder has that name, unless this one is `replacing` it.
+    Members address it as `@MEMBER/NAME`; the name defaults to the folder's name. Raises `NotFoundError` if the folder
+    has no files. If another folder is published under that name and `replacing` is false, raises `RefusedError`.
     """
     contents = await connection.contents()
     stored_path = await contents.spelling(Selection.spellings(prefix))
@@ -86,20 +87,20 @@ async def publish(
 
 
 async def unpublish(connection: CommandContext, name: str) -> None:
-    """Let others read a folder no longer; what they have read, they may keep. Raises `NotFoundError`."""
+    """Stop publishing a folder. Members may keep what they have downloaded. Raises `NotFoundError`."""
     async with named_lock(connection.home.root, _LOCK):
         await _publisher(connection).unpublish(name)
 
 
 async def renew_publications(connection: CommandContext) -> None:
-    """Let others see what changed in the folders that this owner publishes."""
+    """Update the owner's published folders, so that other members see their current contents."""
     if await read_publications(connection.link, connection.home.network, own=True):
         async with named_lock(connection.home.root, _LOCK):
             await _publisher(connection).renew()
 
 
 async def follow_move(connection: CommandContext, route: Route) -> None:
-    """Keep publishing the folders that move by a route."""
+    """Update the publications of folders that are being moved, so that they stay published."""
     async with named_lock(connection.home.root, _LOCK):
         await _publisher(connection).follow(route)
 
@@ -116,7 +117,7 @@ async def list_published(connection: CommandContext) -> list[PublishedFolder]:
 
 
 async def list_folders(connection: CommandContext, path: str) -> list[PublishedFolder] | None:
-    """Return all published folders for `@`, those of a member for `@Ann`, and None for a path that leads into one.
+    """List all published folders for the path `@`, or one member's for `@Ann`. Return None for a deeper path.
 
     Raises `NotFoundError` if no member has this name.
     """
@@ -170,14 +171,14 @@ async def leads_into_album(connection: CommandContext, path: str) -> bool:
 
 
 async def means_published(connection: CommandContext, stored_path: str) -> bool:
-    """Whether a key is the path of something published: no file of one's own begins with it."""
+    """Whether a path refers to a published folder: it starts with `@`, and no file of the owner has that prefix."""
     return stored_path.startswith(SIGN) and not await (await connection.contents()).views(
         PathRange.under(stored_path), 1
     )
 
 
 async def _read(connection: CommandContext, age_max: float = 0.0) -> tuple[dict[OwnerId, str], list[PublishingMember]]:
-    """Return the names of all members, at most `age_max` seconds old, and those who publish something now."""
+    """Return all members' names, cached for up to `age_max` seconds, and the members who publish folders."""
     values = await read_publications(connection.link, connection.home.network)
     read_at, members = connection.catalog.members
     if loop_time() - read_at >= age_max or any(value.owner not in members for value in values):

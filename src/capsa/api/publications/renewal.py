@@ -1,4 +1,4 @@
-"""Let other members see later versions of published folders: after each change of the catalog, whatever made it."""
+"""Update published folders automatically after any change to the catalog."""
 
 from __future__ import annotations
 
@@ -14,15 +14,15 @@ from capsa.core.keys import OwnerKeys
 from capsa.errors import CapsaError
 
 _PAUSE_SECONDS: Final = 5.0
-"""Between two renewals by a program that goes on changing the catalog."""
+"""The minimum interval between updates of published folders while the catalog keeps changing."""
 _END_SECONDS: Final = 60.0
-"""How long a command may take for the last one: the next change makes up for what is left."""
+"""The time limit for updating published folders when a command ends. After a timeout, the next change does it."""
 _log = logging.getLogger(__name__)
 
 
 @asynccontextmanager
 async def renewing(connection: CommandContext) -> AsyncIterator[None]:
-    """Let others see what changes meanwhile in the folders that the owner publishes."""
+    """Update the owner's published folders in the background whenever the catalog changes in this context."""
     signers: list[OwnerKeys] = []  # the keys of the last change, while others do not see it
     changed, turn = asyncio.Event(), asyncio.Lock()
 

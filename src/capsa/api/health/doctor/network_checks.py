@@ -129,7 +129,7 @@ async def _without_secret(link: ControlClient) -> Sequence[NamedNode]:
 
 
 async def _successions(connection: CommandContext) -> list[Finding]:
-    """Warn if the owner leads the network without a successor, or if another computer took over a replacement."""
+    """Check that a leader has named a member to take over, and that this computer's replacements still hold."""
     try:
         roster = await read_roster(connection.link, connection.home.network)
     except UnknownKindError:  # the running node is too old to tell

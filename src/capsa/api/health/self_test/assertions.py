@@ -1,4 +1,4 @@
-"""What the checks use in place of pytest."""
+"""Assertion helpers for the self-test, which runs without pytest."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The contract of extended attributes and of the mount table."""
+"""Self-test checks for extended attributes and the mount table."""
 
 from __future__ import annotations
 

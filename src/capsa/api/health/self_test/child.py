@@ -1,4 +1,4 @@
-"""The process that the checks of processes start. It prints an empty line once it is ready."""
+"""A child process for the self-test's process checks. It prints an empty line once it is ready."""
 
 from __future__ import annotations
 

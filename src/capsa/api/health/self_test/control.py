@@ -1,4 +1,4 @@
-"""The contract of the control channel."""
+"""Self-test checks for the local control socket, through which commands talk to the node."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ class Greeter(asyncio.Protocol):
 
 
 class Hearer(asyncio.Protocol):
-    """Collects what arrives; `heard` has all of it once the connection has ended."""
+    """A test protocol that collects all received bytes, and sets the future `heard` when the connection closes."""
 
     def __init__(self) -> None:
         self._data = b""

@@ -1,4 +1,4 @@
-"""The contract of opening files and reading their status."""
+"""Self-test checks for opening files and reading their status."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The contract of the operations in an open folder."""
+"""Self-test checks for file operations relative to a directory descriptor."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The contract of locks on files and folders."""
+"""Self-test checks for locks on files and folders."""
 
 from __future__ import annotations
 

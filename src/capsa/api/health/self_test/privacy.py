@@ -1,4 +1,4 @@
-"""The contract of users, owners and private files."""
+"""Self-test checks for user accounts, file ownership and private permissions."""
 
 from __future__ import annotations
 

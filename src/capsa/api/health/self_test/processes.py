@@ -1,4 +1,4 @@
-"""The contract of starting and ending processes."""
+"""Self-test checks for starting and stopping processes."""
 
 from __future__ import annotations
 
