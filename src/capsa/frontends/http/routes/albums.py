@@ -73,5 +73,5 @@ async def search_albums(call: Call, query: Search) -> Listing:
 
 @routes.add("POST", "/api/v1/albums/save")
 async def save_album(call: Call, body: SaveAlbum) -> SavedAlbum:
-    """Store published files among your own."""
+    """Copy files from a published folder into your own files."""
     return SavedAlbum(await call.client.save_album(body.source, body.to))

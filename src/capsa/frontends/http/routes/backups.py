@@ -111,13 +111,13 @@ async def get_local_backups(call: Call) -> LocalBackups:
 
 @routes.add("POST", f"{_BACKUPS}/preview", local=True)
 async def preview_new_backup(call: Call, body: LocalPath) -> RetentionPreview:
-    """Tell which existing snapshots a new schedule for a folder would forget."""
+    """Return the existing snapshots that the keep rules of a new backup schedule would forget."""
     return await preview_backup(await call.connection(), body.path)
 
 
 @routes.add("POST", _BACKUPS, status=201, local=True)
 async def begin_backup(call: Call, body: NewBackup) -> BegunBackup:
-    """Back up a folder from now on."""
+    """Schedule an hourly backup of a local folder."""
     connection = await call.connection()
     stored_path = await add_backup(connection, body.path, keep_all=body.keep_all)
     return BegunBackup(stored_path, tuple(one.message for one in find_overlaps(connection, [stored_path])))
@@ -146,7 +146,7 @@ async def get_origins(call: Call) -> BackupOrigins:
 
 @routes.add("GET", f"{_BACKUPS}/local-copy", local=True)
 async def get_local_copy(call: Call) -> LocalCopy:
-    """Tell where the local copy is, and how large."""
+    """Return the location and size of the local copy of this computer's backups."""
     return await measure_local_copy(await call.connection(keys=False))
 
 
@@ -182,5 +182,5 @@ async def restore_to_disk(call: Call, body: Restoring) -> RestoreJob:
 
 @routes.add("POST", f"{_BACKUPS}/relocate", status=202, local=True)
 async def relocate_backup(call: Call, body: Relocating) -> RestoreJob:
-    """Restore a paused folder to another place, then resume its backup."""
+    """Restore a lost computer's folder to a new location, and then resume its paused backup."""
     return await restorations_of(call).begin(body.key, typed_folder(body.into), wait=body.wait)

@@ -146,7 +146,7 @@ async def restore(call: Call, body: Restore) -> StoredFile:
 
 @routes.add("POST", "/api/v1/share")
 async def share(call: Call, body: Share) -> Shared:
-    """Return the cap of a file or a folder."""
+    """Return the cap (share token) with which other members can read a file or a folder."""
     if body.folder:
         then = await catalog_at(await call.connection(), body.at, body.key)
         return Shared(body.key, (await shares.share(then, spellings(body.key), folders=True, at=body.at)).cap)

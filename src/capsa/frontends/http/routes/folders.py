@@ -101,7 +101,7 @@ async def choose_archive(call: Call, body: Chosen) -> Download:
 
 @routes.add("GET", "/api/v1/archives/{id}")
 async def get_download(call: Call) -> Download:
-    """Return the reason why a ZIP download was aborted."""
+    """Return the state of a ZIP download, with the reason if it has failed."""
     return _downloads(call).find(call.request.path_params["id"])[0]
 
 
@@ -161,7 +161,7 @@ async def get_bin(call: Call, query: InBin) -> BinRows:
 async def restore_row(call: Call, body: Row) -> TakenBack:
     """Restore an entry of the bin with all its versions.
 
-    For a browser at this computer, what belongs to one of its backups is also written to the disk.
+    For a browser on the node's own computer, files that belong to that computer's backups are also written to the disk.
     """
     return await take_back(await call.connection(), body.key, to_disk=call.is_local)
 

@@ -114,7 +114,7 @@ async def confirm_kit(call: Call) -> None:
 
 @routes.add("POST", "/api/v1/kit/try")
 async def try_words(call: Call, body: TypedWords) -> Judged:
-    """Check recovery words."""
+    """Check some of the recovery words, to confirm that the owner has recorded them correctly."""
     right = are_words_of(await unshown_kit_of(call.client), body.words)
     if right:
         note_tried(call.root, SystemClock())

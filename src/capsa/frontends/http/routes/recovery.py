@@ -75,7 +75,7 @@ async def get_replaceable(call: Call) -> Computers:
 
 @routes.add("POST", "/api/v1/replacements")
 async def replace_computer(call: Call, body: LostComputer) -> Replacement:
-    """Replace a lost computer."""
+    """Revoke a lost computer, and let this computer take over its backups."""
     return await call.client.replace(body.id)
 
 
@@ -94,7 +94,7 @@ async def get_backups(call: Call) -> Backups:
 
 @routes.add("POST", _RESTORATIONS, status=202)
 async def restore_backup(call: Call, body: PausedFolder) -> RestoreJob:
-    """Restore a paused folder, then resume its backup."""
+    """Restore a lost computer's folder, and then resume its paused backup."""
     return await restorations_of(call).begin(body.key, wait=body.wait, device=body.device or "")
 
 

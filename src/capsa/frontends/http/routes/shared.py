@@ -94,7 +94,7 @@ class SharedFiles:
 
 @routes.add("POST", "/api/v1/shared")
 async def open_shared(call: Call, body: OpenCap) -> SharedFile:
-    """Open a shared file."""
+    """Open a shared file by its cap, and return an id for downloading the file."""
     cap = body.cap.strip()
     if not looks_like_cap(cap):
         raise UsageError("This is not the text of a shared file.", "It begins with 'capsa-cap:'.")

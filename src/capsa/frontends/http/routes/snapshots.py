@@ -82,9 +82,9 @@ async def make_snapshot(call: Call, body: NewSnapshot) -> Snapshot:
 
 @routes.add("DELETE", "/api/v1/snapshots/{id}")
 async def forget_snapshot(call: Call) -> Snapshot:
-    """Forget a snapshot.
+    """Forget (delete) a snapshot.
 
-    Files that nothing else shows go into the bin.
+    File versions that only this snapshot kept are moved to the bin.
     """
     [forgotten] = await call.client.forget_snapshots(str(call.request.path_params["id"]))
     return forgotten

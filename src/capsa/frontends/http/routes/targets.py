@@ -131,7 +131,7 @@ async def get_targets(call: Call) -> TargetList:
 
 @routes.add("POST", _TARGETS, status=201, local=True)
 async def add_target(call: Call, body: NewTarget) -> AddedTarget:
-    """Use a folder, a server or cloud storage as a target, and begin to fill it."""
+    """Add a folder, a server or cloud storage as a backup target, and start copying your data to it."""
     place, service = body.read()
     added = await call.client.add_target(place, name=body.name, bin_days=body.bin_days, parity=body.parity, **service)
     with suppress(BusyError):  # it was added before
@@ -159,7 +159,7 @@ async def remove_target(call: Call, body: TargetToRemove) -> TargetJob:
 
 @routes.add("POST", f"{_TARGETS}/import", status=202, local=True)
 async def import_target(call: Call, body: TargetPlace) -> TargetJob:
-    """Begin to take this computer's copies from another member's target."""
+    """Start importing the copies that this computer should hold for another member from that member's target."""
     place, service = body.read()
 
     async def work(count: Callable[[int], None]) -> str:
