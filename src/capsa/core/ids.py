@@ -26,7 +26,7 @@ NodeId = NewType("NodeId", bytes)
 NetworkId = NewType("NetworkId", bytes)
 """BLAKE3-256 of the founding statement: 32 bytes."""
 ClaimId = NewType("ClaimId", bytes)
-"""16 random bytes, one per stored version, never used twice."""
+"""The id of a claim: 16 random bytes. Each stored version gets its own, which is never reused."""
 
 ID_SIZE = 32
 CLAIM_ID_SIZE = 16
@@ -37,7 +37,7 @@ _CID_PREFIX = bytes((0x01, 0x55, 0x1E, 0x20))  # version 1, raw codec, blake3 mu
 
 @cache
 def _spreading(digits: int) -> list[tuple[int, int]]:
-    """Return for each halving of the runs of digits a mask of every run's right half, and the shift of the left one."""
+    """Return the (mask, shift) steps that spread an integer's 5-bit base32 digits out to one byte each."""
     steps = []
     half = 1 << (digits - 1).bit_length() >> 1
     while half:

@@ -1,6 +1,6 @@
-"""The key table: the labels of all hashes, keys and signatures, and the keys of an owner and of a device.
+"""The keys of an owner and of a device, and the domain separation labels of all hashes, keys and signatures.
 
-The labels are frozen by `tests/vectors/`; nothing else in capsa spells one.
+The labels are frozen by `tests/vectors/`, and are defined nowhere else.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ _SMALL_ORDER: Final = frozenset(
 
 
 class Label(StrEnum):
-    """Every label, in one table."""
+    """The domain separation strings for every key derivation, hash, encryption and signature."""
 
     # Keys derived from the owner's entropy (HKDF info).
     OWNER_SIGNING = "capsa/1 owner signing"
@@ -52,22 +52,22 @@ class Label(StrEnum):
     # The seed of cuts (HKDF info, from the convergence key), and the key of nonces and filler (from a random seed).
     CUTS = "capsa/1 cuts"
     PACK_FILLER = "capsa/1 pack filler"
-    # The keys of names and values in a home's index of pieces (HKDF info, from the catalog key).
+    # The keys of names and values in the deduplication index (HKDF info, from the catalog key).
     PIECE_NAME = "capsa/1 piece name"
     PIECE_PLACE = "capsa/1 piece place"
     # Keys derived from the catalog key (HKDF info) and the aad of what they seal.
     CATALOG_ROOT = "capsa/1 catalog root"
     PRIVATE_SECRET = "capsa/1 private secret"
-    # The key under which a home's journal hashes the keys of open puts (HKDF info, from the catalog key).
+    # The key under which the node's journal hashes the paths of open puts (HKDF info, from the catalog key).
     OPEN_PUT = "capsa/1 open put"
-    # The key under which it hashes what files looked like when they were put (HKDF info, from the catalog key).
+    # The key under which the fingerprints of stored files are hashed (HKDF info, from the catalog key).
     FILE_STAMP = "capsa/1 file stamp"
     # The sealing of the index of names, and the key and aad of its table's key (HKDF info, from the catalog key).
     SEAL_NAMES = "capsa/1 seal names"
     NAMES_TABLE = "capsa/1 names table"
     # The key and aad of the records of unfinished uploads (HKDF info, from the catalog key).
     UPLOAD_RECORD = "capsa/1 upload record"
-    # The keys of a home's cache of thumbnails (HKDF info, from the catalog key).
+    # The keys of the local cache of thumbnails (HKDF info, from the catalog key).
     THUMBNAIL_CACHE = "capsa/1 thumbnail cache"
     # The key and aad of the states on targets (HKDF info, from the catalog key).
     TARGET_STATE = "capsa/1 target state"
@@ -165,20 +165,20 @@ class Ed25519Key:
 
 
 class DeviceKey(Ed25519Key):
-    """The key of a home: random, never derived from the owner's entropy."""
+    """The signing key that identifies one node. It is random, and not derived from the owner's recovery words."""
 
     @property
     def node(self) -> NodeId:
         return NodeId(self.public)
 
     def derive(self, label: Label) -> bytes:
-        """Return a secret of this device for another use, 32 bytes."""
+        """Derive a 32-byte secret from this device's private key, for the purpose that the label names."""
         return derive(self._private.private_bytes_raw(), label)
 
 
 @dataclass(frozen=True, slots=True, repr=False)
 class OwnerKeys:
-    """All keys that are derived from an owner's entropy."""
+    """All keys that are derived from an owner's master secret, which the recovery words encode."""
 
     signing: Ed25519Key
     receiving: X25519PrivateKey

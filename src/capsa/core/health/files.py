@@ -224,14 +224,14 @@ def _judge_lacking_targets(facts: FileFacts, places: Sequence[Place]) -> FileJud
 
 
 def targets_to_check(facts: FileFacts, count: FileCount) -> list[TargetLine]:
-    """Return the targets that have, or may have, what a count found on no computer."""
+    """Return the targets that have, or may have, the data that a file count found on no computer."""
     unchecked = unchecked_targets(facts.targets, () if count.of(Grade.UNKNOWN, Grade.LOST) else count.damaged)
     with_last_copies = {share.target for share in count.shares if share.has_last_copies}
     return [line for line in facts.targets if line in unchecked or line.id in with_last_copies]
 
 
 def _judge_missing(facts: FileFacts, grade: Grade, count: FileCount | None) -> FileJudgment:
-    """Judge files that are on no computer that is known to have them."""
+    """Judge the safety of the files when some data could not be found on any computer."""
     offline = {line.node for line in facts.silent}
     hanging = tuple(one.name for one in facts.summary.unanswered if one.node not in offline)
     if hanging and (count is None or grade is Grade.UNKNOWN):
@@ -268,7 +268,7 @@ def _judge_lacking_holders(facts: FileFacts) -> FileJudgment:
 
 
 def _judge_waiting(situation: Situation, silent: tuple[PeerLine, ...], *, is_problem: bool = False) -> FileJudgment:
-    """Judge files that depend on computers that are off: calmly, while one of these is expected back."""
+    """Judge files that depend on offline computers. They are at risk only if none of these is expected back."""
     if any(map(is_resting, silent)):
         return FileJudgment(Safety.WORKING, situation, is_problem, nodes=silent)
     return FileJudgment(Safety.RISK, situation, is_problem=True, nodes=silent)

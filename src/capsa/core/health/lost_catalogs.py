@@ -13,7 +13,7 @@ from capsa.core.health.diagnosis.findings import Finding, Level
 from capsa.core.text.quantities import join
 
 LOST_CATALOG: Final = "lost catalog"
-"""The name of the finding."""
+"""The name of the health finding about a revoked computer's lost catalog."""
 _REMEDY: Final = advise(
     "If a disk or a bucket has the missing backups, add it with `capsa target add DISK`, and run `capsa repair`. "
     "Otherwise accept the loss with `capsa acknowledge --lost-catalogs`.",
@@ -22,7 +22,7 @@ _REMEDY: Final = advise(
 
 
 def describe_lost_catalogs(computers: Sequence[str]) -> str:
-    """Return a sentence that names the computers; nothing if there are none."""
+    """Return a warning that files of these revoked computers may be missing; empty if there are none."""
     if not computers:
         return ""
     noun, catalog = ("computers", "their last catalogs") if computers[1:] else ("computer", "its last catalog")
@@ -37,5 +37,5 @@ def check_lost_catalogs(computers: Sequence[str]) -> list[Finding]:
 
 
 def warn_of_lost_catalogs(computers: Sequence[str]) -> tuple[str, ...]:
-    """Return the finding with its remedy as a note for the result of a command, if there is one."""
+    """Return the warning about lost catalogs, with its advice, as a note for a command's result; or nothing."""
     return tuple(f"{one.message} {one.remedy}" for one in check_lost_catalogs(computers))

@@ -18,33 +18,36 @@ from capsa.core.files.names import SEPARATOR
 from capsa.core.health.diagnosis.findings import Finding, Level
 
 _FEW: Final = 20
-"""So many files are no cause for alarm, even if they are all."""
+"""The number of changed files up to which no mass change is reported, even if these are all the files."""
 _STEP_SECONDS: Final = 86400
 
 
 class ChangeWatch(Struct, frozen=True):
-    """What a home remembers: files are compared with those at the Lamport time `since`.
-
-    A day after the Unix time `at`, `then` takes its place, unless `hit` of so many `files` were found gone or changed.
-    `keys` counts all that ever named a file. `acknowledged` has a later Lamport time for some folders.
-    """
+    """The baseline against which the catalog is compared to detect a mass change, and the last result."""
 
     since: Count = 0
+    """The Lamport time of the baseline: current files are compared with the files at that time."""
     then: Count = 0
+    """The Lamport time that becomes the baseline a day after it was recorded, unless a mass change is found."""
     at: Count = 0
+    """The Unix time at which the next baseline (`then`) was recorded."""
     keys: Count = 0
+    """The number of paths that have ever had a file. If it falls, entries were dropped from the catalog."""
     hit: Count = 0
+    """The number of files that were removed or changed; 0 unless that was a mass change."""
     files: Count = 0
+    """The number of files that were compared; 0 unless there was a mass change."""
     acknowledged: Annotated[dict[str, Count], Meta(max_length=1000)] = field(default_factory=dict, name="meant")
+    """For each folder whose changes the owner has acknowledged, the Lamport time up to which that applies."""
 
     def accepting(self, folder: str, lamport: int) -> ChangeWatch:
-        """Return this once the owner has said that all changes up to now in a folder, or in everything, were meant."""
+        """Return the state after the owner has acknowledged all changes so far in a folder, or in all if it is ""."""
         if folder:
             return replace(self, acknowledged={**self.acknowledged, folder: lamport})
         return ChangeWatch(lamport, lamport, self.at)
 
     def findings(self) -> list[Finding]:
-        """Report a mass change that was neither meant nor undone."""
+        """Return an error finding if there is a mass change that was neither acknowledged nor undone."""
         message = f"{self.hit:,} of {self.files:,} files were removed or changed."
         remedy = advise(
             "If that was intended, run `capsa acknowledge`. If not, run `capsa bin restore --at WHEN`.",
@@ -54,19 +57,24 @@ class ChangeWatch(Struct, frozen=True):
 
 
 class FolderChange(Struct, frozen=True, array_like=True):
-    """A mass change that a backup noticed: `hit` of the `files` in the folder `key` were removed or changed."""
+    """A mass change that a backup noticed in one folder."""
 
     key: str
     hit: Count
+    """The number of files that were removed or changed."""
     files: Count
+    """The total number of files in the folder."""
 
     @property
     def is_most(self) -> bool:
-        """Whether it looks like ransomware. A smaller mass change pins a snapshot, but is too common for an alert."""
+        """Whether at least half of the files were affected, as by ransomware.
+
+        A smaller mass change pins a snapshot, but is too common for an alert.
+        """
         return 2 * self.hit >= self.files
 
     def finding(self) -> Finding:
-        """Report it as a risk."""
+        """Return the error finding that reports this mass change, with advice on restoring the folder."""
         message = f"A backup of {self.key} found that {self.hit:,} of {self.files:,} files were removed or changed."
         remedy = advise(
             "If that was not intended, restore the folder from the pinned snapshot that `capsa snapshots` lists. "
@@ -85,7 +93,10 @@ class ChangeTally:
         self._paths = self._old = self._old_hit = self._new = self._new_hit = 0
 
     def add(self, view: PathView) -> None:
-        """Count one key. One that was first stored since is compared with its first version; one that moved is not."""
+        """Count one path, and check whether its file was removed or changed since the baseline.
+
+        A newer file is compared with its first version. A file that was moved away is not counted.
+        """
         self._paths += bool(view.versions or view.removed)
         # Nearly all paths take this shortcut.
         if len(view.versions) == 1 and not (view.removed or view.markers or self._watch.acknowledged):
@@ -108,7 +119,10 @@ class ChangeTally:
             self._new, self._new_hit = self._new + 1, self._new_hit + is_hit
 
     def result(self, lamport: int, now: float) -> ChangeWatch:
-        """Return what to remember of a catalog with this highest Lamport time."""
+        """Return the new state: a detected mass change, or else the baseline, which advances once a day.
+
+        `lamport` is the highest Lamport time in the catalog.
+        """
         watch = self._watch
         vanished = max(0, watch.keys - self._paths)  # a thief can sign a catalog without them
         old_hit, old = self._old_hit + vanished, self._old + vanished

@@ -10,7 +10,7 @@ from capsa.advice import advise
 from capsa.core.health.diagnosis.findings import Finding, Level
 
 UNREADABLE_RECORD: Final = "records"
-"""The name of the finding."""
+"""The name of the health finding about a state file that cannot be read."""
 DISCARD_ADVICE: Final = advise(
     "Check this computer's disk, and that your files are as you expect. "
     "Then discard the record with: `capsa acknowledge --unreadable-records`",
@@ -31,7 +31,7 @@ class UnreadableRecord(Struct, frozen=True):
     """A sentence on what capsa holds off until the owner discards the record; empty if nothing."""
 
     def finding(self) -> Finding:
-        """Report the record as a risk, since the warning that it hides may be one."""
+        """Return an error finding for the unreadable file, since it may have contained a serious warning."""
         message = (
             f"This computer's record of {self.subject} cannot be read, so a warning may be missing "
             f"({self.file} in the data directory: {self.reason}). {self.precaution}"

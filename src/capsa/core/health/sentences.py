@@ -47,7 +47,7 @@ _SYNC: Final = advise(
 
 
 class Wording(Struct, frozen=True):
-    """A judgment in words."""
+    """The text that tells the owner how safe the files are, and what to do."""
 
     sentence: str
     """One or a few sentences on where the files are."""
@@ -56,7 +56,7 @@ class Wording(Struct, frozen=True):
 
 
 def describe_files(judgment: FileJudgment, facts: FileFacts, now: datetime) -> Wording:
-    """Return the words for a judgment of these facts; times are told in the time zone of `now`."""
+    """Describe how safe the files are, with advice. Times are shown in the time zone of `now`."""
     wording = _Describer(judgment, facts, now).describe()
     if judgment.safety is Safety.SAFE and facts.may_have_no_files:
         wording = Wording(f"{wording.sentence} Whether it includes any files has not been checked yet.")
@@ -66,7 +66,7 @@ def describe_files(judgment: FileJudgment, facts: FileFacts, now: datetime) -> W
 
 
 class _Describer:
-    """Words one judgment."""
+    """Builds the sentence and the advice for one judgment of how safe the files are."""
 
     def __init__(self, judgment: FileJudgment, facts: FileFacts, now: datetime) -> None:
         self._judgment = judgment
@@ -166,7 +166,7 @@ class _Describer:
     # --- files
 
     def _yours(self) -> str:
-        """Return `Your 32 files are`."""
+        """Return the start of a sentence about all of the owner's files, such as "Your 32 files are"."""
         if self._facts.may_have_no_files:
             return "All stored data is"
         if self._facts.summary.lost_catalogs:
@@ -222,7 +222,7 @@ class _Describer:
     # --- members
 
     def _where(self) -> str:
-        """Return `at Ben's and Cleo's`."""
+        """Return a phrase that says whose computers have the copies, such as "at Ben's and Cleo's"."""
         facts = self._facts
         names = [f"{name}'s" for name in facts.holder_names]
         places = [f"at {_name_few(names)}"] if names else []
@@ -354,7 +354,7 @@ def _advise_fewer_copies(number: int) -> Advice:
 
 
 def _tell_places(places: Sequence[Place], now: datetime, *, also: bool) -> list[str]:
-    """Return sentences that name targets, each of which covers exactly the files that are there."""
+    """Return sentences that say which of the owner's files each target has, and as of when."""
     on, sentences = "also on" if also else "on", []
     if complete := [place.line for place in places if place.extent is Extent.EVERYTHING]:
         sentences.append(f"{'Also' if also else 'Your files are'} on {name_with_times(complete, now)}.")
@@ -380,7 +380,7 @@ def _all_files_are(files: int) -> str:
 
 
 def _name_damaged(count: FileCount) -> str:
-    """Return `Snapshots 1a2b and 3c4d`."""
+    """Return a phrase that lists the first damaged snapshots, such as "Snapshots 1a2b and 3c4d"."""
     names = [one[:ID_SHOWN] for one in count.damaged[:_NAMED_MAX]] + ["others"] * (len(count.damaged) > _NAMED_MAX)
     return f"Snapshot {names[0]}" if len(names) == 1 else f"Snapshots {join(names)}"
 
@@ -390,7 +390,7 @@ def _computers(count: int) -> str:
 
 
 def _name_few(names: Sequence[str]) -> str:
-    """Return `Ben's, Cleo's and 3 others'`."""
+    """Join possessive names into a short list, such as "Ben's, Cleo's and 3 others'"."""
     names = sorted(set(names), key=str.casefold)
     if len(names) > _NAMED_MAX:
         names[_NAMED_MAX - 1 :] = [f"{len(names) - _NAMED_MAX + 1} others'"]
@@ -398,7 +398,7 @@ def _name_few(names: Sequence[str]) -> str:
 
 
 def tell_end(now: datetime, seconds: int) -> str:
-    """Say by when something ends, no more exactly than an estimate is."""
+    """Phrase an estimated time of completion roughly, such as "in 20 minutes" or "by tomorrow"."""
     if seconds < 90:
         return "in a minute"
     if seconds < 5400:

@@ -13,10 +13,16 @@ from capsa.advice import Advice, advise, at_terminal
 from capsa.core.text.quantities import count_of, join
 
 SIZE_MIN: Final = 100_000
-"""Fewer bytes are not worth a line. Every backup leaves a few kilobytes of outdated metadata in the bin."""
+"""The minimum size in bytes of an item in the disk usage report.
+
+It hides the few kilobytes of outdated metadata that every backup leaves in the bin.
+"""
 _FREEABLE_MAX: Final = 6
 _CURRENT_MAX: Final = 3
-"""Current files have a limit of their own, so that many large folders do not hide all that can be freed."""
+"""The maximum number of folders of current files in the disk usage report.
+
+They have their own limit, so that many large folders do not hide the data that can be freed.
+"""
 
 SEE_USAGE: Final = at_terminal("`capsa du` shows what takes the space, and how to free it.")
 
@@ -67,29 +73,29 @@ class Place(Struct, frozen=True):
 
 
 class SpaceUse(Struct, frozen=True):
-    """One thing that takes space."""
+    """An amount of stored data in one category of disk usage, such as the deleted files of one folder."""
 
     use: Use
     size: int
-    """Its bytes in each copy. Files count with their size before compression."""
+    """The bytes that one copy of the data takes. Files count with their size before compression."""
     name: str = ""
-    """The stored folder, the target or the member that it belongs to."""
+    """The stored folder, the target or the member that the data belongs to."""
     largest: str = ""
-    """The stored path of its largest file, if it consists of files."""
+    """The stored path of the largest file among the data, if the data consists of files."""
     local_size: int = 0
-    """The most bytes that it takes in the data directory."""
+    """An upper bound of the bytes that the data takes in the data directory."""
     is_backup: bool = False
-    """Whether it belongs to a folder that this computer backs up."""
+    """Whether the data belongs to a folder that this computer backs up."""
 
 
 class SpaceItem(Struct, frozen=True):
-    """One line of a ranking."""
+    """One line of the disk usage report: what takes space, how much, and how to free it."""
 
     use: Use
     name: str
     """The stored folder, the target or the member that the data belongs to."""
     size: int
-    """The most bytes that it takes in the ranking's place."""
+    """An upper bound of the bytes that the data takes in the place that the report is about."""
     description: str
     advice: Advice
     """How to free the space."""
@@ -102,7 +108,7 @@ class Ranking(Struct, frozen=True):
     items: tuple[SpaceItem, ...]
     """The things that take the space, the largest first."""
     advice: Advice
-    """What else helps in this place."""
+    """General advice on getting more space in this place, besides freeing the listed items."""
 
     @property
     def heading(self) -> str:

@@ -1,6 +1,6 @@
-"""The one verdict on an owner's files, from all computers: a level, a sentence, and what to do.
+"""Compute the health status of an owner's files on all computers: a level, a sentence, and advice.
 
-`status`, `doctor`, `top`, the page, `/metrics`, `Client.health` and `on_problem` only show it.
+`status`, `doctor`, `top`, the web UI, `/metrics`, `Client.health` and `on_problem` all show this one result.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ from capsa.core.health.sentences import describe_files
 from capsa.core.text.quantities import count_of
 
 _TOLD_MAX: Final = 3
-"""Findings in the sentence."""
+"""The maximum number of findings that the summary of the health status mentions."""
 _SAFETIES: Final = {Level.NOTE: Safety.WORKING, Level.WARNING: Safety.WORKING, Level.ERROR: Safety.RISK}
 _LEVELS: Final = {Safety.WORKING: Level.NOTE, Safety.RISK: Level.ERROR, Safety.LOST: Level.ERROR}
 _PROBLEMS: Final = {
@@ -40,15 +40,17 @@ _PROBLEMS: Final = {
     "drill": Problem.DRILL,
     "changes": Problem.CHANGES,
 }
-"""The findings that `on_problem` is told of, by their names."""
+"""The kind of alert that each health finding causes, by the finding's name. Other findings cause no alert."""
 
 
 class HealthFacts(Struct, frozen=True):
-    """What the node knows, and the `findings` on what it does not, such as backups. A `refusal` keeps it out."""
+    """The inputs from which the health status is computed."""
 
     files: FileFacts
     findings: tuple[Finding, ...] = ()
+    """The results of checks that the node's status does not cover, such as those of scheduled backups."""
     refusal: str = ""
+    """Why the other members reject this node; empty if they accept it."""
     can_recover: bool | None = True
     """Whether the recovery words were shown, or a second computer has the keys; None if that was not recorded."""
 
@@ -61,20 +63,24 @@ class Notice(Struct, frozen=True):
 
 
 class HealthStatus(Struct, frozen=True):
-    """How safe the files are, why in a `sentence` or a few, and the `advice` on the worst of it.
-
-    `health` is `alone` while no other node answers, unless there is none and this computer has targets. Otherwise it is
-    `ok` if the files are safe or none are stored, else `degraded`; `reasons` say why it is not `ok`. `findings` are all
-    checks, also those that found nothing wrong.
-    """
+    """The overall health status: how safe the owner's files are, why, and what to do."""
 
     safety: Safety
     sentence: str
+    """A summary of the status, in one or a few sentences."""
     advice: str
+    """What to do about the worst problem; empty if nothing."""
     health: str
+    """The status as one word: `ok`, `degraded` or `alone`.
+
+    It is `alone` while no other node answers, unless there is no other node and this computer has targets. Otherwise it
+    is `ok` if the files are safe or none are stored.
+    """
     reasons: tuple[str, ...]
+    """The reasons why `health` is not `ok`."""
     problems: Mapping[Problem, str]
     findings: tuple[Finding, ...]
+    """The results of all checks, including those that found nothing wrong."""
     awaits_target: bool = False
     """Whether recent changes stay on this computer alone until an absent or failing target is available again."""
     notices: tuple[Notice, ...] = ()
@@ -94,7 +100,7 @@ class HealthStatus(Struct, frozen=True):
 
 
 def judge(facts: HealthFacts, now: datetime) -> HealthStatus:
-    """Return the verdict; times are told in the time zone of `now`. It is `SAFE` only if no finding objects."""
+    """Compute the health status, which is `SAFE` only if no check finds a problem. Times use the zone of `now`."""
     status, files = facts.files.status, judge_files(facts.files)
     wording = describe_files(files, facts.files, now)
     if files.safety is Safety.SAFE and (summary := facts.files.summary).worst >= Grade.UNKNOWN:
@@ -147,7 +153,10 @@ def judge(facts: HealthFacts, now: datetime) -> HealthStatus:
 
 
 def _awaits_target(files: FileJudgment) -> bool:
-    """Return `HealthStatus.awaits_target`. A target that is available gets the changes within minutes."""
+    """Whether recent changes exist only on this computer because no independent target is available.
+
+    An available target gets the changes within minutes.
+    """
     lines = (place.line for place in files.places if place.is_independent)
     return files.situation in (Situation.TARGETS_BEHIND, Situation.TARGETS_UNCHECKED) and not any(
         line.is_current or (line.is_present and not (line.fault or line.failure)) for line in lines
@@ -155,7 +164,7 @@ def _awaits_target(files: FileJudgment) -> bool:
 
 
 def _check_conflicts(count: int) -> tuple[Finding, ...]:
-    """Return a finding if so many files have conflicting versions."""
+    """Return a note with the number of files that have conflicting versions, if there are any."""
     message = f"{count_of(count, 'file has', 'files have')} conflicting versions."
     return (Finding("conflicts", Level.NOTE, message, advise("Run `capsa ls` to see which.")),) if count else ()
 

@@ -1,4 +1,4 @@
-"""Say how far a computer's targets are, and judge them: an absent disk is normal until it is overdue."""
+"""Describe how up to date each target is, and check its health. An absent disk is normal until it is overdue."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ _RESERVATION: Final = "(another disk or an offline member may have more from you
 
 
 def is_overdue(line: TargetLine, now: float, days: int) -> bool:
-    """Whether a target has not had everything for more than so many days."""
+    """Whether a target's last complete update, or else its addition, was more than the given days ago."""
     return now - (line.updated or line.added) > days * 86400
 
 
@@ -35,13 +35,13 @@ class Extent(Enum):
 
     EVERYTHING = auto()
     ALL_FILES = auto()
-    """It has all current files, but lacks snapshots, earlier versions or the newest catalog."""
+    """The target has all current files, but lacks snapshots, earlier versions or the newest catalog."""
     SOME_FILES = auto()
     EARLIER_VERSIONS = auto()
-    """It has none of the current files."""
+    """The target has only earlier versions, and none of the current files."""
     NOTHING = auto()
     UNCHECKED = auto()
-    """An earlier release has updated it, and kept no record of its contents."""
+    """The target's contents are unknown, because the earlier release that updated it kept no record."""
 
 
 class Place(Struct, frozen=True):
@@ -50,7 +50,7 @@ class Place(Struct, frozen=True):
     line: TargetLine
     extent: Extent
     files: int | None = None
-    """How many current files it has; None without a current count."""
+    """The number of current files on the target; None without an up-to-date file count."""
     total: int = 0
     """How many current files the owner has; 0 without a current count."""
 
@@ -61,7 +61,7 @@ class Place(Struct, frozen=True):
 
 
 def find_places(lines: Sequence[TargetLine], summary: GradeSummary) -> tuple[Place, ...]:
-    """Return what each target has: by the current count, or else by what the node knows of the claims."""
+    """Return how much of the data each target has, from the current file count or else from the claims."""
     return tuple(_find_place(line, summary) for line in lines)
 
 
@@ -112,7 +112,7 @@ def unchecked_targets(lines: Sequence[TargetLine], snapshots: Collection[str] = 
 
 
 def advise_check(unchecked: Sequence[TargetLine]) -> Hint:
-    """Say how to find out whether the `unchecked_targets` have the missing data, and to get it back."""
+    """Return advice on how to search the given targets for missing data, and to get that data back."""
     if absent := [line for line in unchecked if line.is_absent]:
         names = join([line.name for line in absent])
         return advise("{connect} {names}, and run `capsa verify`.", connect=verb_to_connect(absent), names=names)
@@ -125,7 +125,7 @@ def verb_to_connect(absent: Sequence[TargetLine]) -> str:
 
 
 def advise_other_disk(lines: Sequence[TargetLine]) -> Hint:
-    """Return advice on lost data if a target never had everything; else nothing.
+    """Suggest that another disk may have the lost data, if a target was never fully updated; else return "".
 
     After a recovery from such a target, the rest is usually on a disk that this computer does not know yet.
     """
@@ -137,7 +137,7 @@ def advise_other_disk(lines: Sequence[TargetLine]) -> Hint:
 
 
 def name_with_times(lines: Sequence[TargetLine], now: datetime) -> str:
-    """Return `USB-1, as of Tuesday, and on NAS, as of 14:05`."""
+    """List targets with the times of their contents, as in "USB-1, as of Tuesday, and on NAS, as of 14:05"."""
     return ", and on ".join(f"{line.name}, as of {tell_since(now, moment(line.as_of))}" for line in lines)
 
 
@@ -153,7 +153,7 @@ def describe_contents(*, lacks_snapshots: bool, may_lack_inherited: bool, lacks_
 
 
 def describe_target(place: Place, lacks: Sequence[str], now: datetime) -> str:
-    """Say how far a target is, given the ids of the snapshots that it `lacks`."""
+    """Summarize a target's contents and condition in one line. `lacks` has the ids of its missing snapshots."""
     line, parts = place.line, [_describe_extent(place, bool(lacks), now)]
     if line.condition is Condition.DAMAGED:
         parts.append("is damaged")
@@ -236,7 +236,7 @@ def _begin_advice(line: TargetLine) -> dict[str, str]:
 
 
 def check_overdue(line: TargetLine, now: datetime, days: int) -> Finding | None:
-    """Return a finding if a target has not had everything for more than so many days."""
+    """Return a warning if a target's last complete update was more than the given days ago."""
     if not is_overdue(line, now.timestamp(), days):
         return None
     since = tell_since(now, moment(line.updated or line.added))

@@ -1,4 +1,6 @@
-"""The keystore: an owner's entropy on disk, optionally encrypted with a passphrase (docs/specifications/format.md).
+"""The keystore file: an owner's master secret (entropy), optionally encrypted with a passphrase.
+
+docs/specifications/format.md specifies the format.
 
 Argon2id (RFC 9106) derives the key from the passphrase.
 """
@@ -24,17 +26,17 @@ from capsa.core.text.charsets import decode_text
 from capsa.errors import CapsaError, HomeError, LockedError, UsageError
 
 KEYSTORE_SIZE_MAX: Final = 4096
-"""Bytes of a keystore."""
+"""The maximum size of a keystore file in bytes."""
 PASSPHRASE_FILE_SIZE_MAX: Final = 2 * 4096 + 64
-"""Bytes of a file: a passphrase in UTF-16, a mark before it and blank lines around."""
+"""The maximum size of a passphrase file in bytes. It allows for UTF-16, a byte order mark and blank lines."""
 PASSPHRASE_SIZE_MAX: Final = 4096
-"""Bytes of a passphrase in UTF-8."""
+"""The maximum length of a passphrase, in bytes of UTF-8."""
 SALT_SIZE: Final = 16
 FORGOTTEN: Final = advise(
     "If you have forgotten it, set a new one with your 24 recovery words: `capsa passphrase --forgotten`",
     web="If you have forgotten it, set a new one with your 24 recovery words.",
 )
-"""The advice that follows a sentence about the passphrase."""
+"""The advice on how to replace a forgotten passphrase. It must follow a sentence about the passphrase."""
 REWRITE_KEYSTORE: Final = advise(
     "Create the keystore again from your 24 recovery words: `capsa passphrase --forgotten`"
 )
@@ -47,27 +49,27 @@ _SALT_SIZE_MAX: Final = 64
 _KEY_SIZE: Final = 32
 _TAG_SIZE: Final = 16
 _NONCE: Final = bytes(12)
-"""Each key encrypts once: its salt is drawn anew whenever a keystore is made."""
+"""The AES-GCM nonce. It can be constant, because every new keystore has a new salt, and so a new key."""
 _MEMORY_KIB_MAX: Final = 1024 * 1024
 _PASSES_MAX: Final = 16
 _LANES_MAX: Final = 16
 _WORK_KIB_MAX: Final = 4 * 1024 * 1024
-"""Memory times passes: some seconds on a small machine."""
+"""The limit on Argon2's memory times its passes, which amounts to a few seconds on a small machine."""
 _MEMORY_KIB_A_LANE: Final = 8
-"""The least that Argon2 works with (RFC 9106, section 3.1)."""
+"""The minimum memory that Argon2 requires for each lane (RFC 9106, section 3.1)."""
 _UNTYPED: Final = re.compile("[\x00-\x08\x0a-\x1f\x7f-\x9f\u00ad\u200b\u2028\u2029\u2060\ufeff]")
-"""Control characters except the tab, and characters without width."""
+"""Matches the characters that a new passphrase may not have: controls except the tab, and invisible ones."""
 
 
 class Hardness(Struct, frozen=True):
-    """The cost of one guess at a passphrase: KiB of memory, passes over it, lanes that may work at once."""
+    """The Argon2id cost parameters: KiB of memory, passes over that memory, and parallel lanes."""
 
     memory_kib: int
     passes: int
     lanes: int
 
     def check(self) -> None:
-        """Raise `HomeError` unless Argon2 can do it, within bounds of memory and time."""
+        """Raise `HomeError` unless the Argon2 parameters are valid, and within the limits on memory and time."""
         if not (
             0 < self.lanes <= _LANES_MAX
             and 0 < self.passes <= _PASSES_MAX
@@ -82,7 +84,7 @@ class Hardness(Struct, frozen=True):
 
 
 STANDARD: Final = Hardness(memory_kib=64 * 1024, passes=3, lanes=4)
-"""The second recommended option of RFC 9106, section 4."""
+"""The default Argon2id parameters, which are the second recommended option of RFC 9106, section 4."""
 
 
 @dataclass(frozen=True, slots=True, repr=False)
@@ -92,7 +94,7 @@ class OpenKeystore:
     entropy: bytes
 
     def reveal(self, owner: OwnerId) -> bytes:
-        """Return the owner's entropy; `HomeError` if it is another owner's."""
+        """Return the master secret. Raises `HomeError` if it does not belong to the given owner."""
         return _checked(self.entropy, owner)
 
     def encode(self) -> bytes:
@@ -101,7 +103,7 @@ class OpenKeystore:
 
 
 class SealedKeystore(Struct, frozen=True):
-    """A keystore that a passphrase opens. All of it, and its owner, is authenticated."""
+    """A keystore that is encrypted with a passphrase. All its fields, and its owner's id, are authenticated."""
 
     hardness: Hardness
     salt: bytes
@@ -111,7 +113,9 @@ class SealedKeystore(Struct, frozen=True):
     def seal(
         cls, entropy: bytes, passphrase: str, *, owner: OwnerId, salt: bytes, hardness: Hardness = STANDARD
     ) -> SealedKeystore:
-        """Seal an owner's entropy; `salt` is random, and used only once. Takes a tenth of a second and the memory.
+        """Encrypt an owner's master secret with a passphrase, which takes about a tenth of a second.
+
+        `salt` must be random, and used only once.
 
         Raises `UsageError` if the passphrase is unfit, `CapsaError` if there is not enough memory.
         """
@@ -120,7 +124,7 @@ class SealedKeystore(Struct, frozen=True):
         return cls(hardness, salt, AESGCM(key).encrypt(_NONCE, entropy, _authenticated(hardness, salt, owner)))
 
     def reveal(self, owner: OwnerId, passphrase: str) -> bytes:
-        """Return the owner's entropy. Takes as long as `seal`; twice that if the passphrase is not in normal form.
+        """Decrypt the owner's master secret. This takes twice as long if the passphrase is not in normal form.
 
         Raises `LockedError` if the passphrase is wrong or anything was changed, `HomeError` if the entropy is another
         owner's, and the errors of `seal`.
@@ -178,7 +182,7 @@ class _Sealed(msgspec.Struct, forbid_unknown_fields=True):
 
 
 def parse_keystore(data: bytes) -> Keystore:
-    """Parse a keystore, without taking the memory or the time that it asks for.
+    """Parse a keystore file, without running its expensive key derivation.
 
     Raises `LockedError` if its version or kdf is unknown, `HomeError` if it is damaged or asks for absurd amounts of
     memory or time.
@@ -205,7 +209,7 @@ def parse_keystore(data: bytes) -> Keystore:
 
 
 def check_passphrase(text: str) -> bytes:
-    """Return the bytes to be stretched: UTF-8 of Unicode's normal form C, however a keyboard composed the letters.
+    """Validate a passphrase, and encode it for key derivation as UTF-8 in Unicode's normal form C.
 
     Raises `UsageError` if it is empty, longer than `PASSPHRASE_SIZE_MAX`, or not Unicode.
     """
@@ -265,7 +269,7 @@ def _checked(entropy: bytes, owner: OwnerId) -> bytes:
 
 
 def _sized(text: str, least: int, most: int) -> bytes:
-    """Decode base32 of so many bytes; `ValueError` if there are more or fewer."""
+    """Decode base32. Raises `ValueError` unless the number of bytes is within the given bounds."""
     data = from_base32(text)
     if not least <= len(data) <= most:
         raise ValueError("wrong length")
@@ -277,10 +281,10 @@ def _damaged() -> HomeError:
 
 
 def passphrases_in(text: str, exact: str | None = None) -> tuple[str, ...]:
-    """Return what a text may mean as a passphrase, likeliest first: its only line, trimmed and not, then `exact`.
+    """Return the candidate passphrases in a text, likeliest first: its only line trimmed, untrimmed, and `exact`.
 
-    Editors and shells add byte-order marks, blank lines and spaces, which people do not type.
-    `exact` (default: the text) is what earlier versions took for the passphrase: existing homes may have it.
+    Editors and shells add byte order marks, blank lines and spaces, which people do not type. `exact`, by default the
+    whole text, is what earlier releases used as the passphrase, so existing keystores may need it.
     """
     lines = [line for line in re.split(r"[\r\n]+", text.removeprefix("\ufeff")) if line.strip()]
     trimmed = [lines[0].strip(), lines[0]] if len(lines) == 1 else []
@@ -288,7 +292,7 @@ def passphrases_in(text: str, exact: str | None = None) -> tuple[str, ...]:
 
 
 def check_new_passphrase(text: str) -> str:
-    """Return the passphrase; `UsageError` as `check_passphrase`, or if it is blank or cannot be typed."""
+    """Validate and return a new passphrase. Raises `UsageError` if it is invalid, blank or cannot be typed."""
     check_passphrase(text)
     if not text.strip():
         raise UsageError("A passphrase of spaces alone protects nothing.", "Choose one of several words.")
@@ -301,7 +305,10 @@ def check_new_passphrase(text: str) -> str:
 
 
 def passphrases_in_file(data: bytes, where: str) -> tuple[str, ...]:
-    """Return what may be the passphrase in a file; `UsageError`, which begins with `where`, if it can hold none."""
+    """Return the candidate passphrases in a file's content.
+
+    Raises `UsageError` if the file is empty or too long. `where` names the file in that message.
+    """
     if len(data) > PASSPHRASE_FILE_SIZE_MAX:
         raise UsageError(f"{where} is too long for a passphrase.", f"At most {PASSPHRASE_SIZE_MAX} bytes are allowed.")
     text = decode_text(data, where)

@@ -25,7 +25,7 @@ _COLUMNS: Final = 4
 _INDENT: Final = "    "
 _WORD_WIDTH: Final = 12
 _PRINTED_MAX: Final = len(SCHEME_CARD) + 1 + 28 * LINE_LENGTH
-"""Characters of the card: one sheet has room for 28 lines."""
+"""The maximum length in characters of the contact card on a recovery kit. One sheet fits 28 lines."""
 
 INTRODUCTION: Final = (
     "If the computer of {name} is lost, this kit brings back all files stored with capsa, on a new computer. Anyone "
@@ -49,7 +49,7 @@ AT_A_TERMINAL: Final = (
     ("capsa get -r . -o WHERE", "fetches all your files"),
     ("capsa up", "keeps the new node running"),
 )
-"""The same without a browser: a command, and what to know about it."""
+"""The recovery kit's instructions for the command line, as pairs of a command and its explanation."""
 AFTERWORD: Final = (
     "The words never expire, but addresses on the card do: print a new kit every few months. If no member answers, ask "
     "any member for the card on their Network page ('capsa card'). If the person who leads the network is gone, see "
@@ -59,12 +59,14 @@ AFTERWORD: Final = (
 
 @dataclass(frozen=True, slots=True, repr=False)
 class Kit:
-    """The content of a recovery kit. `name` is the owner's, `network` the founder's name; `made` a date."""
+    """The content of a printable recovery kit: the recovery words, a contact card, and whose they are."""
 
     owner: OwnerId
     name: str
     network: str
+    """The name of the network's founder."""
     made: str
+    """The date on which the kit was made."""
     words: tuple[str, ...]
     card: ContactCard
 
@@ -73,7 +75,7 @@ class Kit:
 
     @property
     def facts(self) -> tuple[tuple[str, str, str], ...]:
-        """Return the subjects of the page: a noun, a name and an id for each."""
+        """Return the rows (label, name, id) that identify the kit's owner, its network and its date."""
         return (
             ("owner", self.name, format_id(self.owner)),
             ("network", f"of {self.network}" if self.network else "", format_id(self.card.network)),
@@ -86,16 +88,19 @@ class Kit:
 
     @property
     def printed(self) -> ContactCard:
-        """Return the card as the sheet has it."""
+        """Return the contact card, shortened so that it fits on the printed sheet."""
         return self.card_within(_PRINTED_MAX)
 
     @property
     def lines(self) -> list[tuple[int, str, str]]:
-        """Return the printed card behind its scheme: the number, the characters and the check of each line."""
+        """Return the contact card as lines for typing, without its scheme: (number, characters, checksum)."""
         return number_lines(format_card(self.printed).partition(":")[2])
 
     def card_within(self, length_max: int) -> ContactCard:
-        """Return the card, shortened if need be. The owner's computers go first: they are lost when it is needed."""
+        """Return the contact card, with members dropped until its text fits the given length.
+
+        The owner's own computers are dropped first, since they are lost by the time the kit is needed.
+        """
         if len(format_card(self.card)) <= length_max:
             return self.card
         members = sorted(self.card.members, key=lambda member: member.owner == self.owner)

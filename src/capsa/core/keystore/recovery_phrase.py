@@ -19,18 +19,18 @@ from capsa.core.text.markup import readings
 PHRASE_WORDS: Final = 24
 
 Phrase: TypeAlias = tuple[str, ...]
-"""Words in order; unknown ones are as they were typed."""
+"""A candidate recovery phrase. Words that are not in the word list are kept as they were typed."""
 
 _SHORT: Final = 4
-"""Letters that identify a word of the list (BIP-39)."""
+"""The number of leading letters that identify a word of the BIP-39 list."""
 _WORD_BITS: Final = 11
 _CHECKSUM_BITS: Final = 8
 _FITTING: Final = 18
-"""Known words among 24 from which on these count as a phrase."""
+"""How many of 24 consecutive words must be in the word list for them to be a candidate recovery phrase."""
 _WORDS_IN_A_ROW: Final = 8
-"""Words of the list in a row that are no sentence: our own messages have six at most."""
+"""The number of consecutive BIP-39 words from which text is redacted. capsa's own messages have at most six."""
 _PLACES_MAX: Final = 4096
-"""Places of one text where a phrase may begin: twice as many as there are words in the list."""
+"""The maximum number of start positions at which a text is searched for a recovery phrase."""
 _LETTERS: Final = re.compile(r"[^\W\d_]+")
 _TOKEN: Final = re.compile(r"[^\W\d_]+|\d+")
 _BREAK: Final = re.compile(r"""[\n\r\f:="“”'()\[\]{}<>]+""")
@@ -40,7 +40,7 @@ _INVISIBLE: Final = re.compile("[\u00ad\u200b-\u200f\u2060\ufeff]|=\r?\n")
 
 
 class _Word(Struct, frozen=True, gc=False):
-    """A word of a text: as in the list, if it is there, and whether a line or a quotation begins or ends with it."""
+    """A word of the searched text: whether it is in the BIP-39 list, and whether it begins or ends a line or quote."""
 
     text: str
     known: bool
@@ -49,7 +49,7 @@ class _Word(Struct, frozen=True, gc=False):
 
 
 class Wordlist:
-    """The 2,048 words that phrases are made of, in order."""
+    """The 2,048 words of BIP-39, with methods to validate, find and redact recovery phrases."""
 
     def __init__(self, words: Sequence[str]) -> None:
         self._numbers = {word: number for number, word in enumerate(words)}
@@ -71,7 +71,7 @@ class Wordlist:
         return max(end - start for start, end in _runs([word.known for word in self._words(shown)]))
 
     def conceal(self, text: str, instead: str) -> str:
-        """Return the text with `instead` in place of words that may be a phrase or a part of one."""
+        """Redact a text, by replacing every run of words that may be part of a recovery phrase."""
         words = list(_LETTERS.finditer(text))
         known = [word[0].lower() in self._known for word in words]
         all_known = [True] * _WORDS_IN_A_ROW
@@ -85,7 +85,7 @@ class Wordlist:
         return "".join((*pieces, text[done:]))
 
     def find(self, text: str) -> Iterator[tuple[Phrase, ...]]:
-        """Yield what may be the phrase in a text, in groups: the likeliest first, those of one group equally likely."""
+        """Yield the candidate recovery phrases in a text, in groups of equal likelihood, the likeliest first."""
         for reading in readings(text):
             yield tuple(dict.fromkeys(self._numbered(_TOKEN.findall(_plain(reading)))))
             words = self._words(reading)
@@ -107,7 +107,7 @@ class Wordlist:
         return words
 
     def _numbered(self, tokens: Sequence[str]) -> Iterator[Phrase]:
-        """Yield alternating runs of a number and a word, in which each number up to 24 comes once."""
+        """Yield the phrases that are written as numbered words, with each number from 1 to 24 occurring once."""
         start = 0
         while start + 1 < len(tokens):
             found: dict[int, str] = {}
@@ -145,7 +145,7 @@ def _texts(words: Sequence[_Word]) -> Phrase:
 
 
 def _places(words: Sequence[_Word]) -> Iterator[int]:
-    """Yield where 24 nearly all known words begin, if they end where a line or a run of known words does."""
+    """Yield the start indexes of 24 mostly known words that are delimited by line ends or unknown words."""
     fitting = sum(word.known for word in words[: PHRASE_WORDS - 1])
     for start in range(len(words) - PHRASE_WORDS + 1):
         end = start + PHRASE_WORDS

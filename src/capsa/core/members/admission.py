@@ -34,17 +34,19 @@ B = TypeVar("B", bound=Body)
 
 
 class JoinRequest(Struct, frozen=True):
-    """The owner and device that ask to be admitted, and their join grant. `admitted`: they already are."""
+    """A validated request of an owner and its device to join the network."""
 
     owner: OwnerId
     node: NodeId
     join_digest: bytes
     one_time: bytes
+    """The one-time public key of the invite."""
     admitted: bool
+    """Whether the owner and the device are already members, as after a repeated request."""
 
 
 def check_joiner(roster: Roster, statements: Sequence[Signed], now: int, *, admitter: NodeId) -> JoinRequest:
-    """Return whom the node `admitter` should admit at Unix time `now`; a repeat finds what was admitted.
+    """Validate a request to join the network, which the node `admitter` has received. A repeat is harmless.
 
     The statements come from a stranger and are verified here: exactly one invite, one join grant and one certificate,
     in any order. Raises `FormatError` or `SignatureError` if they are invalid, `NotMemberError` if they do not lead to
@@ -89,7 +91,7 @@ def check_joiner(roster: Roster, statements: Sequence[Signed], now: int, *, admi
 
 
 def is_among(name: str, names: Iterable[str]) -> bool:
-    """Whether people would take a name for one of these: capitals and spaces do not count, and no name is none."""
+    """Whether a name matches one of the given names, ignoring case and spaces. An empty name never matches."""
 
     def plain(name: str) -> str:
         return "".join(unicodedata.normalize("NFKC", name).casefold().split())
@@ -104,5 +106,5 @@ def _only(found: list[tuple[Signed, B]]) -> tuple[Signed, B]:
 
 
 def _supposed_admission(roster: Roster, admitter: NodeId, join_digest: bytes, owner: OwnerId, now: int) -> Signed:
-    """Return the admission as it would be, unsigned: it never leaves this module."""
+    """Return an unsigned, hypothetical admission, to test whether admitting the joiner would make it a member."""
     return Signed(KIND_ADMISSION, roster.network, admitter, encode(Admission(join_digest, owner, now)), b"")

@@ -85,7 +85,7 @@ class Invite(msgspec.Struct, frozen=True, array_like=True):
 
     @property
     def one_time(self) -> Ed25519Key:
-        """Return the key that grants the joiner's owner key."""
+        """Return the invite's one-time signing key, with which the joiner grants membership to its own key."""
         return Ed25519Key(self.seed)
 
     def __repr__(self) -> str:
@@ -114,7 +114,7 @@ def parse_card(text: str) -> ContactCard:
 
 
 def parse_card_or_invite(text: str) -> ContactCard:
-    """Return what `parse_card` does or, if the text has an invite and no card, the card in the invite."""
+    """Return the contact card in a text, or the card inside an invite if the text has only an invite."""
     if has_scheme(SCHEME_INVITE, text) and not has_scheme(SCHEME_CARD, text):
         return parse_invite(text).card
     return parse_card(text)
@@ -154,13 +154,13 @@ def parse_invite(text: str) -> Invite:
 
 
 def _check_envelope(signed: Signed, data: bytes) -> None:
-    """Raise `FormatError` unless a signed value is in `data` as it is: what surrounds it may grow, it does not."""
+    """Raise `FormatError` unless the data contains the signed value's canonical encoding, without added fields."""
     if encode_signed(signed) not in data:
         raise FormatError("a signed value in it is not in canonical form.")
 
 
 def _check_card(card: ContactCard, data: bytes) -> None:
-    """Raise `IntegrityError` on what no member would have written."""
+    """Raise `IntegrityError` unless a contact card's version, founding statement and addresses are valid."""
     if card.version != VERSION:
         raise IntegrityError(f"it has the unknown version {card.version}.")
     if card.founding_statement.kind != KIND_FOUNDING:

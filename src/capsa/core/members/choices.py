@@ -1,4 +1,4 @@
-"""What an owner has chosen since joining: the number of its copies, and new names of its computers.
+"""The settings that an owner can change after joining: the default number of copies, and its computers' names.
 
 Claims are signed, and name the copies that were wanted then. So a higher number does not rewrite them, nor a catalog
 or a snapshot: every node reads the owner's claims through its `CopyRule`. A lower number only changes the goal by which
@@ -28,20 +28,24 @@ class CopyRule(Struct, frozen=True):
     """How many copies of an owner's claims are kept on other nodes, and how many count as enough."""
 
     usual: int = 0
-    """The number that the owner chose last, or else that of the network."""
+    """The default number of remote copies: the owner's latest choice, or else the network's default."""
     lowest: int = 0
-    """The lowest number that was ever usual."""
+    """The lowest default number of copies that the owner has ever had."""
     lowered: tuple[int, ...] = ()
-    """The numbers above the usual one that were usual before, in ascending order."""
+    """The earlier default numbers of copies that are higher than the current default, in ascending order."""
 
     @classmethod
     def of(cls, founded: int, choices: Iterable[SignedBody[CopyChoice]]) -> CopyRule:
-        """Return the rule of an owner with these choices, in a network that was `founded` with so many copies."""
+        """Build an owner's rule from the network's default number of copies (`founded`) and the owner's choices."""
         numbers = [founded, *(one.body.copies for one in in_order(choices))]
         return cls(numbers[-1], min(numbers), tuple(sorted({one for one in numbers if one > numbers[-1]})))
 
     def wanted(self, claimed: int) -> int:
-        """Return the copies of a claim. It never loses any; one with fewer than were ever usual was meant so."""
+        """Return how many remote copies to keep now of a claim that was signed with the given number.
+
+        The number is raised to the current default, and is never lowered. A number below all past defaults was chosen
+        on purpose, and stays.
+        """
         return self.usual if self.lowest <= claimed < self.usual else claimed
 
     def goal(self, claimed: int) -> int:
@@ -49,10 +53,11 @@ class CopyRule(Struct, frozen=True):
         return self.usual if claimed in self.lowered else self.wanted(claimed)
 
     def steps_to(self, chosen: int, stored: Collection[int]) -> list[int]:
-        """Return the choices, in order, after which files that were `stored` with these numbers have the `chosen` goal.
+        """Return the defaults to sign, in order, so that files with the given copy counts get the chosen goal.
 
-        Claims carry no time, so a number follows the usual one only if it was usual once. Numbers that were given for
-        single files are therefore chosen first. Files without copies stay so, and raising never lowers a file's goal.
+        Claims carry no time, so a claim follows the default only if its number was once the default. Numbers that were
+        given for single files are therefore made the default first. Files without copies are not affected, and raising
+        the default never lowers a file's goal.
         """
         fewest = min((one for one in stored if one), default=chosen)
         steps = [fewest] if fewest < min(chosen, self.lowest) else []
@@ -61,7 +66,7 @@ class CopyRule(Struct, frozen=True):
         return [*steps, chosen] if steps or chosen != self.usual else []
 
     def apply(self, part: ClaimPart) -> ClaimPart:
-        """Return a part whose items have the copies that are wanted now; its signed bytes stay."""
+        """Return a claim part with its numbers of copies raised to those wanted now. Its signed bytes stay."""
         if self.usual == self.lowest or all(self.wanted(item.copies) == item.copies for item in part.items):
             return part
         return with_fields(part, items=tuple(replace(item, copies=self.wanted(item.copies)) for item in part.items))
@@ -78,10 +83,10 @@ def is_recovering(added: Mapping[bytes, int], reachable: Container[bytes], now: 
 
 
 def in_order(choices: Iterable[SignedBody[C]]) -> list[SignedBody[C]]:
-    """Return choices so that the one that counts is the last."""
+    """Sort an owner's signed choices from oldest to newest, so that the last is the one in effect."""
     return sorted(choices, key=lambda one: (one.body.created, one.digest))
 
 
 def time_after(choices: Iterable[SignedBody[C]], now: float) -> int:
-    """Return the time for a choice that overrules these, even if one was made by a clock that ran ahead."""
+    """Return a timestamp for a new choice that is later than all earlier choices, even those with a future time."""
     return max((int(now), *(one.body.created + 1 for one in choices)))

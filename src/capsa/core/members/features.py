@@ -16,68 +16,68 @@ from capsa.core.signatures import Signed
 from capsa.errors import FormatError
 
 GROWTH: Final = "growth"
-"""Ignores further fields of signed values and pages, and passes on unchanged what it does not understand."""
+"""The feature flag of nodes that ignore unknown fields, and forward unknown signed values unchanged."""
 
 SUCCESSION: Final = "succession"
-"""Knows that an owner may take over from the founder (`capsa.core.members.succession`)."""
+"""The feature flag of nodes that accept a change of the network's leader (`capsa.core.members.succession`)."""
 
 SECRETS: Final = "secrets"
-"""Takes a new secret of the network (`capsa.core.members.secrets`)."""
+"""The feature flag of nodes that support rotating the network's secret (`capsa.core.members.secrets`)."""
 
 PACKS: Final = "packs"
-"""Reads packed files (`capsa.core.files.packs`) and compact pages of catalogs."""
+"""The feature flag of nodes that read packed files (`capsa.core.files.packs`) and compact catalog pages."""
 
 FEATURES: Final = (GROWTH, SUCCESSION, SECRETS, PACKS)
 """All newer formats that this version can read."""
 
 REPAIR: Final = "repair"
-"""The node makes missing copies of blocks whose home is gone."""
+"""The feature flag of nodes that make missing copies of blocks while the owner's node is gone."""
 
 SUMS: Final = "sums"
-"""The node tells the sums of what it holds (`capsa.core.copies.inventories`)."""
+"""The feature flag of nodes that report checksums of the blocks they store (`capsa.core.copies.inventories`)."""
 
 RETENTION: Final = "retention"
-"""The node proves and takes blocks of claims that were released, as long as they are retained."""
+"""The feature flag of nodes that prove and accept the blocks of released claims while these are retained."""
 
 RELAYED: Final = "relayed"
-"""The node accepts connections that a member passes on (`capsa.core.peers.relays`)."""
+"""The feature flag of nodes that accept connections through a relay (`capsa.core.peers.relays`)."""
 
 RELAY: Final = "relay"
-"""The node passes on connections between others. Its operator decides that, so it is not among `ABILITIES`."""
+"""The feature flag of nodes that relay connections. It is not in `ABILITIES`, because the operator decides."""
 
 METERED: Final = "metered"
-"""The node pays for each read, so routine audits ask it for few proofs. Only a store in a bucket says so."""
+"""The feature flag of nodes that store in a bucket and pay for each read. Audits ask them for few proofs."""
 
 DIAL_BACK: Final = "dial-back"
-"""The node tells others whether they can be dialled (`capsa.net.dial_back`)."""
+"""The feature flag of nodes that dial a peer back to test whether it is reachable (`capsa.net.dial_back`)."""
 
 PROBES: Final = "probes"
-"""The node takes part in probing (`capsa.core.peers.rumours`)."""
+"""The feature flag of nodes that take part in failure detection by probing (`capsa.core.peers.rumours`)."""
 
 PUBLICATIONS: Final = "publications"
-"""The node keeps what members publish, and hands it on (`capsa.core.publications`)."""
+"""The feature flag of nodes that store and forward members' publications (`capsa.core.publications`)."""
 
 LARGE_RECORDS: Final = "large-records"
-"""The node takes records and frames of a megabyte (`capsa.core.wire.records`)."""
+"""The feature flag of nodes that accept wire records and frames of a megabyte (`capsa.core.wire.records`)."""
 
 ABILITIES: Final = (*FEATURES, REPAIR, SUMS, RETENTION, RELAYED, DIAL_BACK, PROBES, PUBLICATIONS, LARGE_RECORDS)
-"""All that a node says in its hello: what it can read and what it does."""
+"""The feature flags that every node of this release announces in its handshake."""
 
 _BIN: Final = "bin-days="
 
 
 def bin_feature(days: int) -> str:
-    """Return the name by which a node states that it keeps removed blocks and old heads for so many days."""
+    """Return the feature string by which a node announces how many days it keeps removed blocks and old heads."""
     return f"{_BIN}{days}"
 
 
 def bin_days_of(names: Iterable[str]) -> int | None:
-    """Return the days that a node states among its features; None if it states none."""
+    """Return the bin's retention period in days from a node's feature strings; None if it is not announced."""
     return next((int(name[len(_BIN) :]) for name in names if re.fullmatch(f"{_BIN}[1-9][0-9]{{0,3}}", name)), None)
 
 
 def said_features(statements: Iterable[Signed]) -> dict[NodeId, Features]:
-    """Return what each device said last of what it can; of two statements of one second the greater digest counts."""
+    """Return each device's newest statement of its supported features. The greater digest breaks a tie."""
     last: dict[NodeId, tuple[int, bytes, Features]] = {}
     for signed in statements:
         body = _read(signed) if signed.kind == KIND_FEATURES else None
@@ -88,12 +88,12 @@ def said_features(statements: Iterable[Signed]) -> dict[NodeId, Features]:
 
 
 def nodes_without(feature: str, readers: Iterable[NodeId], can: Mapping[NodeId, Collection[str]]) -> list[NodeId]:
-    """Return those who must read a form and cannot, as far as is known: none, and it may be written."""
+    """Return the readers that are not known to support a feature. If there are none, the feature may be used."""
     return sorted(node for node in set(readers) if feature not in can.get(node, ()))
 
 
 def _read(signed: Signed) -> Features | None:
-    """Return the body; None if it is a later version's that cannot be read."""
+    """Decode a statement of features; None if it has a newer format that this release cannot read."""
     try:
         body = read_statement(signed)
     except FormatError:

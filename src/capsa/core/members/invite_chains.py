@@ -16,12 +16,14 @@ CHAIN_DEPTH_MAX: Final = 8
 
 
 class InviteChain(Struct, frozen=True, eq=False):
-    """One way in which an owner became a member, and which of its statements count for that."""
+    """One chain of invites from the founder or leader to an owner, with the statements that prove it."""
 
     owner: OwnerId
     depth: int
     invites: bool
+    """Whether this chain gives the owner the right to invite others."""
     scope: Scope
+    """The digests of the owner's statements that still count after a revocation; None if it is not revoked."""
     statements: tuple[bytes, ...]
     parents: tuple[InviteChain, ...] = ()
 
@@ -30,7 +32,7 @@ class InviteChain(Struct, frozen=True, eq=False):
 
 
 class _Join(Struct, frozen=True):
-    """A join that counts: its invite, its admission, and those who vouch for either."""
+    """A valid join of a new member: its invite and admission, and the invite chains of their signers."""
 
     invite: SignedBody[Grant]
     join: SignedBody[Grant]
@@ -47,7 +49,7 @@ class _Join(Struct, frozen=True):
 
 
 InviteChains: TypeAlias = dict[OwnerId, dict[tuple[Scope, bool], InviteChain]]
-"""By owner, then by scope and the right to invite: the shortest chain."""
+"""Each owner's shortest invite chains, keyed by which of its statements count and whether it may invite."""
 
 
 def derive(ledger: Ledger) -> InviteChains:
@@ -60,12 +62,12 @@ def derive(ledger: Ledger) -> InviteChains:
 
 
 def _shown(ledger: Ledger) -> tuple[bytes, ...]:
-    """Return what shows who leads the network."""
+    """Return the digests of the statements that prove who leads the network."""
     return (ledger.founding.digest, *ledger.succession.evidence)
 
 
 def _let_in(ledger: Ledger, *roots: InviteChain) -> InviteChains:
-    """Compute the least fixpoint: in each round, owners that the last one added or raised let others in.
+    """Find all owners that valid invites connect to the given roots, in rounds until nothing changes.
 
     A round reads only what earlier rounds found, so its outcome does not depend on the order within it.
     """
@@ -113,7 +115,7 @@ def _dependents(ledger: Ledger) -> Mapping[OwnerId, set[int]]:
 
 
 def ways_of(ledger: Ledger, join: SignedBody[Grant], chains: InviteChains) -> Iterator[_Join]:
-    """Yield all ways in which this join counts, given what is known of those who vouch for it."""
+    """Yield each valid combination of an invite and an admission for a join, given the members found so far."""
     if join.body.subject == ledger.founder:
         return
     for invite in ledger.invites.get(join.signer, ()):
@@ -128,7 +130,7 @@ def ways_of(ledger: Ledger, join: SignedBody[Grant], chains: InviteChains) -> It
 
 
 def inviter_of(ledger: Ledger, invite: SignedBody[Grant], chains: InviteChains) -> InviteChain | None:
-    """Return the inviter's shortest chain on whose strength this invite counts."""
+    """Return the inviter's shortest invite chain that authorizes an invite; None if the invite is not valid."""
     if not (ledger.founding.body.members_invite or ledger.may_always_invite(invite.signer)):
         return None
     able = (
@@ -142,7 +144,7 @@ def inviter_of(ledger: Ledger, invite: SignedBody[Grant], chains: InviteChains) 
 def _admitters(
     ledger: Ledger, admission: SignedBody[Admission], chains: InviteChains
 ) -> Iterator[tuple[SignedBody[Certificate], InviteChain]]:
-    """Yield each owner whose device signed this admission, and on whose strength it counts."""
+    """Yield the certificate and invite chain of each member who vouches for the device that signed an admission."""
     for certificate in ledger.certificates.get(NodeId(admission.signer), ()):
         kept = ledger.device_scope(certificate.signer, admission.signer)
         if kept is not None and admission.digest not in kept:
@@ -156,7 +158,7 @@ def _admitters(
 
 
 def closure(chain: InviteChain) -> dict[bytes, None]:
-    """Return the digests of all statements that a chain rests on, each once, after those it rests on itself."""
+    """Return the digests of all statements that prove an invite chain, without duplicates, in dependency order."""
     digests: dict[bytes, None] = {}
     done: set[int] = set()
     stack = [(chain, False)]

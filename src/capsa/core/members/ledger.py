@@ -33,34 +33,37 @@ from capsa.core.signatures import Signed
 from capsa.errors import NotMemberError
 
 Scope: TypeAlias = frozenset[bytes] | None
-"""The digests of an owner's or device's statements that count; None: all of them."""
+"""The digests of a revoked owner's or device's statements that still count; None if it is not revoked."""
 
 
 class Ledger(Struct, frozen=True):
-    """An index; every list is in the order of digests, so that nothing depends on the order of arrival."""
+    """A network's membership statements, indexed by kind.
+
+    Every list is sorted by digest, so that nothing depends on the order of arrival.
+    """
 
     network: NetworkId
     signed: Mapping[bytes, Signed]
     founding: SignedBody[Founding]
     invites: Mapping[bytes, list[SignedBody[Grant]]]
-    """By one-time key."""
+    """The invites, keyed by their one-time public key."""
     joins: list[SignedBody[Grant]]
     admissions: Mapping[bytes, list[SignedBody[Admission]]]
-    """By the digest of the join grant."""
+    """The admissions, keyed by the digest of the join that they countersign."""
     certificates: Mapping[NodeId, list[SignedBody[Certificate]]]
-    """By device."""
+    """The device certificates, keyed by the device's id."""
     revocations: Mapping[tuple[bytes, bytes], SignedBody[Revocation]]
-    """By signer and subject: the newest one that counts. Those that bear on any owner are the leader's here."""
+    """The newest valid revocation for each (signer, subject). Former leaders' are filed under the leader."""
     succession: Succession
     replacements: list[SignedBody[Replacement]]
     copy_choices: Mapping[bytes, list[SignedBody[CopyChoice]]]
-    """By signer."""
+    """Each owner's signed choices of the default number of copies."""
     renamings: Mapping[tuple[bytes, bytes], list[SignedBody[Renaming]]]
-    """By signer and device."""
+    """The statements that rename devices, keyed by (owner, device)."""
 
     @classmethod
     def read(cls, network: NetworkId, statements: Iterable[Signed]) -> Ledger:
-        """Sort statements that have been verified; `NotMemberError` if the founding is not among them."""
+        """Index verified statements. Raises `NotMemberError` if the network's founding statement is missing."""
         signed = {digest(statement): statement for statement in statements}
         founding: SignedBody[Founding] | None = None
         invites: defaultdict[bytes, list[SignedBody[Grant]]] = defaultdict(list)
@@ -135,17 +138,17 @@ class Ledger(Struct, frozen=True):
         return owner in self.succession.leaders
 
     def owner_scope(self, inviter: bytes, owner: bytes) -> Scope:
-        """Return which statements of an owner count on the strength of an invite by `inviter`."""
+        """Return an owner's statements that survive its revocation by the leader or inviter; None if unrevoked."""
         bearing = self.revocations.get((self.leader, owner)) or self.revocations.get((inviter, owner))
         return None if bearing is None else frozenset(bearing.body.keeps)
 
     def founder_scope(self) -> Scope:
-        """Return which of the founder's statements count: only who leads the network can revoke it."""
+        """Return the founder's statements that survive its revocation by a later leader; None if unrevoked."""
         bearing = self.revocations.get((self.leader, self.founder))
         return None if bearing is None else frozenset(bearing.body.keeps)
 
     def device_scope(self, owner: bytes, device: bytes) -> Scope:
-        """Return which admissions by a device count, according to the owner that certified it."""
+        """Return a device's admissions that survive its revocation by its owner; None if it is not revoked."""
         bearing = self.revocations.get((owner, device))
         return None if bearing is None else frozenset(bearing.body.keeps)
 

@@ -13,7 +13,7 @@ from capsa.core.members.statements import KIND_REVOCATION, Admission, read_state
 
 
 class DeviceEntry(Struct, frozen=True):
-    """A device: when its owner certified it, in Unix seconds, and its name, or else its owner's."""
+    """A device in the list of members: its name (or its owner's), and the Unix time at which it was added."""
 
     node: NodeId
     name: str
@@ -34,10 +34,10 @@ class MemberEntry(Struct, frozen=True):
 
 
 def list_members(roster: Roster, *, revoked: bool = False) -> list[MemberEntry]:
-    """Return the members, each behind its inviter and in the order of their admissions.
+    """List the members in tree order: each after its inviter, and otherwise in the order of admission.
 
-    With `revoked`, past members and devices are there, too: those that there would be without any revocation. What a
-    past member signed after it was revoked counts for that as well, so its list may have owners who never were members.
+    If `revoked` is true, all revocations are ignored, so that former members and devices are included. Statements that
+    were signed after a revocation then count too, so the list may have owners who were never members.
     """
     ever = roster
     if revoked:

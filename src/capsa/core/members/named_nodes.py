@@ -25,16 +25,16 @@ class NamedNode(msgspec.Struct, frozen=True, array_like=True):
 
 
 class AwayLine(msgspec.Struct, frozen=True, array_like=True):
-    """A node that does not answer, for how long (negative: it never did), and how many of this home's blocks it has.
-
-    `until` is the Unix time until which it announced to be away; 0 if it did not.
-    """
+    """An offline node, as the replies to commands list it."""
 
     node: Id
     name: Text
     seconds: float
+    """For how long the node has not answered; negative if it never has."""
     blocks: Count = 0
+    """The number of this computer's blocks that the node stores."""
     until: Count = 0
+    """The Unix time until which the node has announced that it is away; 0 if it has not."""
 
 
 NamedNodes: TypeAlias = Annotated[tuple[NamedNode, ...], Meta(max_length=1024)]

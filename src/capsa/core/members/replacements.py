@@ -1,7 +1,7 @@
-"""Which of an owner's computers replaces which: the *successor* goes on with the folders of its *predecessors*.
+"""Work out which of an owner's computers has replaced which, and so continues its backups.
 
-A replacement counts once the owner has revoked the old computer. Of several for one computer the oldest counts, of one
-second that with the lowest digest. So all nodes find the same single successor, whatever the clocks of the signers did.
+A replacement counts once the owner has revoked the old computer. Of several replacements of one computer, the oldest
+counts, and the lowest digest breaks a tie. So all nodes find the same replacement, whatever the signers' clocks did.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ def find_successors(ledger: Ledger, members: Container[bytes]) -> dict[NodeId, N
 
 
 def last_successor(successors: Mapping[NodeId, NodeId], node: NodeId) -> NodeId:
-    """Return the computer that stands in the place of this one now: itself, if none replaced it."""
+    """Follow a chain of replacements to the current computer, which is the given node if none has replaced it."""
     while node in successors:
         node = successors[node]
     return node

@@ -28,18 +28,18 @@ _ID_SHOWN: Final = 12
 
 
 class RevocationPlan(Struct, frozen=True):
-    """What is to be published, in this order, and what it does.
-
-    Without `statements` all of it was done before. `leaving` are members, `nodes` devices, that are none afterwards.
-    `inviters` are those through whom a revoked owner remains a member, until they revoke it, too.
-    """
+    """The signed statements that revoke a member or a device, and a preview of their effect."""
 
     subject: bytes
     owner: OwnerId
     statements: tuple[Signed, ...]
+    """The statements to publish, in order; empty if the revocation is already in effect."""
     leaving: frozenset[OwnerId]
+    """The owners who will no longer be members."""
     nodes: frozenset[NodeId]
+    """The devices that will no longer belong to the network."""
     inviters: frozenset[OwnerId] = frozenset()
+    """The other inviters through whom the revoked owner remains a member, until they revoke it too."""
 
     @property
     def is_device(self) -> bool:
@@ -50,7 +50,7 @@ class RevocationPlan(Struct, frozen=True):
 def plan_revocation(
     roster: Roster, subject: bytes, *, key: SigningKey, device: DeviceKey, now: int, with_invitees: bool = False
 ) -> RevocationPlan:
-    """Sign what revokes an owner or a device, with the keys of the revoker and of the device that it uses.
+    """Sign the statements that revoke an owner or a device, and work out their effect without publishing them.
 
     The revoked owner's invitees stay, unless `with_invitees` is set: then those go whom no other member invited,
     directly or through others. Raises `NotFoundError` for a stranger, and `RefusedError`, which names who may, if this
@@ -77,7 +77,8 @@ def plan_revocation(
     staying = roster.members - {subject}
     if with_invitees:
         staying &= _invited_without(roster, OwnerId(subject))
-    if lost := staying - outcome.members:  # whom a device of one that leaves had admitted
+    # These members were admitted by a device of a member who leaves, so they are admitted again.
+    if lost := staying - outcome.members:
         drafts = [*_admit_again(roster, lost, device), *drafts]
         outcome = _with(roster, drafts)
     drafts = [*_keep_secret(roster, outcome, key, created), *drafts]
@@ -94,7 +95,7 @@ def time_after(roster: Roster, signer: OwnerId, now: int) -> int:
 
 
 def owner_of(roster: Roster, subject: bytes) -> OwnerId | None:
-    """Return the owner that this is, or whose device it is or was; None for a stranger."""
+    """Return the owner for an id of a current or former owner or device; None if the id is unknown."""
     if subject == roster.founder or any(join.body.subject == subject for join in roster.ledger.joins):
         return OwnerId(subject)
     signers = [OwnerId(each.signer) for each in roster.ledger.certificates.get(NodeId(subject), ())]
@@ -135,7 +136,10 @@ def check_revoker(roster: Roster, subject: bytes, me: OwnerId, here: NodeId) -> 
 
 
 def _keep_secret(roster: Roster, outcome: Roster, key: SigningKey, created: int) -> list[Signed]:
-    """Repeat the last change of the network's secret if it was made by one who leaves: the one before may be known."""
+    """Sign the latest change of the network's secret again if its signer is being revoked.
+
+    Otherwise the network would return to the previous secret, which outsiders may know.
+    """
     before, after = (
         order_secrets(each.statements, each, each.ledger.signed.__contains__) for each in (roster, outcome)
     )
@@ -156,7 +160,7 @@ def _with(roster: Roster, drafts: Iterable[Signed]) -> Roster:
 
 
 def _split(roster: Roster, works: Iterable[bytes]) -> tuple[list[bytes], list[bytes]]:
-    """Return which statements a revocation names, and which the revoker signs again because they do not fit.
+    """Split a revoked member's statements into those that the revocation keeps, and an overflow to sign again.
 
     Revocations come first, since no other member can repeat them, then invites: a new one changes who invited whom.
     """
@@ -172,7 +176,7 @@ def _split(roster: Roster, works: Iterable[bytes]) -> tuple[list[bytes], list[by
 
 
 def _renew(roster: Roster, statement: bytes, key: SigningKey, device: DeviceKey) -> Signed:
-    """Sign an invite or an admission of another in our own name, with all that it says."""
+    """Sign another member's invite or admission again with our own key, leaving its content unchanged."""
     body = read_statement(roster.ledger.signed[statement])
     if isinstance(body, Admission):
         return _repeat(roster, body, device)
@@ -200,7 +204,7 @@ def _admit_again(roster: Roster, owners: Iterable[OwnerId], device: DeviceKey) -
 
 
 def _inviters(roster: Roster) -> Mapping[OwnerId, set[OwnerId]]:
-    """Return by owner who invited it."""
+    """Map each owner to the owners who invited it."""
     found: defaultdict[OwnerId, set[OwnerId]] = defaultdict(set)
     for join in roster.ledger.joins:
         found[OwnerId(join.body.subject)] |= {

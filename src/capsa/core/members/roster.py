@@ -1,16 +1,16 @@
 """Derive from a set of statements who is a member, and which devices belong to them.
 
-`Roster.evaluate` is a pure function of the *set*: order and repeats do not matter, nor does any clock. It is the
-least fixpoint of monotone rules. Revocations are negative, but whether one bears depends on statements alone
-(`capsa.core.members.ledger`) and never on who is a member, so no cycle of revocations leaves the outcome to a choice:
+`Roster.evaluate` is a pure function of the *set*: order and duplicates do not matter, nor does any clock. It is the
+least fixpoint of monotone rules. Whether a revocation applies depends only on the statements
+(`capsa.core.members.ledger`), and never on who is a member. So a cycle of revocations cannot make the result ambiguous.
 
-* the leader's bears on any owner, and the leader's newest decides what stays (the founder leads until somebody whom
-  it named takes over, see `capsa.core.members.succession`);
-* an inviter's takes back its own grants to that owner; an owner invited by two is out when both have done so;
-* an owner's bears on a device that it certified.
+- The leader can revoke any owner, and the leader's newest revocation decides which of that owner's statements stay
+  valid. The founder leads until a named member takes over (`capsa.core.members.succession`).
+- An inviter can withdraw its own invites. An owner with two inviters is out when both have done so.
+- An owner can revoke a device that it has certified.
 
-Who is out vouches no more: its grants, its devices' admissions (and, put out by the leader, its revocations)
-count only where the revocation keeps them. Otherwise one could readmit oneself with one's old invite.
+A revoked owner's invites and admissions count only if the revocation keeps them, and so do its revocations if the
+leader revoked it. Otherwise an owner could readmit itself with an old invite.
 """
 
 from __future__ import annotations
@@ -46,7 +46,10 @@ _ID_SHOWN: Final = 6
 
 PROOF_STATEMENTS_MAX: Final = 64
 BRANCH_MAX: Final = 2048
-"""Members who may come through one other before that one is named: an eighth of the room for all statements."""
+"""The number of direct and indirect invitees above which a member is reported for flooding the network.
+
+Their statements take an eighth of the total quota.
+"""
 
 
 class InviteConflict(Struct, frozen=True):
@@ -70,7 +73,7 @@ class Roster:
         self._users: defaultdict[bytes, set[OwnerId]] = defaultdict(set)
         self._lasting: set[bytes] = set()
         self._needed: set[bytes] = set()
-        """Digests of what makes owners members, and of what the leader keeps."""
+        """The digests of the statements that prove a membership, or that the leader's revocations keep."""
         self._index()
         self._successors = find_successors(ledger, self._full)
         self.alarms: tuple[InviteConflict, ...] = tuple(self._find_alarms())
@@ -84,20 +87,20 @@ class Roster:
         return cls(Ledger.read(network, statements))
 
     def supposing(self, statements: Iterable[Signed]) -> Roster:
-        """Return the members if these were stated, too; what would come too late is left out."""
+        """Return the roster that would result from adding statements, except any that rewrite a past takeover."""
         new = [each for each in statements if digest(each) not in self.ledger.signed and not self.comes_too_late(each)]
         return Roster.evaluate(self.network, (*self.statements, *new)) if new else self
 
     def keeps_out(self, owner: OwnerId, statements: Iterable[Signed]) -> bool:
-        """Whether the leader revoked an owner, who is no member then whatever it brings.
+        """Whether the leader has revoked an owner, so that the given statements cannot make it a member.
 
-        Only statements about who leads could change that: then all has to be evaluated.
+        This is false if they may change the leader, which only a full evaluation can tell.
         """
         revoked = (self.leader, owner) in self.ledger.revocations
         return revoked and not any(each.kind in (KIND_NAMING, KIND_TAKEOVER) for each in statements)
 
     def comes_too_late(self, signed: Signed) -> bool:
-        """Whether a statement not known so far would change who followed a former leader."""
+        """Whether a new statement would retroactively change who took over from a former leader."""
         body = read_statement(signed) if signed.kind == KIND_NAMING else None
         return isinstance(body, Naming) and self.succession.comes_too_late(signed.signer, body, digest(signed))
 
@@ -130,7 +133,7 @@ class Roster:
 
     @property
     def leaders_revocations(self) -> tuple[bytes, ...]:
-        """Return the digests of the revocations that bear on any owner: who takes over goes on with them."""
+        """Return the digests of the revocations with the leader's authority, which a new leader must carry over."""
         revocations = self.ledger.revocations.items()
         return tuple(sorted(each.digest for (signer, _), each in revocations if signer == self.leader))
 
@@ -181,7 +184,7 @@ class Roster:
         return certificate.body.created < joined
 
     def successor_of(self, node: NodeId) -> NodeId:
-        """Return the computer that stands in the place of this one now, revoked or not: itself, if none replaced it."""
+        """Return the latest replacement of a computer, even if revoked; the computer itself if it has none."""
         return last_successor(self._successors, node)
 
     def predecessors(self, node: NodeId) -> frozenset[NodeId]:
@@ -192,13 +195,13 @@ class Roster:
         return frozenset(found[1:])
 
     def lost_places(self, node: NodeId) -> frozenset[NodeId]:
-        """Return the computers that this one was to replace, but whose place another one got."""
+        """Return the computers that a node tried to replace, but that another node replaced instead."""
         own = (each.body for each in self.ledger.replacements if each.signer == self.owner_of(node))
         wanted = {NodeId(each.old) for each in own if each.new == node}
         return frozenset(wanted & self._successors.keys()) - self.predecessors(node)
 
     def device_name(self, node: NodeId) -> str:
-        """Return the name that a member gave a device last, a revoked one too, or else that member's.
+        """Return the latest name of a current or revoked device, or else the name of its owner.
 
         If neither has a name, one is made from the device's id.
         """
@@ -223,11 +226,11 @@ class Roster:
         return CopyRule.of(self.founding.copies, self.ledger.copy_choices.get(owner, ()))
 
     def was_admitted(self, node: NodeId) -> bool:
-        """Whether this is or once was a device of a member; one that was and has no `owner_of` is revoked."""
+        """Whether a node is, or ever was, a device of a member."""
         return any(OwnerId(statement.signer) in self._chains for statement in self.ledger.certificates.get(node, ()))
 
     def vouches_for(self, signer: bytes) -> bool:
-        """Whether a member or a member's device signs with this key: what else it says is kept and passed on."""
+        """Whether a signing key belongs to a member or a member's device, so that its statements are kept."""
         return OwnerId(signer) in self._full or NodeId(signer) in self._devices
 
     def matters(self, digest: bytes, signer: bytes) -> bool:
@@ -244,10 +247,10 @@ class Roster:
         )
 
     def answers_for(self, digest: bytes, signer: bytes) -> bytes | None:
-        """Return the member, or the one-time key, whose share of the room a statement uses; None if it stays anyway.
+        """Return the member or invite key whose quota a statement is charged to; None if it is exempt.
 
-        So stay the leader's, and those by which anybody is a member. Inviter and invited know a one-time key: neither
-        answers for what the other signs with it.
+        The leader's statements, and those that prove a membership, are exempt. An invite's key has its own quota,
+        because both the inviter and the invitee know it.
         """
         if signer == self.leader or digest in self._needed:
             return None
@@ -268,9 +271,9 @@ class Roster:
         return (chain.parents[0].owner, chain.statements[-1]) if chain is not None and chain.parents else None
 
     def crowding(self) -> frozenset[OwnerId]:
-        """Return those through whom more than `BRANCH_MAX` members came, whom they may have made up.
+        """Return the members with more than `BRANCH_MAX` direct and indirect invitees, who may be fake.
 
-        Of several on one way it is the one furthest from the leader, who is never among them.
+        Of several such members in one chain, the furthest from the leader is returned. The leader never is.
         """
         found, came = set[OwnerId](), Counter[OwnerId]()
         for owner in sorted(self._full, key=lambda each: -self._full[each].depth):
@@ -281,7 +284,7 @@ class Roster:
         return frozenset(found)
 
     def lets_in(self, invite: Signed) -> bool:
-        """Whether an invite, known here or not, counts by what its signer may say; who admits on it is not asked."""
+        """Whether an invite, which need not be known yet, was signed by a member who may invite."""
         body = read_statement(invite)
         statement = (
             SignedBody(digest(invite), invite.signer, body) if isinstance(body, Grant) and body.one_time else None
@@ -289,11 +292,11 @@ class Roster:
         return statement is not None and inviter_of(self.ledger, statement, self._chains) is not None
 
     def may_know(self, owner: OwnerId, join_digest: bytes) -> bool:
-        """Whether an owner is a member, or was admitted on this join grant: a certificate may be all that lacks."""
+        """Whether a joiner is a member or has an admission already, so that it may lack only a device certificate."""
         return owner in self._full or join_digest in self.ledger.admissions
 
     def users_of(self, one_time: bytes) -> frozenset[OwnerId]:
-        """Return the owners, revoked ones too, that a device of a present or past member admitted on a one-time key."""
+        """Return the owners, including revoked owners, who were admitted with an invite's one-time key."""
         return frozenset(self._users.get(one_time, ()))
 
     def works_of(self, subject: bytes) -> tuple[bytes, ...]:

@@ -1,4 +1,4 @@
-"""The numbered secrets of a network: which is the newest, and which ones still let an old node in.
+"""Rotate the network's shared secret: decide which secret is the newest, and which old ones are accepted.
 
 A network begins with the secret that is on its first contact card. Any member may replace it by a statement, signed
 with the owner's key, that commits to a new one. The statement spreads by gossip, the secret itself only over sessions
@@ -28,36 +28,39 @@ from capsa.errors import FormatError
 KIND_SECRET: Final = "secret"
 SECRET_SIZE: Final = 32
 OWNER_CHANGES_MAX: Final = 16
-"""Changes of one owner that count, those with the lowest numbers; those of who leads or led the network all count."""
+"""How often one member may change the network's secret. Later changes are ignored, except from leaders."""
 OTHERS_CHANGES_MAX: Final = 64
-"""Changes that count of all other owners together."""
+"""How often all members who have never led the network may change its secret, in total."""
 HELD_MAX: Final = 256
-"""Secrets that a node keeps. A stranger can make it try all of them, which takes 12 µs each."""
+"""The maximum number of network secrets that a node keeps. A stranger can make it try all, at 12 µs each."""
 ASKED_MAX: Final = 64
 AFTER_MAX: Final = 64
 
 HAS_NEWER: Final = "newer-secret"
-"""Said among the features in a hello: the session was opened with an old secret, and serves to ask for the newest."""
+"""A handshake flag which says that the session used an old secret, and serves to fetch the newest secret."""
 
 Rank: TypeAlias = tuple[int, bytes]
-"""The order of secrets: by number, then by the digest of the statement."""
+"""The sort key of a network secret: its number, then the digest of the statement that introduced it."""
 _UNKNOWN: Final[Rank] = (-1, b"")
 
 
 class SecretChange(msgspec.Struct, frozen=True, array_like=True):
-    """An owner's statement that the network has a new secret, given by its commitment, in place of an earlier one.
-
-    `after` are digests of statements, such as revocations, that a node must know before it takes the secret: it could
-    pass it on to a revoked device otherwise. If it is `final`, older secrets open no ordinary session, whatever the
-    other node can read; the statement then repeats the commitment of the newest secret.
-    """
+    """An owner's statement that the network has a new secret. Secrets are identified by their hashes."""
 
     number: Annotated[int, Meta(ge=1, lt=2**53)]
     commitment: Hash32
     replaces: Hash32
     created: Seconds
     after: Annotated[tuple[Hash32, ...], Meta(max_length=AFTER_MAX)] = ()
+    """The digests of statements, such as revocations, that a node must know before it accepts the new secret.
+
+    The node could otherwise pass the secret on to a revoked device.
+    """
     final: bool = False
+    """Whether older secrets are refused for ordinary sessions from now on, even with outdated nodes.
+
+    Such a statement repeats the commitment of the newest secret.
+    """
 
 
 class SecretAuthorities(Protocol):
@@ -70,16 +73,16 @@ class SecretAuthorities(Protocol):
 
 
 class SecretOrder(msgspec.Struct, frozen=True):
-    """The secrets of a network by their commitments: the same for all nodes that know the same statements."""
+    """The order of a network's secrets from old to new. All nodes with the same statements agree on it."""
 
     ranks: Mapping[bytes, Rank] = {}
     ended: Rank = _UNKNOWN
-    """Secrets below this rank open ordinary sessions with no node."""
+    """The rank below which secrets are retired, and no longer accepted for ordinary sessions."""
     changes: Mapping[OwnerId, int] = {}
-    """How many changes of each owner count."""
+    """The number of valid changes of the network's secret that each owner has made."""
 
     def rank(self, commitment: bytes) -> Rank:
-        """Return the place of a secret; that of one which no statement names is the lowest."""
+        """Return the sort key of a secret, given its commitment. An unknown secret has the lowest."""
         return self.ranks.get(commitment, _UNKNOWN)
 
     @property
@@ -92,22 +95,22 @@ class SecretOrder(msgspec.Struct, frozen=True):
 
     @property
     def final(self) -> bool:
-        """Whether secrets before the newest open no ordinary sessions."""
+        """Whether all secrets but the newest are retired, and no longer accepted for ordinary sessions."""
         return self.ended[0] == self.newest[0]
 
 
 def commit(network: NetworkId | bytes, secret: bytes) -> bytes:
-    """Return what a statement says of a secret: 32 bytes, from which it cannot be found."""
+    """Return the commitment to a network secret: a 32-byte hash that statements publish in its place."""
     return blake3(length_prefixed(Label.NETWORK_SECRET.encode(), network, secret)).digest()
 
 
 def change_secret(key: SigningKey, network: NetworkId, change: SecretChange) -> Signed:
-    """Sign a change with an owner's key."""
+    """Sign a change of the network's secret with an owner's key."""
     return sign(key, KIND_SECRET, network, encode(change))
 
 
 def read_change(signed: Signed) -> SecretChange | None:
-    """Return the change in a verified statement; None if it is another statement, or a later version's."""
+    """Decode a change of the network's secret; None for another kind of statement, or for a newer format."""
     if signed.kind != KIND_SECRET:
         return None
     try:
@@ -146,7 +149,7 @@ def order_secrets(
 def repeat_change(
     before: SecretOrder, after: SecretOrder, *, needs: Iterable[bytes], created: int
 ) -> SecretChange | None:
-    """Return a change by which the newest secret stays the newest though its signer is revoked; None if it does anyway.
+    """Return a change that keeps the newest secret in force after its signer is revoked; None if none is needed.
 
     `before` and `after` are the orders without and with the revocation; `needs` is as `SecretChange.after`. The number
     follows what is left: else a revoked member could use up the numbers of all.
@@ -166,7 +169,7 @@ class GetSecrets(Message, frozen=True, array_like=True):
 
 
 class Secrets(Message, frozen=True, array_like=True):
-    """Those that the sender has."""
+    """The reply to `GetSecrets`: those of the requested network secrets that the sender has."""
 
     code = 75
     secrets: Annotated[tuple[Id, ...], Meta(max_length=ASKED_MAX)]
@@ -189,9 +192,9 @@ SECRET_MESSAGES: tuple[type[Message], ...] = (GetSecrets, Secrets, TakeSecret)
 
 
 class ChangeSecret(Message, frozen=True, array_like=True):
-    """Keep this secret, publish the statement that commits to it, and hand it to all connected members.
+    """Have the local node store a new network secret, publish its statement, and send it to connected members.
 
-    Without a secret, the statement ends the time of older ones; without both, nothing changes. The reply is
+    A statement without a secret retires the older secrets. Without either, nothing changes. The reply is
     `SecretChanged`.
     """
 
@@ -204,17 +207,18 @@ class ChangeSecret(Message, frozen=True, array_like=True):
 
 
 class SecretChanged(Message, frozen=True, array_like=True):
-    """The newest secret that the node has, how many others took it just now, and which ones cannot take any.
-
-    `number` is that of the last change, 0 if there was none; `final`: older secrets open no ordinary sessions any more.
-    """
+    """The reply to `ChangeSecret`: the node's newest network secret, and how far it has spread."""
 
     code = 219
     secret: Id
     taken: Count
+    """The number of other nodes that have just accepted the secret."""
     outdated: Annotated[tuple[NamedNode, ...], Meta(max_length=LIST_MAX)]
+    """The nodes whose capsa is too old to accept a new secret."""
     number: Count
+    """The number of the last change of the secret; 0 if it was never changed."""
     final: bool
+    """Whether the older secrets are no longer accepted for ordinary sessions."""
 
     def __repr__(self) -> str:
         return f"SecretChanged(taken={self.taken})"

@@ -37,7 +37,7 @@ KIND_RENAMING: Final = "renaming"
 KIND_RECORD: Final = "record"
 
 CHAIN_NAME: Final = "(list of files)"
-"""The name in the certificate of a device that runs no node: its id only names heads (`capsa.core.catalog.chains`)."""
+"""The reserved name of a virtual device that only identifies catalog heads (`capsa.core.catalog.chains`)."""
 
 VERSION: Final = 1
 NAME_LENGTH_MAX: Final = 64
@@ -48,7 +48,7 @@ ADDRESSES_MAX: Final = 16
 ADDRESS_LENGTH_MAX: Final = 256
 COPIES_MAX: Final = 64
 STATEMENT_SIZE_MAX: Final = 48 * 1024
-"""Bytes of a signed statement, of an unknown kind too; a revocation with `KEEPS_MAX` digests has 36 KiB."""
+"""The maximum size in bytes of a signed statement of any kind. The largest revocation has 36 KiB."""
 
 _SIGNED_BUT_NO_STATEMENT: Final = frozenset(
     (KIND_RECORD, "claim", "release", "receipt", "head", "session", "consent", "presence")
@@ -67,33 +67,38 @@ Address: TypeAlias = Annotated[str, Meta(max_length=ADDRESS_LENGTH_MAX)]
 
 
 class Founding(msgspec.Struct, frozen=True, array_like=True):
-    """The beginning of a network; its signer is the founder. `name` is the founder's, `copies` excludes the home's."""
+    """The statement that creates a network. Its signer is the founder."""
 
     version: int
     name: Name
+    """The founder's name."""
     copies: Annotated[int, Meta(ge=0, le=COPIES_MAX)]
+    """The network's default number of remote copies."""
     members_invite: bool
     created: Seconds
     nonce: Annotated[bytes, Meta(min_length=16, max_length=16)]
 
 
 class Grant(msgspec.Struct, frozen=True, array_like=True):
-    """An *invite* (`one_time`): from a member to a one-time key. Or a *join*: from that key to the joiner's owner key.
+    """A statement that passes on the right to be a member: an invite or a join.
 
-    `expires` is in Unix seconds, 0 for never. `name` is the joiner's, or that of the person invited.
+    An invite goes from a member to a one-time key. A join goes from that key to the joiner's owner key.
     """
 
     subject: Hash32
     one_time: bool
+    """True for an invite, and false for a join."""
     may_invite: bool
     expires: Seconds
+    """The Unix time at which the grant expires; 0 for never."""
     created: Seconds
     name: Name
+    """The name of the invited or joining person."""
     consent: Consent = b""
 
 
 class Admission(msgspec.Struct, frozen=True, array_like=True):
-    """The countersignature of a member's device under a join grant, given by digest, and the owner that it names."""
+    """The statement by which a member's device admits a new owner, by countersigning the digest of its join."""
 
     grant: Hash32
     owner: Hash32
@@ -123,11 +128,11 @@ class Features(msgspec.Struct, frozen=True, array_like=True):
     names: Annotated[tuple[Name, ...], Meta(max_length=FEATURES_MAX)]
     created: Seconds
     home: Annotated[bytes, Meta(max_length=32)] = b""
-    """Of a chain (`capsa.core.catalog.chains`): the computer that writes it. capsa 0.3.0 did not name it."""
+    """For a virtual device (`capsa.core.catalog.chains`), the computer that writes it; empty in capsa 0.3.0."""
 
 
 class Naming(msgspec.Struct, frozen=True, array_like=True):
-    """The choice of the owner who may take over from the signer, the network's leader; empty to take it back.
+    """The leader's statement of who may take over the network. An empty `follower` withdraws the nomination.
 
     More than half of `witnesses` (owners) have to confirm a takeover. The leader's newest naming counts.
     """
@@ -138,25 +143,24 @@ class Naming(msgspec.Struct, frozen=True, array_like=True):
 
 
 class Takeover(msgspec.Struct, frozen=True, array_like=True):
-    """The named owner's statement that it leads the network from now on.
-
-    `naming` is a digest, `keeps` are those of earlier leaders' revocations that go on to bear on any owner.
-    """
+    """The statement by which the member whom the leader nominated takes over the network."""
 
     naming: Hash32
+    """The digest of the leader's nomination."""
     keeps: Annotated[tuple[Hash32, ...], Meta(max_length=KEEPS_MAX)]
+    """The digests of earlier leaders' revocations that stay in force."""
     created: Seconds
 
 
 class Confirmation(msgspec.Struct, frozen=True, array_like=True):
-    """The countersignature of a witness's device under a takeover, given by digest."""
+    """The statement by which a witness's device confirms a change of leader, given the takeover's digest."""
 
     takeover: Hash32
     created: Seconds
 
 
 class Replacement(msgspec.Struct, frozen=True, array_like=True):
-    """An owner's statement that its device `new` takes the place of `old` (`capsa.core.members.replacements`)."""
+    """An owner's statement that a new device replaces an old device (`capsa.core.members.replacements`)."""
 
     old: Hash32
     new: Hash32
@@ -164,7 +168,7 @@ class Replacement(msgspec.Struct, frozen=True, array_like=True):
 
 
 class CopyChoice(msgspec.Struct, frozen=True, array_like=True):
-    """An owner's usual number of copies, without the home's (`capsa.core.members.choices`)."""
+    """An owner's statement of its default number of remote copies (`capsa.core.members.choices`)."""
 
     copies: Annotated[int, Meta(ge=1, le=COPIES_MAX)]
     created: Seconds
@@ -309,7 +313,7 @@ def verify_record(signed: Signed, network: NetworkId) -> NodeRecord:
 
 
 def _read_absence(data: bytes) -> AwayRecord | None:
-    """Return a record with an absence; None if a later version says something else there."""
+    """Decode a node record that announces an absence; None if its additional field means something else."""
     try:
         return decode(AwayRecord, data, size_max=STATEMENT_SIZE_MAX, grows=True)
     except FormatError:
@@ -317,7 +321,7 @@ def _read_absence(data: bytes) -> AwayRecord | None:
 
 
 def check_address(address: str) -> None:
-    """Raise `FormatError` on an address that could forge a screen; whether it leads anywhere, its dialler sees."""
+    """Raise `FormatError` if an address has control characters, with which it could spoof terminal output."""
     _check_text(address)
 
 
@@ -351,7 +355,7 @@ def invite(
     may_invite: bool = True,
     name: str = "",
 ) -> Signed:
-    """Sign a member's grant to the one-time public key `one_time`."""
+    """Sign an invite, which grants the right to join the network to a one-time public key."""
     body = Grant(one_time, True, may_invite, expires, created, check_name(name))
     return sign(key, KIND_GRANT, network, encode(body))
 
@@ -378,7 +382,7 @@ def certify(owner: SigningKey, device: SigningKey, network: NetworkId, *, create
 def say_features(
     device: SigningKey, network: NetworkId, *, names: tuple[str, ...], created: int, home: bytes = b""
 ) -> Signed:
-    """Sign a device's statement of the formats that it can read; a chain also names its `home`."""
+    """Sign a device's statement of the formats that it can read. For a virtual device, `home` is its computer."""
     return sign(device, KIND_FEATURES, network, encode(without_added(Features(tuple(sorted(names)), created, home), 1)))
 
 
@@ -406,7 +410,7 @@ def name_follower(
 def take_over(
     follower: SigningKey, network: NetworkId, *, naming: bytes, created: int, keeps: tuple[bytes, ...] = ()
 ) -> Signed:
-    """Take over from the leader who signed the naming of this digest."""
+    """Sign the statement that takes over the network's leadership, given the digest of the nomination."""
     return sign(follower, KIND_TAKEOVER, network, encode(Takeover(naming, tuple(sorted(keeps)), created)))
 
 
@@ -447,6 +451,6 @@ def _check_text(text: str) -> None:
 
 
 def _consent_message(kind: str, network: NetworkId, signer: bytes, body: Grant | Certificate) -> bytes:
-    """Return what the named key signs: the label, then all of the statement except this consent."""
+    """Return the bytes that the subject of a join or a certificate signs to show its consent."""
     parts = (kind.encode(), network, signer, encode(replace(body, consent=b"")))
     return length_prefixed(Label.SIGN_CONSENT.encode(), *parts)

@@ -38,20 +38,20 @@ NAMINGS_BEFORE_FIRST: Final[_Age] = (-1, b"")
 
 
 class Succession(Struct, frozen=True):
-    """Who led the network, first the founder, and who may follow."""
+    """The network's leaders so far, beginning with the founder, and the state of the next handover."""
 
     leaders: tuple[OwnerId, ...]
     evidence: tuple[bytes, ...] = ()
-    """Digests of the statements that show it to those who know only the founding."""
+    """The digests of the statements that prove each change of leader, starting from the founding statement."""
     upheld: frozenset[bytes] = frozenset()
     ended: Mapping[bytes, _Age] = {}
-    """By former leader: the naming by which a successor took over from it last."""
+    """For each former leader, the time and digest of the nomination by which another member last took over."""
     naming: SignedBody[Naming] | None = None
-    """The leader's newest."""
+    """The current leader's newest nomination of a member who may take over."""
     pending: tuple[SignedBody[Takeover], ...] = ()
-    """Takeovers on the strength of that naming which are not confirmed yet."""
+    """The takeovers under the current nomination that not enough witnesses have confirmed yet."""
     confirmed: frozenset[bytes] = frozenset()
-    """The witnesses who confirmed one of those."""
+    """The witnesses who have confirmed a pending takeover."""
 
     @property
     def leader(self) -> OwnerId:
@@ -63,11 +63,11 @@ class Succession(Struct, frozen=True):
         return OwnerId(self.naming.body.follower) if self.naming is not None and self.naming.body.follower else None
 
     def upholds(self, revocation: SignedBody[Revocation]) -> bool:
-        """Whether an earlier leader's revocation still bears on any owner."""
+        """Whether a former leader's revocation stays in force under the current leader."""
         return revocation.digest in self.upheld and revocation.signer in self.leaders
 
     def comes_too_late(self, signer: bytes, naming: Naming, digest: bytes) -> bool:
-        """Whether a naming that was not known would change who took over from its signer."""
+        """Whether a newly seen nomination would retroactively change who took over from its signer."""
         return (naming.created, digest) < self.ended.get(signer, NAMINGS_BEFORE_FIRST)
 
 
@@ -80,7 +80,7 @@ def choose_witnesses(
 
 
 def witnesses_of(naming: Naming, leader: bytes) -> set[bytes]:
-    """Return the owners whose confirmation counts."""
+    """Return the witnesses who may confirm a takeover, which excludes the leader and the nominee."""
     return set(naming.witnesses) - {naming.follower, leader}
 
 
@@ -96,7 +96,7 @@ def follow(
     confirmations: Iterable[SignedBody[Confirmation]],
     certificates: Mapping[NodeId, list[SignedBody[Certificate]]],
 ) -> Succession:
-    """Find out who leads, from all that was stated about it, in whatever order."""
+    """Derive the network's sequence of leaders from nominations, takeovers and confirmations in any order."""
     by_leader: defaultdict[bytes, list[SignedBody[Naming]]] = defaultdict(list)
     for each in sorted(namings, key=_age):
         by_leader[each.signer].append(each)
@@ -158,7 +158,7 @@ def _age(statement: SignedBody[Naming] | SignedBody[Takeover]) -> _Age:
 def _confirmed(
     confirmations: Iterable[SignedBody[Confirmation]], certificates: Mapping[NodeId, list[SignedBody[Certificate]]]
 ) -> Mapping[bytes, _Proof]:
-    """Return who confirmed each takeover (by digest): owners of devices, revoked ones too, so that it lasts."""
+    """Map each takeover's digest to the owners who confirmed it. Revoked devices count, so a takeover is final."""
     confirmed: defaultdict[bytes, dict[OwnerId, tuple[bytes, bytes]]] = defaultdict(dict)
     for statement in sorted(confirmations, key=lambda each: each.digest):
         for certificate in certificates.get(NodeId(statement.signer), ()):

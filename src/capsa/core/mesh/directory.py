@@ -37,7 +37,7 @@ class Directory:
 
     def __init__(self) -> None:
         self._entries: dict[NodeId, _Entry] = {}
-        """In the order in which they expire."""
+        """The peers to dial, in the order in which their records expire."""
 
     def add(self, record: PeerRecord, now: float) -> None:
         """Note that a peer was alive just now. A repeated record does not shorten the pause before the next dial."""
