@@ -44,7 +44,7 @@ def test_alert_urls_are_added_at_the_end_and_are_in_no_representation():
 
 def test_a_record_of_a_later_capsa_is_read_as_far_as_it_is_understood():
     longer = [*msgspec.msgpack.decode(RECORD.encode()), None, "more"]
-    longer[3][0] += [[], [], None, False, False, ["before", "after"]]
+    longer[3][0] = [*msgspec.structs.astuple(RECORD.folders[0]), ["before", "after"]]
     assert SettingsRecord.parse(msgspec.msgpack.encode(longer)) == RECORD
 
 
