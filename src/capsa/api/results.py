@@ -508,7 +508,7 @@ class Loss(Struct, frozen=True):
     one_copy: int
     """The number of files that would have a single copy left."""
     fewer: int
-    """The number of files that would have fewer copies than wanted, including the files counted above."""
+    """The number of files that would survive with fewer copies than wanted, including those with one copy."""
     unknown: int
     """The number of files and versions that may be lost: no node that answers now has another copy."""
     older: int = 0

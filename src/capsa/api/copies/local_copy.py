@@ -28,7 +28,7 @@ from capsa.errors import NoSpaceError
 _SAMPLE: Final = 64
 """The number of files that are sampled to see whether a folder has a local copy. A backup treats all alike."""
 
-# The values of a folder's note.
+# The possible contents of the state file that records whether a folder has a local copy.
 _KEEPS: Final = b"yes"
 _DROPS: Final = b"no"
 """The state of a folder whose last backup kept no local copy, though the setting `auto` may keep one later."""

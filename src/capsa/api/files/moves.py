@@ -43,7 +43,10 @@ async def copy_or_move(
     make_way: MakeWay | None = None,
     name_form: bytes | None = None,
 ) -> AsyncIterator[CopiedDetails]:
-    """Copy or move a stored file or folder, and yield the result for each file. `find_ends` resolves the paths."""
+    """Copy or move a stored file or folder, and yield the result for each file.
+
+    See `find_ends` for how the two paths are interpreted.
+    """
     contents = await connection.contents()
     found, path = await find_ends(contents, source, target)
     chosen = None if version is None else pick(await contents.look_up(found), version)

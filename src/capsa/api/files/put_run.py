@@ -157,7 +157,8 @@ class PutRun:
             while self._aside:
                 yield self._aside.popleft()
             error = await way.left_of(found.path, found.error, of_folder=found.path in self._folders)
-            if found.error is None or error is not None:  # else it is put again, in the place of what made way
+            # If a path clash was just resolved, the file is not reported yet, because it is stored again below.
+            if found.error is None or error is not None:
                 stored = found if error is found.error else replace(found, error=error)
                 if self._is_reported(stored.path, stored.error) and not self._takes_again(stored):
                     yield self._result(stored)
@@ -317,7 +318,7 @@ class WayMaker:
 
     @property
     def paths(self) -> set[str]:
-        """Return the keys to put again, with the folders above: they may have been without files for a moment."""
+        """Return the paths to store again after the removals, including parent folders that were briefly empty."""
         above = {folder for place in self._cleared for folder in folders_of(place)}
         return self._files | above | self.admitted_folders
 
@@ -360,7 +361,8 @@ class WayMaker:
     async def _remove_file(self, path: str) -> CapsaError | None:
         """Remove only the file at a path: another computer or command may have stored files below it meanwhile."""
         error = await self._report_all(self._remover.preview([path]) if self._dry_run else self._remover.remove([path]))
-        return None if isinstance(error, NotFoundError) else error  # it made way for another command
+        # Another command may have removed the file already.
+        return None if isinstance(error, NotFoundError) else error
 
     async def _remove_folder(self, path: str) -> CapsaError | None:
         """Remove a stored folder recursively, provided that all its files can be removed. Return the error, if any."""

@@ -40,6 +40,7 @@ class PutSources(Struct, frozen=True):
 
     paths: Sequence[str] = ()
     stored_path: str | None = None
+    """The stored path to use instead of the source's own name."""
     exclusions: Exclusions = field(default_factory=lambda: Exclusions((), ()))
     borders: ScanLimits = field(default_factory=ScanLimits)
     """The limits that keep the scan out of certain folders, such as data directories and virtual file systems."""
@@ -75,7 +76,7 @@ class PutSources(Struct, frozen=True):
 
     @property
     def stored_paths(self) -> list[str]:
-        """Return the keys of the paths, which those in folders begin with; an empty one stands for everything."""
+        """Return the stored path of each source. An empty path means the root folder."""
         return [self.stored_path_of(path) for path in self.paths]
 
     def stored_path_of(self, path: str) -> str:

@@ -44,7 +44,7 @@ async def make_kit(connection: CommandContext, unlocker: Unlocker, *, to_print: 
     entropy, card = await unlocker.reveal(home, connection.link), await make_contact_card(connection)
     name = home.name
     with suppress(UnknownKindError):  # the running node may be older than this program
-        # A recovered computer's home has a name of its own.
+        # After a recovery, the data directory has the computer's name, so the owner's name comes from the roster.
         name = (await read_roster(connection.link, home.network)).given_name(home.owner) or name
     kit = Kit(
         owner=home.owner,

@@ -34,7 +34,8 @@ async def drop_large_local_copies(connection: CommandContext, predecessors: Cont
     sizes, total = sorted((one.record.size, path) for path, one in last.items() if one.maker in predecessors), 0
     if not (large := [path for size, path in sizes if 2 * (total := total + size) > room.room]):
         return
-    async for _ in looks(_SEARCH_SECONDS):  # only claims that the node has found can be shed
+    # Wait until the node has found the inherited claims, because only their local copies can be dropped.
+    async for _ in looks(_SEARCH_SECONDS):
         if not (await ask_unfinished(link)).inheriting:
             break
     for path in large:

@@ -13,7 +13,8 @@ from capsa.core.peers.relays import is_relayed
 Reach: TypeAlias = Literal["nowhere", "computer", "local", "ipv6", "internet"]
 """From where an address can be reached, from the narrowest to the widest.
 
-`ipv6` is apart from `internet`: most computers at home have a public IPv6 address, which their router blocks.
+`ipv6` is separate from `internet`, because most household computers have a public IPv6 address that their router
+blocks.
 """
 
 INVITE_WARNINGS: Final[dict[Reach, str]] = {

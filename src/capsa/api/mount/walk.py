@@ -44,7 +44,8 @@ class Walk:
 
     async def follow(self, path: str, listing: Listing) -> None:
         """Record a listing that was not prefetched, and prefetch the next folders if it continues a traversal."""
-        coming, self._coming = self._coming[-_COMING_MAX:], []  # two walks at once get in each other's way, no more
+        # Two concurrent traversals only make prefetching less effective.
+        coming, self._coming = self._coming[-_COMING_MAX:], []
         self._steps = self._steps + 1 if coming[-1:] == [path] else 0
         if path in coming:
             del coming[coming.index(path) :]
